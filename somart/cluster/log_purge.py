@@ -20,7 +20,6 @@ from .raft.proposal import Proposal, RangeProposal, TransactionId, unpack
 from .raft.replicated_state import WINDOW_KEYS, CommandOutcome
 
 if TYPE_CHECKING:
-    from ..core.backends.tables.table import Table
     from .bootstrap import ClusterNode
     from .raft.service import ConsensusService
 
@@ -54,7 +53,7 @@ async def purge_logs(member: ClusterNode) -> None:
             versions is not None and versions.has_deleted(now) for versions in version_tables
         )
 
-    await _forget_expired_keys(member, tables)
+    await _forget_expired_keys(member)
     grace = core.config.tombstone_ms / 1000
     await _wait_until(
         is_collected, "not all members have confirmed the deletions", grace, pause=1.0
@@ -65,12 +64,13 @@ async def purge_logs(member: ClusterNode) -> None:
         await _compact(member, service, service.raft.applied)
 
 
-async def _forget_expired_keys(member: ClusterNode, tables: list[Table]) -> None:
+async def _forget_expired_keys(member: ClusterNode) -> None:
     """Wait until the versions of expired entries, which have their keys, can go, and drop them."""
     shared, now = member.engine.shared, member.engine.clock()
     latest = 0
-    for table in tables:
-        if table.rules.ttl is not None and (versions := shared.versions_of(table)) is not None:
+    for table in member.engine.local.stored():
+        can_expire = table.rules.ttl is not None and _is_program_table(table.name)
+        if can_expire and (versions := shared.versions_of(table)) is not None:
             expiries = (info.expires for _, info in versions.moment().items())
             latest = max([latest, *(at for at in expiries if at <= now)])
     if latest:

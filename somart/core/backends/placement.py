@@ -21,6 +21,7 @@ from ..txn.rate_counters import RATE_COUNTERS, has_rate_limits
 from ..txn.sessions import REVOCATIONS, revokes_sessions
 from ..txn.slots.file_store import file_tables_of
 from .history.history_rows import HISTORY
+from .history.write_buffer import BUCKETS, PAGES
 
 if TYPE_CHECKING:
     from ..txn.cell import Cell
@@ -39,6 +40,8 @@ COMMITS = "#commits"
 EDITS, LOCAL_EDITS, EPHEMERAL_EDITS = ".#edits", ".#local_edits", ".#ephemeral_edits"
 """The suffixes of a cell's tables that record operators' writes (design/support.md)."""
 
+PAST_RECORDS = (CHANGES, VERSION_LOG, PAGES, BUCKETS, HISTORY, EDITS, LOCAL_EDITS)
+"""The suffixes of the tables that record the past of a slot, a state machine or a cell."""
 IN_FIRST, SHARDED, REFERENCE = "first", "sharded", "reference"
 """The kinds of table on several databases: in the first one, spread by key, or whole in each."""
 

@@ -6,13 +6,10 @@ A backup and a restore use this form on every node, so that their data can found
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 from zlib import crc32
 
 from ..protocols.key_versions import Version, encode_version
-
-if TYPE_CHECKING:
-    from .sqlite.database import Row
 
 STAMPS = "#stamps"
 """The suffix of the name of a table's version table."""
@@ -47,7 +44,7 @@ def table_type(log: bool) -> str:
     return "log" if log else "map"
 
 
-def row_checksum(row: Row) -> int:
+def row_checksum(row: tuple[Any, ...] | None) -> int:
     """Return the checksum of a stored value, which reveals changes made outside the cluster."""
     if row is None:
         return GONE

@@ -36,7 +36,7 @@ from ..txn.outbox.job_outbox import (
 from ..txn.outbox.job_runs import JobRun
 from ..txn.outbox.job_status import record_end
 from ..txn.transaction import CURRENT, fetched, repeatable
-from ..values import text
+from ..values import Value, text
 from ..values.masking import mask
 from .outbox_feed import JobRef
 from .transactions import transact
@@ -271,9 +271,13 @@ def _describe_job(app: App, ref: JobRef, job: Job) -> dict[str, Any]:
 
 
 def _arguments(app: App, ref: JobRef, job: Job) -> str:
-    """Return a job's arguments for display. Those of an encrypted job may all be secret."""
-    is_hidden = ref[0].rules.encrypted or ref[0].rules.has_run_secrets
-    return ", ".join(
-        MASK if is_hidden else text(mask(value, name))[: limits.ARGUMENT_SHOWN]
-        for name, value in named_arguments(app, job)
-    )
+    """Return a job's arguments for display. Any of them may come from an encrypted slot."""
+    if job.has_secrets or ref[0].rules.has_run_secrets:
+        return ", ".join(MASK for _ in job.args)
+    return ", ".join(_argument(name, value) for name, value in named_arguments(app, job))
+
+
+def _argument(name: str, value: Value) -> str:
+    shown = mask(value, name)
+    is_open_bytes = type(value) is bytes and shown != MASK  # scripts read their Base64
+    return text(value if is_open_bytes else shown)[: limits.ARGUMENT_SHOWN]

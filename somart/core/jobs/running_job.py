@@ -215,6 +215,7 @@ class RunningJob:
             call_scope(owner.soma_path, info.name, LATER, job.identity(self._callers)) as cause,
         ):
             cause.audience = job.owner or JobAudience()
+            cause.has_secrets = job.has_secrets
             try:
                 args = await self._arguments(job, found)
                 outcome = await self._app.run(owner, True, _outside_body(method, attempt), args)
@@ -355,6 +356,7 @@ class RunningJob:
             call_scope(owner.soma_path, info.name, LATER, job.identity(self._callers)) as cause,
         ):
             cause.audience = job.owner or JobAudience()
+            cause.has_secrets = job.has_secrets
             if info.steps and job.stage == CALL:
                 await self._batches(job, owner).run(method, await self._arguments(job, found))
             else:

@@ -6,10 +6,8 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, cast
 
-from ..backends.history.history_rows import HISTORY
-from ..backends.history.write_buffer import BUCKETS, PAGES
 from ..backends.maintenance import Maintained, sweep_all
-from ..backends.placement import EDITS, LOCAL_EDITS
+from ..backends.placement import EDITS, LOCAL_EDITS, PAST_RECORDS
 from ..backends.sqlite.file_rewrite import empty_table, rewrite_files, size_on_disk
 from ..backends.version_rows import STAMPS
 from ..base import limits
@@ -18,7 +16,6 @@ from ..executor.transaction_loop import memory_only
 from ..http.access.idempotency import IdempotencyStore, purged_record
 from ..jobs.file_collector import FileCollector
 from ..jobs.history_upkeep import upkeeps_of
-from ..model.slot_properties import CHANGES, VERSION_LOG
 from ..protocols.wire.messages import PURGE_STEPS, Command, Done
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Key, TableEntry
@@ -34,8 +31,6 @@ if TYPE_CHECKING:
 
 Blank = Callable[[Any], Any]
 """Returns a row's value without the program's data, or None if the row is to be deleted."""
-_RECORDS = (CHANGES, VERSION_LOG, PAGES, BUCKETS, HISTORY, EDITS, LOCAL_EDITS)
-"""The suffixes of the tables that record the past of a slot, a state machine or a cell."""
 
 
 class Databases(Protocol):
@@ -88,7 +83,7 @@ async def run_purge(
 
 
 async def _erase_orphans(app: App, local: StandaloneEngine, databases: Databases | None) -> None:
-    """Empty the tables of `_RECORDS` that only an earlier version of the program has kept."""
+    """Empty the tables of `PAST_RECORDS` that only an earlier version of the program has kept."""
     names = local.database.table_names() if local.database else []
     names += await databases.table_names() if databases else []
     orphans = [name for name in dict.fromkeys(names) if await _is_orphan(app, local, name)]
@@ -105,7 +100,7 @@ async def _erase_orphans(app: App, local: StandaloneEngine, databases: Databases
 
 async def _is_orphan(app: App, local: StandaloneEngine, name: str) -> bool:
     table = name.removesuffix(STAMPS)
-    suffix = next(filter(table.endswith, _RECORDS), None)
+    suffix = next(filter(table.endswith, PAST_RECORDS), None)
     if suffix is None or name.startswith("#") or not await app.engine.stored_rows(name):
         return False
     if suffix in (EDITS, LOCAL_EDITS):

@@ -477,6 +477,7 @@ class Cell:
         now, how, outbox = self.app.engine.clock(), RetryPolicy(**policy), self.app.outboxes[self]
         handlers = self.app.cells[cell].soma_handlers
         stored = self.app.stored_call(cell, handler, [storable(arg) for arg in args])
+        cause = CURRENT.get().cause
         call = Job(
             *stored,
             made=now,
@@ -489,6 +490,7 @@ class Cell:
             fair="" if fair is None else text(fair),
             params=handlers[handler].params[: len(args)],
             callbacks=[suffix for suffix in (DONE, FAILED) if handler + suffix in handlers],
+            has_secrets=cause is not None and cause.has_secrets,
         )
         call = self.app.job_conversions.stamped(call)
         if self.app.policies is not None:

@@ -343,6 +343,7 @@ def test_typed_keys_and_encrypted_values_come_back_without_a_second_life(tmp_pat
         shop.recover("--into", "tokens", "--key-file", key).check()
         assert shop.evaluate("[tokens.keys, tokens.values]", "--literal") == before
         shop.back_up()
-        lines = map(json.loads, (tmp_path / "night.json").read_text().splitlines()[1:-1])
-        (expires,) = (line[5] for line in lines if line[3] == "sealed" and line[5])
+        header, *lines, _ = map(json.loads, (tmp_path / "night.json").read_text().splitlines())
+        rows = [line for line in lines if header["tables"][line[0]][0].endswith(".tokens")]
+        (expires,) = (row[5] for row in rows if row[3] == "sealed" and row[5])
         assert expires <= deleted_by + 7 * 86_400_000

@@ -28,7 +28,9 @@ def marked(name):
 def markers_in(content, depth=2):
     """Return the names of the markers in bytes, also within hex or Base64, or one in the other."""
     names = {name.decode().lower() for name in _MARKER.findall(content)}
-    for pattern, decode in _ENCODINGS if depth else ():
+    if not depth:
+        return names
+    for pattern, decode in _ENCODINGS:
         decoded = []
         for run in set(pattern.findall(content)):
             with suppress(binascii.Error):

@@ -70,7 +70,11 @@ cell Vault {
 cell Notes {
     memory { notes: Map<String, String> [encrypted] }
     EVENTUAL
-    on note(note: String) [POST "/note", public] { notes.set("a", note) }
+    on note(note: String) [POST "/note", public] {
+        notes.set("a", note)
+        later file(note) [in 1d]
+    }
+    on file(note: String) { len(note) }
 }
 """
 

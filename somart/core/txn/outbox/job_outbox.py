@@ -67,7 +67,7 @@ UNNUMBERED = -1
 _FORMAT = 1
 _OPTIONAL = frozenset(
     {"unique", "fair", "params", "callbacks", "crashes", "delay", "attempts", "caller", "audience"}
-    | {"rejected", "sequence", "endpoint_failed"}
+    | {"rejected", "sequence", "endpoint_failed", "has_secrets"}
 )
 """The fields that version 0.1 lacks. It ignores them, and rows omit them if they are empty."""
 _LISTS = frozenset({"args", "policy", "params", "callbacks", "audience"})
@@ -113,6 +113,7 @@ class Job:
     * `sequence`: its number in commit order (`job_order.py`), or 0 if it has none or an attempt has
       failed. Version 0.4 drops it.
     * `endpoint_failed`: whether its last attempt failed at an untrusted URL. Version 0.6 drops it.
+    * `has_secrets`: whether its enqueuer has used an encrypted slot. Version 0.8 drops it.
     """
 
     cell: str
@@ -142,6 +143,7 @@ class Job:
     rejected: bool = False
     sequence: int = 0
     endpoint_failed: bool = False
+    has_secrets: bool = False
 
     @property
     def owner(self) -> JobAudience | None:
