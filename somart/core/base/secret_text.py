@@ -33,7 +33,7 @@ PASSWORD_HASH = lazy_pattern(
 """Matches the result of `hash_password`, and the hashes that `check_password` accepts."""
 _NAMED_STRING = lazy_pattern(
     r'(?<![\w-])([\w-]++)("?: ?(?:String\(|List\()?\[?|\()'
-    r'(?:(?<=\[)(?:String\()?"[^\]]*+|"(?:[^"\\]|\\.)*+"?)'
+    r'(?:(?<=\[)(?:String\()?"[^\]]*+|"(?>[^"\\]|\\.)*+"?)'
 )
 """Matches `"name": "…"`, `name: ["…"`, and `name("…"`, also if the message ends within them."""
 _URL_PASSWORD = lazy_pattern(r"(://[^\s/:@]*+:)[^\s/@]++@")

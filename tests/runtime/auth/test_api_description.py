@@ -26,7 +26,7 @@ cell type Token {
 cell type Scan { title: String, pages: List<Bytes> }
 /// Accounts.
 cell Users [prefix: API] {
-    // TODO: a private remark.
+    // Private: a remark.
     /// Log <in>.
     on login(username: String, password: String) -> Token [POST "/token"] {
         { access_token: issue_token(username), token_type: "bearer" }
@@ -36,7 +36,7 @@ cell Users [prefix: API] {
     }
 }
 cell Files [prefix: "{API}/orgs/{org}", tag: "Documents"] {
-    // TODO: page this.
+    // Private: page this.
     on listed(org: Int) [GET "", user] { [org] }
     on attach(org: Int, file: Bytes) [POST "/files", role(admin)] { len(file) }
     on scan(org: Int, scan: Scan) [POST "/scans"] { len(scan.pages) }
@@ -117,4 +117,4 @@ def test_only_doc_comments_are_published():
     for shown in ("Accounts.", "A JWT.", "<mark>role admin</mark>", 'type="file" multiple'):
         assert shown in page
     assert "Log &lt;in&gt;" in page
-    assert "TODO" not in page
+    assert "Private" not in page
