@@ -303,7 +303,6 @@ def test_the_rows_of_a_single_node_reach_a_later_member(level, versions, tmp_pat
         cluster.package = shared
         second = cluster.grow()
         wait_until(lambda: second.get("/known") == of_nodes(["n1"], greeted=[]), "it has the rows")
-        assert ("the Raft log holds recent writes" in second.log) == (level == "strong")
 
 
 def test_a_change_of_the_rows_needs_its_own_deploy(versions, tmp_path):

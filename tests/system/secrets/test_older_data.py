@@ -115,3 +115,14 @@ def test_a_purge_erases_the_records_of_an_earlier_version_and_expired_rows(servi
         wait_until(lambda: node.get("/codes") == {"left": 0}, "the code has expired")
         service.soma("purge", "NODE")
         assert markers_in(service.stored()) == markers_in(service.backup()) == {"open"}
+
+
+@pytest.mark.soak
+def test_a_purge_waits_for_the_keys_of_expired_eventual_rows(tmp_path, request):
+    service = Service("cluster", tmp_path, request)
+    with service.running(AFTER.replace("STRONG", "EVENTUAL"), count=2) as node:
+        node.call("code", code=marked("expired"))
+        assert markers_in(service.stored()) == {"expired"}
+        wait_until(lambda: node.get("/codes") == {"left": 0}, "the code has expired")
+        service.soma("purge", "NODE")
+        assert not markers_in(service.stored())

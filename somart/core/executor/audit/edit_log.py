@@ -47,32 +47,22 @@ class EditLog:
     def __init__(self, app: Host, cells: Mapping[str, Cell]) -> None:
         self._app = app
         self.views = slot_views(cells)
-        self.tables = {view: self._declare(view) for view in self.views.values()}
+        names = {view: _table_name(view) for view in self.views.values()}
+        # The records from before a slot was `encrypted` have its values.
+        encrypted = {name for view, name in names.items() if view.slot.rules.encrypted}
+        self.tables = {
+            view: self._table(name, view.slot.rules.persistent, name in encrypted)
+            for view, name in names.items()
+        }
         inherited = [
-            self._table(cell, name, app.is_persistent(cell))
+            self._table(name, app.is_persistent(cell), cell.soma_path + EDITS in encrypted)
             for cell in cells.values()
             for name in inherited_edit_tables(app.spec, type(cell))
         ]
         self.all_tables = list(dict.fromkeys([*self.tables.values(), *inherited]))
         self._sequence = count()
 
-    def _declare(self, view: SlotView) -> TableHandle:
-        """Return a table that is as durable and as widely shared as the slot's own."""
-        table = view.slot.table
-        is_persistent = view.slot.rules.persistent
-        if table.strong or table.remote or table.merges_increments:
-            suffix = EDITS
-        elif not is_persistent:
-            suffix = EPHEMERAL_EDITS
-        else:
-            is_local = any(prop.name == "local" for prop in view.decl.props)
-            suffix = LOCAL_EDITS if is_local else EDITS
-        return self._table(view.cell, view.cell.soma_path + suffix, is_persistent)
-
-    def _table(self, cell: Cell, name: str, is_persistent: bool) -> TableHandle:
-        # The records from before a slot was `encrypted` have its values.
-        slots = (view.slot for view in self.views.values() if view.cell is cell)
-        encrypted = any(slot.rules.encrypted for slot in slots)
+    def _table(self, name: str, is_persistent: bool, encrypted: bool) -> TableHandle:
         rules = SlotRules(
             is_persistent, encrypted=encrypted, ttl=limits.EDIT_RETENTION_MS, transient=True
         )
@@ -189,6 +179,19 @@ def describe_change(view: SlotView, old: Row | None, new: Row | None) -> Record:
     if new is None:
         return {"action": DELETED, "fields": fields}
     return {"action": CREATED if old is None else CHANGED, "fields": fields}
+
+
+def _table_name(view: SlotView) -> str:
+    """Return the name of a table that is as durable and as widely shared as the slot's own."""
+    table = view.slot.table
+    if table.strong or table.remote or table.merges_increments:
+        suffix = EDITS
+    elif not view.slot.rules.persistent:
+        suffix = EPHEMERAL_EDITS
+    else:
+        is_local = any(prop.name == "local" for prop in view.decl.props)
+        suffix = LOCAL_EDITS if is_local else EDITS
+    return view.cell.soma_path + suffix
 
 
 def _prefix(view: SlotView, key: str | None) -> str:
