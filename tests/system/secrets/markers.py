@@ -13,7 +13,7 @@ from tests.support.waiting import wait_until
 
 STRONG = "scale { replicas: 2, consistency: strong, tolerance: 0 }"
 EVENTUAL = "scale { replicas: 2, consistency: eventual, tolerance: 1 }"
-_MARKER = re.compile(rb"zq([a-z]+?)qz", re.IGNORECASE)
+_MARKER = re.compile(rb"zqx([a-z]+?)xqz")
 _ENCODINGS = [
     (re.compile(rb"(?:[0-9a-f]{2}){6,}"), binascii.unhexlify),
     (re.compile(rb"[A-Za-z0-9+/]{8,}"), lambda run: base64.b64decode(run + b"==")),
@@ -22,12 +22,12 @@ _ENCODINGS = [
 
 def marked(name):
     """Return a value that `markers_in` reports as `name`."""
-    return f"zq{name}qz"
+    return f"zqx{name}xqz"
 
 
 def markers_in(content, depth=2):
     """Return the names of the markers in bytes, also within hex or Base64, or one in the other."""
-    names = {name.decode().lower() for name in _MARKER.findall(content)}
+    names = {name.decode() for name in _MARKER.findall(content)}
     if not depth:
         return names
     for pattern, decode in _ENCODINGS:

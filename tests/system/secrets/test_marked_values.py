@@ -43,7 +43,7 @@ cell Accounts {
         step creating: create(forms)
     }
     on create(forms: List<Login>) [outside] { len(forms) }
-    on zqopenmetricqz(note: String, password: String) [POST "/error", public] {
+    on zqxopenmetricxqz(note: String, password: String) [POST "/error", public] {
         fail(500, "{note} is not {password}")
     }
     on reject(note: String, password: String) [POST "/rejection", public] {
