@@ -30,6 +30,7 @@ from .effects.nontransactional_effects import (
     check_irrevocable,
     check_outside_calls,
 )
+from .effects.plain_secrets import check_plain_secrets
 from .effects.schedules import check_times
 from .effects.workflows import check_workflows, worded_in_steps
 from .handlers.advice import advise, check_invariants, check_requires, check_start_hooks
@@ -119,6 +120,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_migrations,
     check_later,
     check_workflows,
+    check_plain_secrets,
     check_single_shard,
     check_program_scale,
     check_unshared_cells,

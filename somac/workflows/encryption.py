@@ -1,4 +1,4 @@
-"""Decides whether runs may store a secret, and whether the compiler can encrypt them."""
+"""Decides whether runs and jobs may store a secret, and whether the compiler can encrypt them."""
 
 from __future__ import annotations
 
@@ -54,6 +54,24 @@ class SecretStore(NamedTuple):
 
 @per_program
 def secret_stores(sequential: Program) -> list[SecretStore]:
+    """Return the jobs and progress reports that may store a secret."""
+    has_workflows = any(any(sections(cell, n.Workflow)) for cell in sequential.all_cells)
+    near_runs = _stores_near_runs(sequential) if has_workflows else []
+    known = {id(store.node) for store in near_runs}
+    return near_runs + [x for x in _copies_of_slots(sequential) if id(x.node) not in known]
+
+
+def _copies_of_slots(program: Program) -> Iterator[SecretStore]:
+    """Yield the jobs that take an encrypted slot's values to a cell that has no such slot."""
+    if not any(map(encrypted_parts, program.all_cells)):
+        return
+    for job in job_calls(program):
+        is_plain = not (job.cancels or job.caller.is_test or encrypted_parts(job.caller.cell))
+        if is_plain and (source := secret_flow(program).slot_in_job(job)):
+            yield SecretStore(job.caller.cell, job.node, source)
+
+
+def _stores_near_runs(sequential: Program) -> list[SecretStore]:
     """Return the jobs and progress reports by which a secret may get to or from a run."""
     graph, targets, flow = call_graph(sequential), job_targets(sequential), secret_flow(sequential)
     effects = effects_of(sequential)
@@ -87,10 +105,10 @@ def _is_workflow(body: Body) -> bool:
 
 def job_protection(program: Program, cell: n.Cell) -> str:
     """Return "encrypted" or "hidden" if a cell has any of the `secret_stores`, or else ""."""
-    if sequential := program.sequential:
-        for store in secret_stores(sequential):
-            if store.cell.name == cell.name:
-                return "encrypted" if can_encrypt(sequential, store.cell) else "hidden"
+    sequential = program.sequential or program
+    for store in secret_stores(sequential):
+        if store.cell.name == cell.name:
+            return "encrypted" if can_encrypt(sequential, store.cell) else "hidden"
     return ""
 
 

@@ -20,7 +20,6 @@ from ...resolve.code.name_resolution import resolve
 from ..context import CheckContext, diagnose, error
 from ..types.sum_types import states
 from .compensation import check_compensation
-from .workflow_secrets import check_workflow_secrets
 
 _JOB_PARAMETER = re.compile(r"'_(\w+)_'")
 
@@ -40,7 +39,6 @@ def check_workflows(context: CheckContext) -> Iterator[Diagnostic]:
     for flow in program.workflows:
         yield from check_compensation(context, flow)
         yield from _outdated_acceptance(flow)
-    yield from check_workflow_secrets(context)
     yield from _unnamed_forgets(context)
     yield from _cancelled_starts(program)
 

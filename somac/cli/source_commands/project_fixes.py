@@ -14,7 +14,7 @@ from ...autofix.private_names import private_name_fixes
 from ...autofix.typed_helpers import typed_helper_fixes
 from ...check.context import CheckContext
 from ...check.contracts.policies import check_policies
-from ...check.effects.workflow_secrets import check_workflow_secrets
+from ...check.effects.plain_secrets import check_plain_secrets
 from ...check.names.import_order import check_import_order
 from ...check.names.visibility import check_visibility
 from ...check.traps.deprecations import check_deprecations
@@ -69,7 +69,7 @@ def _fixable(context: CheckContext) -> list[Diagnostic]:
         *check_policies(context),
         *check_visibility(context),
         *check_responses(context),
-        *check_workflow_secrets(context),
+        *check_plain_secrets(context),
         *check_time_units(context),
         *fixable_traps(context),
         *(trap for trap in find_traps(context) if trap.code in _FIXED_TRAPS),

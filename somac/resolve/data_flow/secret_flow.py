@@ -29,6 +29,7 @@ class SecretFlow(ValueFlow):
         super().__init__(program)
         self._requests: set[Hashable] = set()
         self._sources: dict[Hashable, str] = {}
+        self._of_slots: set[str] = set()
         bodies = [body for body in self._graph.bodies if not body.is_test]
         for use in self._effects.in_bodies(bodies):
             self._add_operation(use)
@@ -50,6 +51,12 @@ class SecretFlow(ValueFlow):
     def in_job(self, job: JobCall) -> str:
         """Return a source that a job's stored arguments, options or outcome may contain, or ""."""
         return next(filter(None, map(self._sources.get, self._stored_in(job))), "")
+
+    def slot_in_job(self, job: JobCall) -> str:
+        """Return an encrypted slot whose values a job's arguments or result may contain, or ""."""
+        error = job.callee and error_of(job.callee)  # the runtime conceals that
+        sources = (self._sources.get(part) for part in self._stored_in(job) if part != error)
+        return next((source for source in sources if source in self._of_slots), "")
 
     def _spread(self) -> None:
         """Follow the edges. A response may repeat any part of its request except the headers."""
@@ -81,5 +88,6 @@ class SecretFlow(ValueFlow):
             self._link([id(slot)], id(use.node))
             if written.encrypted:
                 self._sources[id(slot)] = f"the encrypted slot '{slot.name}'"
+                self._of_slots.add(self._sources[id(slot)])
                 # A type error quotes its operand, and the runtime can mask only settings.
                 self._link([id(slot)], error_of(use.body))

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...base import limits
 from ...base.key_digest import key_digest
-from ...base.log_escaping import masked
+from ...base.secret_text import mask_text
 from ...base.url_credentials import without_url_paths
 from ...context.call_context import Identity, JobAudience, job_identity
 from ...context.external_effects import OUTCOME_UNKNOWN
@@ -67,7 +67,7 @@ UNNUMBERED = -1
 _FORMAT = 1
 _OPTIONAL = frozenset(
     {"unique", "fair", "params", "callbacks", "crashes", "delay", "attempts", "caller", "audience"}
-    | {"rejected", "sequence", "endpoint_failed"}
+    | {"rejected", "sequence", "endpoint_failed", "has_secrets"}
 )
 """The fields that version 0.1 lacks. It ignores them, and rows omit them if they are empty."""
 _LISTS = frozenset({"args", "policy", "params", "callbacks", "audience"})
@@ -113,6 +113,7 @@ class Job:
     * `sequence`: its number in commit order (`job_order.py`), or 0 if it has none or has lost
       its place. Version 0.4 drops it.
     * `endpoint_failed`: whether its last attempt failed at an untrusted URL. Version 0.6 drops it.
+    * `has_secrets`: whether its enqueuer has used an encrypted slot. Version 0.8 drops it.
     """
 
     cell: str
@@ -142,6 +143,7 @@ class Job:
     rejected: bool = False
     sequence: int = 0
     endpoint_failed: bool = False
+    has_secrets: bool = False
 
     @property
     def owner(self) -> JobAudience | None:
@@ -395,7 +397,7 @@ def due_jobs(reader: Reader, table: TableHandle, before: int) -> list[Item]:
 def public_error(why: Mapping[str, Value]) -> str:
     """Return the message of a failure for job listings and `job_status`, which clients may see."""
     message = CONCEALED if why.get("concealed") is True else without_database(text(why["error"]))
-    return without_url_paths(masked(message))[: limits.STORED_ERROR]
+    return without_url_paths(mask_text(message))[: limits.STORED_ERROR]
 
 
 def requeued_fields(now: int) -> dict[str, Value]:

@@ -1,4 +1,4 @@
-"""Reports the secrets of workflows that the compiler cannot encrypt by itself."""
+"""Reports the secrets of workflows, jobs and counters that the compiler cannot encrypt by itself."""
 
 from __future__ import annotations
 
@@ -6,9 +6,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import LoweredWorkflow, Program
 from ...frontend.text_edits import Edit
+from ...resolve.annotations.scale_settings import consistency_of
 from ...resolve.annotations.slot_annotations import written_annotations
 from ...resolve.code.callgraph import call_graph
 from ...resolve.data_flow.secret_flow import secret_flow
@@ -18,8 +20,8 @@ from ..context import CheckContext, diagnose
 _PASS_A_KEY = "pass the row's key instead, and read the secret in the handler that uses it"
 
 
-def check_workflow_secrets(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report the secrets that runs, their ids or the jobs around them store in plain text."""
+def check_plain_secrets(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report the secrets that runs, their ids, jobs or counters would store in plain text."""
     program = context.program
     for flow in program.workflows:
         if flow.spec.secret and not (
@@ -27,9 +29,10 @@ def check_workflow_secrets(context: CheckContext) -> Iterator[Diagnostic]:
         ):
             yield _plain_runs(flow)
     if program.sequential:
-        covered = {flow.cell for flow in program.workflows if flow.spec.secret}
         yield from _plain_ids(program.sequential)
-        yield from _plain_jobs(program.sequential, covered)
+    covered = {flow.cell for flow in program.workflows if flow.spec.secret}
+    yield from _plain_jobs(program.sequential or program, covered)
+    yield from _plain_counters(context)
 
 
 def _plain_runs(flow: LoweredWorkflow) -> Diagnostic:
@@ -60,3 +63,17 @@ def _plain_jobs(sequential: Program, covered: set[str]) -> Iterator[Diagnostic]:
             subject = "this job" if isinstance(node, n.Later) else "this progress report"
             message = f"{subject} may store a value from {source} unencrypted"
             yield diagnose("A491", message, node, _PASS_A_KEY)
+
+
+def _plain_counters(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report sums in an encrypted slot whose replicas keep each node's share beside the row."""
+    for write in context.effects.in_bodies(context.bodies, Effect.WRITE_SLOT):
+        match write.slot, write.args:
+            case (cell, slot), (_, n.Binary("+" | "-") as value):
+                is_merged = consistency_of(cell) in ("eventual", "causal")
+                is_int = context.types.of(value).kind == "Int"
+                annotations = written_annotations(slot)
+                if is_merged and is_int and annotations.encrypted and not annotations.local:
+                    message = f"the increments of '{slot.name}' would be stored unencrypted"
+                    fix = "move the slot to a cell with `consistency: strong`"
+                    yield diagnose("A491", message, value, fix)
