@@ -1,4 +1,4 @@
-"""Reports the secrets of workflows, jobs and counters that the compiler cannot encrypt by itself."""
+"""Reports the secrets of runs, jobs and counters that the compiler cannot encrypt by itself."""
 
 from __future__ import annotations
 

@@ -40,7 +40,6 @@ from ...resolve.web.error_statuses import rolls_back_on_error
 from ...resolve.web.request_tests import may_test_requests
 from ...resolve.web.served_handlers import is_served, only_fetches
 from ...typecheck.uses.file_uses import file_uses
-from ...workflows.encryption import job_protection
 from ..analysis.effect_analysis import effect_of
 from ..cells.cell_classes import CellLowering
 from ..descriptions.policies import is_in_condition
@@ -136,7 +135,6 @@ class Summaries:
 
     def of_cell(self, lowering: CellLowering, routines: Sequence[Routine]) -> Summary:
         """Yield what only the code of one cell, which has these routines, depends on."""
-        yield job_protection(self._program, lowering.cell)
         cell = lowering.cell
         yield lowering.declarations
         yield [plans_of(self._program).packaged(slot) for slot in self._shared_slots(cell)]

@@ -449,7 +449,7 @@ cell Shop [public] {
         stints.set(id * 10, { order: id })
     }
     on begin(id: Int) [POST "/begin", bypass_policies] { buy(id) }
-    on remove(id: Int) [POST "/remove"] { orders.delete(id) }
+    on remove(id: Int) [POST "/remove", bypass_policies] { cancel buy(id)  orders.delete(id) }
     on look(id: Int) [POST "/look"] { [get_status(id), stints[id * 10]?.order] }
 }
 """

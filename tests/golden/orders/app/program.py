@@ -70,10 +70,6 @@ PROGRAM = ProgramSpec(
     records=_SCHEMA["records"],
     decimals=_SCHEMA["decimals"],
     storage=StorageFacts(**_SCHEMA["storage"]),
-    comments={
-        "Orders.appoint": "Grants a role, effective at the customer's next request.",
-        "Orders.paid": "The provider repeats an event until it gets a 200. Its events vary, so they have no record.",
-    },
     exposure=Exposure(
         session_roles=("Orders", "roles_of"),
         offers=(("Orders", "changes", ("order_changed",), False),),

@@ -37,6 +37,21 @@ def _add_sessions(program):
     program.add_route("POST enter", parameters, "sign_in(name, [])", access="public", weight=0)
 
 
+def _add_session_roles(program):
+    """A role is given and withdrawn through any node, and used through any other."""
+    program.add_slot("staff", "Map<String, Bool>", "public")
+    program.add_section("""on roles_of(caller: Caller) -> List<String> [session_roles] {
+        if staff.has(caller.user) { ["staff"] } else { [] }
+        }""")
+    request = {"req": "Request"}
+    program.add_route("POST join_staff", request, "staff.set(req.user, true)", weight=0)
+    program.add_route("POST leave_staff", request, "staff.delete(req.user)", weight=0)
+    program.add_route("GET staff_roles", request, "req.roles", access="role(staff)", weight=0)
+    for change in ("/join_staff", "/leave_staff") * 2:
+        program.last_calls.append(Call("POST", change, None, USERS[0]))
+        program.last_calls += [Call("GET", "/staff_roles", None, user) for user in USERS[:2]]
+
+
 def _add_timer(program):
     """Nine ticks take at least seven periods, and only three if three nodes run the timer."""
     program.add_slot("beats", "Map<String, Int>", "public")
@@ -100,6 +115,8 @@ class ClusterTrial:
         self.seed, self.form = seed, "forgotten" if forgotten else FORMS[seed % len(FORMS)]
         self.program = program = generate_service(seed)
         _add_sessions(program)
+        if seed % 2 == 0:
+            _add_session_roles(program)
         _add_timer(program)
         self.calls = program.draw_calls()
         rng = Random(f"cluster/{seed}")
