@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from random import Random
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from unittest.mock import patch
 
 import trio
@@ -93,7 +93,7 @@ class FakeHttpService:
 
         Files are not written, connections fail, and so do Python functions that are not `pure`.
         """
-        builtins: dict[str, object] = {
+        builtins: dict[str, Any] = {
             "http_get": self.request,
             "http_post": self.request,
             "http_request": self.any_request,

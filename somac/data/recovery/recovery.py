@@ -87,8 +87,8 @@ class Recovery:
         if keys:
             self._warn(
                 f"{table.name}: unfinished runs are not recovered: {', '.join(keys)}. If a row was"
-                " deleted, end its old run and check what that has done before you start it again;"
-                " see `soma explain disaster-recovery#limits-of-a-recovery`"
+                " deleted, check what its old run has done, and that it has ended, before you"
+                " start it again; see `soma explain disaster-recovery#limits-of-a-recovery`"
             )
 
     def _store(self, rows: Sequence[_Row]) -> dict[_Row, str]:

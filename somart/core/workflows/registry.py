@@ -116,8 +116,8 @@ class Workflows(LoopExtension):
         cause = transaction.cause
         if cause is None or cause.moves_rows:
             return True
-        owner, _ = self._run_jobs.get((self._app.cells.get(cause.cell), cause.handler), (None, ""))
-        return owner is flow
+        run_job = self._run_jobs.get((flow.cell, cause.handler))
+        return cause.cell == flow.cell.soma_path and run_job is not None and run_job[0] is flow
 
     def warnings(self) -> list[str]:
         """Return the log lines about the runs that fail in the current transaction."""

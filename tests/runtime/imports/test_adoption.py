@@ -70,7 +70,7 @@ def test_a_postgresql_database_moves_into_another(shard_urls, tmp_path, capsys):
         ),
     ):
         assert expected in program
-    for more in (["--dry-run"], [], ["--database", target], ["--database", target]):
+    for more in (["--database", target], ["--database", target], ["--dry-run"], []):
         assert run_command(["import", str(folder), source, *more]) == 0, capsys.readouterr().err
         assert capsys.readouterr().out.count("matches") == 7
     (film,) = exported(folder)["film_list"]
@@ -79,7 +79,7 @@ def test_a_postgresql_database_moves_into_another(shard_urls, tmp_path, capsys):
     (folder / "main.cell").write_text(program.replace("memory {", CREATE))
     spec = compiled_program(str(folder / "main.cell"))
     for database in (None, target):
-        with open_app(spec, folder / ".soma_data", database=database) as app:
+        with open_app(spec, None if database else folder / ".soma_data", database=database) as app:
             assert app.Main.add() > 71
             assert app.Main.remove() is None
 

@@ -438,18 +438,23 @@ cell type Stint { order: Int? }
 cell Shop [public] {
     memory {
         orders: Map<Int, Order> [persistent]
+        void: Map<Int, Bool> [public]
         stints: Map<Int, Stint> [persistent, public, references(order -> orders, set_null)]
     }
     policy "orders are open" [public, any_caller] for order in orders { true }
     workflow buy(id: Int) [rows(orders)] {
-        step deciding: until orders[id]?.is_approved == true [timeout 7d]
+        step deciding: until orders[id]?.is_approved == true || void.has(id) [timeout 7d]
+        if void.delete(id) {
+            orders.delete(id)
+            step leaving: sleep 7d
+        }
     }
     on seed(id: Int) [POST "/seed"] {
         orders.set(id, {})
         stints.set(id * 10, { order: id })
     }
     on begin(id: Int) [POST "/begin", bypass_policies] { buy(id) }
-    on remove(id: Int) [POST "/remove", bypass_policies] { cancel buy(id)  orders.delete(id) }
+    on remove(id: Int) [POST "/remove"] { void.set(id, true) }
     on look(id: Int) [POST "/look"] { [get_status(id), stints[id * 10]?.order] }
 }
 """
@@ -468,6 +473,7 @@ def test_the_advice_on_cleared_links_and_unfinished_runs_works(tmp_path):
             node.call("begin", id=order)
         call_soma("backup", node.address, "-o", backup).check()
         node.call("remove", id=7)
+        wait_until(lambda: node.call("look", id=7) == ["new", None], "the run has deleted its row")
         recover = partial(call_soma, "import", node.address, backup, "--program", program, "--into")
         warnings = recover("orders").check().err
         assert "`set_null` may have cleared are not recovered: 70 -> 7;" in warnings

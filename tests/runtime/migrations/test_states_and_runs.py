@@ -208,7 +208,11 @@ def test_a_rewrite_with_runs_resumes_after_any_step(tmp_path):
         ("remove", [1], "'orders' has no row for it"),
     ],
 )
-def test_a_run_that_cannot_get_a_new_id_prevents_the_start(tmp_path, handler, args, reason):
+def test_a_run_that_cannot_get_a_new_id_prevents_the_start(
+    tmp_path, monkeypatch, handler, args, reason
+):
+    # Up to 0.8.0, any handler could delete the row of a run.
+    monkeypatch.setattr("somart.core.workflows.workflow.Workflow.check_deletion", lambda *_: None)
     old, new = (spec_of(source.replace("in 1ms", "in 1d")) for source in (SHOP, SHIFTED))
     with TestApp(old, tmp_path) as app:
         app.Shop.seed(1, True)

@@ -26,7 +26,7 @@ _FORWARDED = (
     b"via",
 )
 _SET_BY_POLICY = frozenset({"access-control-allow-origin", "access-control-allow-credentials"})
-_NEVER_EXPOSED = re.compile("set-cookie|access-control-", re.IGNORECASE)
+_NEVER_EXPOSED = re.compile("set-cookie|access-control-|cache-control", re.IGNORECASE)
 _LOG_SECONDS = 60
 _LOGGED_ORIGINS = 10
 """Anyone can send preflights, so the log names at most this many origins in `_LOG_SECONDS`."""

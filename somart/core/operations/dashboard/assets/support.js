@@ -237,7 +237,7 @@ function confirmDeletion({ slot, key }, { effects, runs, run_count }) {
     !is_of_row && dim(" (it has the same id, but may belong to another slot)"));
   return ask(`Delete ${key} from ${slot}?`, "Delete row", "danger", h("ul", null, effects.map(effect)),
     runs.length > 0 && [
-      notice("warn", "These workflow runs will continue. To stop one, first abort it on the dashboard."),
+      notice("warn", "A row cannot be deleted while its workflow run is unfinished. First abort that on the dashboard."),
       h("ul", null, runs.map(run), run_count > runs.length && h("li", null, `and ${run_count - runs.length} more`)),
     ]);
 }
