@@ -200,6 +200,7 @@ def test_a_rejection_replaces_the_former_caller_of_a_stream(served):
 
 @pytest.mark.slow
 def test_under_an_asgi_server(served, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_DATA", str(tmp_path))
     monkeypatch.setenv("SECRET", "s" * 32)
     asgi = AsgiApp(served.spec)

@@ -23,6 +23,7 @@ cell Hall {
 def test_only_authenticated_clients_can_send(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_DATA", str(tmp_path / "data"))
     keys = tmp_path / "keys"
     shown, key = new_key("ann", ("guest",))
@@ -70,6 +71,7 @@ def test_only_authenticated_clients_can_send(
 
 @pytest.mark.parametrize(("annotation", "is_told"), [("[events(placed)]", True), ("", False)])
 def test_a_client_that_receives_events_is_told_of_a_gap(annotation, is_told, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_DATA", str(tmp_path))
     source = f"cell A {{ on ws(text: String) {annotation} {{ emit placed(text) }} }}"
     asgi, sent = AsgiApp(Served(source).spec), []

@@ -139,8 +139,9 @@ def test_the_docs_page_accepts_a_key_where_required(shop: Served) -> None:
 
 
 def test_the_command_line_may_omit_optional_parameters(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.chdir(tmp_path)
     file = tmp_path / "shop.cell"
     file.write_text(SHOP)
     (tmp_path / "soma.toml").write_text('[webhooks.github]\nsecret = "env:HOOK"\n')

@@ -64,6 +64,7 @@ def test_header_injection_is_rejected() -> None:
 def test_the_program_starts_with_the_first_request_if_no_server_starts_it(
     orders: ProgramSpec, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_DATA", str(tmp_path / "data"))
     application = AsgiApp(orders)
     sent: list[Any] = []
