@@ -62,13 +62,18 @@ def secret_stores(sequential: Program) -> list[SecretStore]:
 
 
 def _copies_of_slots(program: Program) -> Iterator[SecretStore]:
-    """Yield the jobs that take an encrypted slot's values to a cell that has no such slot."""
+    """Yield the jobs and reports that take an encrypted slot's values to a cell without one."""
     if not any(map(encrypted_parts, program.all_cells)):
         return
     for job in job_calls(program):
         is_plain = not (job.cancels or job.caller.is_test or encrypted_parts(job.caller.cell))
         if is_plain and (source := secret_flow(program).slot_in_job(job)):
             yield SecretStore(job.caller.cell, job.node, source)
+    effects = effects_of(program)
+    for report in effects.in_bodies(effects.graph.bodies, Effect.STREAM):
+        is_plain = not (report.body.is_test or encrypted_parts(report.body.cell))
+        if is_plain and (source := secret_flow(program).slot_in_values(report.args)):
+            yield SecretStore(report.body.cell, report.node, source)
 
 
 def _stores_near_runs(sequential: Program) -> list[SecretStore]:

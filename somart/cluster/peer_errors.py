@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ..core.bus.channel import LinkError
-from ..core.bus.operator_key import dial_as_operator
+from ..core.bus.operator_key import dial_with_key
 from ..core.operations.status.error_stats import TROUBLES
 from ..core.protocols.wire.cluster_config import ClusterConfig
 from ..core.protocols.wire.cluster_options import split_address
@@ -27,7 +27,7 @@ async def fetch_peer_errors(
 
     me = Hello("admin", "page")
     try:
-        channel = await dial_as_operator(address, me, protection, config, check_peer)
+        channel = await dial_with_key(address, me, protection, config, check_peer)
     except LinkError:
         return None
     responses: list[str] = []

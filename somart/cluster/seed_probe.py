@@ -12,7 +12,8 @@ from contextlib import suppress
 
 import trio
 
-from ..core.bus.channel import Channel, LinkError, dial
+from ..core.bus.channel import Channel, LinkError
+from ..core.bus.operator_key import dial_with_key
 from ..core.protocols.wire.cluster_config import ClusterConfig
 from ..core.protocols.wire.cluster_options import ClusterOptions, bus_address_for
 from ..core.protocols.wire.handshake import Hello
@@ -59,11 +60,11 @@ async def _connect(seed: str, protection: BusSecurity, config: ClusterConfig) ->
     """Connect to the bus of a seed, which may be an HTTP address. Raises LinkError."""
     me = Hello("status", "first seed")
     try:
-        return await dial(seed, me, protection, config, lambda _peer: None)
+        return await dial_with_key(seed, me, protection, config, lambda _peer: None)
     except LinkError as error:
         if not error.speaks_http or (bus := bus_address_for(seed)) is None:
             raise
-    return await dial(bus, me, protection, config, lambda _peer: None)
+    return await dial_with_key(bus, me, protection, config, lambda _peer: None)
 
 
 def _has_cluster(reply: Status) -> bool:

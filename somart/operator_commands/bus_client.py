@@ -128,7 +128,7 @@ async def _dial(address: str, role: Role, protection: BusSecurity) -> Channel | 
     Return None if the node has no bus; the port above it may then belong to another node.
     """
     from ..core.bus.channel import LinkError
-    from ..core.bus.operator_key import dial_as_operator
+    from ..core.bus.operator_key import dial_with_key
     from ..core.protocols.wire.cluster_config import ClusterConfig
     from ..core.protocols.wire.cluster_options import address_of, bus_address_for
     from ..core.protocols.wire.handshake import Hello
@@ -144,11 +144,11 @@ async def _dial(address: str, role: Role, protection: BusSecurity) -> Channel | 
         address = address_of(address)
     me, config = Hello(role, f"somac {role}"), ClusterConfig()
     try:
-        return await dial_as_operator(address, me, protection, config, lambda _peer: None)
+        return await dial_with_key(address, me, protection, config, lambda _peer: None)
     except LinkError as error:
         above = bus_address_for(address)
         if not error.speaks_http or above is None:
             raise
     if takes_http_commands(address):
         return None
-    return await dial_as_operator(above, me, protection, config, lambda _peer: None)
+    return await dial_with_key(above, me, protection, config, lambda _peer: None)

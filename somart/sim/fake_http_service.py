@@ -9,18 +9,22 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
+from pathlib import Path
 from random import Random
+from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
 import trio
 
 from ..core import std
+from ..core.context.access_checks import assigned
 from ..core.errors import SomaError
 from ..core.executor.python import handler_call
 from ..core.executor.python.function_loader import call_function
 from ..core.model.http_options import STREAM_OPTIONS
 from ..core.node.doubles import CONNECTIONS
+from ..core.std.files import SCRATCH_FOLDER
 from ..core.values import Value, text
 
 SILENT, REFUSING, FORGETFUL = 0.03, 0.15, 0.15
@@ -91,22 +95,21 @@ class FakeHttpService:
     def intercept_calls(self) -> Iterator[None]:
         """Route `http_get`, `http_post` and `http_request` to this service within the block.
 
-        Files are not written, connections fail, and so do Python functions that are not `pure`.
+        Files go to a temporary folder. Connections fail, as do Python functions unless `pure`.
         """
         builtins: dict[str, Any] = {
             "http_get": self.request,
             "http_post": self.request,
             "http_request": self.any_request,
-            "write_file": _skip_write,
-            "write_csv": _skip_write,
             **{name: partial(_refuse_connection, name) for name in CONNECTIONS},
         }
-        with patch.multiple(std, **builtins), patch.object(handler_call, "asking", _call_inline):
+        with (
+            patch.multiple(std, **builtins),
+            patch.object(handler_call, "asking", _call_inline),
+            TemporaryDirectory(prefix="soma-simulation-") as folder,
+            assigned(SCRATCH_FOLDER, Path(folder)),
+        ):
             yield
-
-
-def _skip_write(*_: Value) -> Value:
-    return True
 
 
 async def _refuse_connection(builtin: str, *_: Value) -> Value:

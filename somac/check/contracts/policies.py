@@ -96,7 +96,7 @@ def _machines(cell: n.Cell, policies: list[RowPolicy]) -> Problems:
     for machine in sections(cell, n.Machine):
         names = {prop.name for prop in machine.properties}
         must_follow = ROWS in names or (policies and PUBLIC not in names)
-        must_follow = must_follow and not has_public_rows(cell, machine)
+        must_follow = must_follow and not has_public_rows(cell, machine, bool(policies))
         if must_follow and followed_slot(cell, machine) not in keyed:
             yield (
                 f"state machine '{machine.name}' names no Map slot whose policies it follows",

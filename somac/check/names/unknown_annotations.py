@@ -42,14 +42,14 @@ OF_PYTHON = annotations_of(Target.PYTHON)
 def check_annotations(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """Check the annotations of state machines, and then those of handlers."""
     for machine in sections(cell, n.Machine):
-        may_have_rows = policies_of(context.program) or has_public_rows(cell, machine)
+        may_have_rows = policies_of(context.program) or has_public_rows(cell, machine, False)
         usable = [name for name in annotations_of(Target.MACHINE) if name != ROWS or may_have_rows]
         owner = f"state machine '{machine.name}'"
         for prop in machine.properties:
             if prop.name not in usable:
                 fix = annotation_fix(prop.name, Target.MACHINE)
                 if prop.name == ROWS:
-                    fix = f"declare a policy for that slot, or remove `{ROWS}`"
+                    fix = f"name a Map slot of this cell with single keys, or remove `{ROWS}`"
                 yield _unused_annotation(prop.name, usable, owner, prop, fix)
             elif prop.name == "max_instances" and (problem := wrong_value(prop, machine.name)):
                 yield problem

@@ -93,11 +93,12 @@ def is_protected(cell: n.Cell, slot: str) -> bool:
     return any(policy.slot == slot for policy in sections(cell, n.Policy))
 
 
-def has_public_rows(cell: n.Cell, machine: n.Machine) -> bool:
-    """Return whether a machine is `[public, rows(slot)]`, for which the slot needs no policy."""
+def has_public_rows(cell: n.Cell, machine: n.Machine, has_policies: bool) -> bool:
+    """Return whether a machine has `rows(slot)` and is unprotected, so the slot needs no policy."""
     slot = _slot_of_ids(cell, machine)
     has_plain_keys = slot is not None and slot.type.name != "List" and not tuple_key(slot)
-    return has_plain_keys and any(prop.name == PUBLIC for prop in machine.properties)
+    is_public = not has_policies or any(prop.name == PUBLIC for prop in machine.properties)
+    return has_plain_keys and is_public
 
 
 def _slot_of_ids(cell: n.Cell, machine: n.Machine) -> n.Slot | None:

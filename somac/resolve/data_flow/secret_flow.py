@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
@@ -55,7 +55,13 @@ class SecretFlow(ValueFlow):
     def slot_in_job(self, job: JobCall) -> str:
         """Return an encrypted slot whose values a job's arguments or result may contain, or ""."""
         error = job.callee and error_of(job.callee)  # the runtime conceals that
-        sources = (self._sources.get(part) for part in self._stored_in(job) if part != error)
+        return self._slot_in(part for part in self._stored_in(job) if part != error)
+
+    def slot_in_values(self, nodes: Iterable[n.Node]) -> str:
+        return self._slot_in(map(id, nodes))
+
+    def _slot_in(self, vertices: Iterable[Hashable]) -> str:
+        sources = (self._sources.get(vertex, "") for vertex in vertices)
         return next((source for source in sources if source in self._of_slots), "")
 
     def _spread(self) -> None:

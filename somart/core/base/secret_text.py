@@ -23,6 +23,7 @@ _SECRET_FIELD = lazy_pattern(
 _CREDENTIAL_NAME = lazy_pattern(
     r"(?:^|pw|key|reset|code|link)_?(?:hash(?:es)?$|hashed)|^pw$|totp"
     r"|(?:private|signing|access|encryption)_?key|(?:recovery|backup|reset)_?code"
+    r"|(?<![a-z])jwt|credential|session_?key|(?-i:[a-z](?:Pin|Pwd|Otp|Cvc|Cvv))$"
     r"|api-key|^(?:proxy-)?authorization$|^(?:set-)?cookies?$",
     re.IGNORECASE,
 )
@@ -36,6 +37,10 @@ _NAMED_STRING = lazy_pattern(
     r'(?:(?<=\[)(?:String\()?"[^\]]*+|"(?>[^"\\]|\\.)*+"?)'
 )
 """Matches `"name": "…"`, `name: ["…"`, and `name("…"`, also if the message ends within them."""
+_PRINTED_VALUE = lazy_pattern(
+    r'(?<![\w?&#/-])([\w-]++)(\\?"?(?:=|: ?+))(?=(\{[^{}]*+\}|\\"[^\\]*+|[^\s"{\[,;&]++))'
+)
+"""Matches the start of `name=…`, `name: …`, `"name": {…}` and `\\"name\\": \\"…`, outside a URL."""
 _URL_PASSWORD = lazy_pattern(r"(://[^\s/:@]*+:)[^\s/@]++@")
 
 
@@ -76,3 +81,16 @@ def mask_text(text: str, secrets: Iterable[str] = ()) -> str:
 def _mask_if_secret(named: re.Match[str]) -> str:
     name, separator = named.groups()
     return f'{name}{separator}"{MASK}"' if is_secret_name(name) else named[0]
+
+
+def mask_printed(text: str) -> str:
+    """Return what a program prints without the values that follow a secret's name.
+
+    The runtime's own messages would lose words by this, as in "password: a value is required".
+    """
+    parts, end = [], 0
+    for named in _PRINTED_VALUE.finditer(text):
+        if named.start() >= end and is_secret_name(named[1]):
+            parts += text[end : named.start(3)], MASK
+            end = named.end(3)
+    return mask_text("".join([*parts, text[end:]]))

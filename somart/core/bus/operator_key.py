@@ -1,7 +1,7 @@
 """Admits to an unprotected bus only the local users who can read the node's data directory.
 
-The node rejects an operator's first connection, and names a file in that directory. The operator
-connects again with a proof of the file's content.
+The node rejects the first connection of an operator or a member, and names a file in that
+directory. The peer connects again with a proof of the file's content.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class OperatorKey:
         write_atomic(self._file, secrets.token_bytes(_KEY_BYTES))
 
     def rejection(self, peer: Hello, port: int) -> str | None:
-        """Return why an operator who has connected to `port` is rejected, or None."""
+        """Return why a peer that has connected to `port` is rejected, or None."""
         try:
             if not self._file.exists():
                 make_folder(self._file.parent)
@@ -58,7 +58,7 @@ class OperatorKey:
         return f"{KEY_FILE} is valid only on the node's own machine and port: {_USE_SECRET}"
 
 
-async def dial_as_operator(
+async def dial_with_key(
     address: str, me: Hello, protection: BusSecurity, config: ClusterConfig, judge: Judge
 ) -> Channel:
     """Do what `dial` does, and prove the node's key if it wants that. Raises LinkError."""
@@ -73,7 +73,7 @@ async def dial_as_operator(
         proof = _proof(Path(os.fsdecode(unquote_to_bytes(named))), port)
     except OSError as error:
         raise LinkError(
-            f"cannot read {named!r} ({error.strerror}): run the command on the node's machine as "
+            f"cannot read {named!r} ({error.strerror}): run this on the node's machine as "
             f"the owner of its data directory, or {_USE_SECRET}"
         ) from None
     return await dial(address, replace(me, key_proof=proof), protection, config, judge)

@@ -43,11 +43,10 @@ from .channel import (
     CertificateError,
     Channel,
     LinkError,
-    dial,
     innermost_error,
     perform_handshake,
 )
-from .operator_key import OperatorKey
+from .operator_key import OperatorKey, dial_with_key
 from .program_fingerprint import ITSELF, peer_rejection_reason
 from .program_links import Links
 
@@ -114,7 +113,7 @@ class Bus:
     Without `core` it serves only program links and watchers. `cluster_identity` rejects nodes of
     other clusters. `concealed` selects the tables whose values `bus tail` must hide, `status`
     returns the JSON for `cluster status`, `backup` returns the chunks of a backup, and `fault` logs
-    an internal error. Operators need the `operator_key`, if there is one.
+    an internal error. Operators and members need the `operator_key`, if there is one.
     """
 
     def __init__(
@@ -325,7 +324,7 @@ class Bus:
                     dials=False,
                 )
         except LinkError as error:
-            if not error.key_file:  # every operator's command begins with that rejection
+            if not error.key_file:  # every command and member begins with that rejection
                 self._log_rejection(host, str(error))
         except Exception as error:  # an internal error must only affect this connection
             self._fault(innermost_error(error))
@@ -351,8 +350,9 @@ class Bus:
         """Return why an authenticated peer is rejected, or None to accept it."""
         if self._authenticated >= self._config.links:
             return "too many links"
-        if peer.role == "node":
-            return self._validate_peer(peer)
+        if peer.role == "node":  # a member gets all data, and takes the commands of its own user
+            reason = self._operator_key and self._operator_key.rejection(peer, port)
+            return reason or self._validate_peer(peer)
         if peer.role == "link":
             if self._links is None:
                 return "this node does not accept links"
@@ -594,7 +594,7 @@ class Bus:
 
     async def _dial(self, target: str, address: str) -> Channel:
         """Dial `target`: `address` itself, or its bus address if it is an HTTP port."""
-        return await dial(
+        return await dial_with_key(
             target,
             self._hello_for(address),
             self._protection,

@@ -278,7 +278,7 @@ class RunningJob:
         may_quote_secrets = rules.encrypted or rules.has_run_secrets
         error = SomaError(without_values(message) if may_quote_secrets else message)
         error.status = declined_status(why)
-        error.secrets = secrets_in(named_arguments(self._app, job))
+        error.secrets = secrets_in(named_arguments(self._app, job), job.has_secrets)
         error.mask()
         return error
 

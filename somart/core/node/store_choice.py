@@ -79,7 +79,9 @@ def choose_store(
     if data is None:
         _reject_abandoned_data(spec, choice.data)
     if url is not None:
-        _reject_second_store(choice, has_local, data is not None, database is not None)
+        is_elsewhere = choice.data not in (Path(DEFAULT_DATA), _default_directory(spec).absolute())
+        is_named = data is not None or (bool(named) and is_elsewhere)
+        _reject_second_store(choice, has_local, is_named, database is not None)
     return choice
 
 
@@ -94,7 +96,8 @@ def load_variables(spec: ProgramSpec | None) -> Mapping[str, str]:
     The file's `SOMA_` variables that concern the whole process are added to its environment.
     """
     file = read_env_file(spec)
-    stated = {name: value for name, value in file.variables.items() if value}
+    # An empty URL counts, because it may be an `${OTHER}` that is unset.
+    stated = {name: value for name, value in file.variables.items() if value or name == VARIABLE}
     for name, value in stated.items():
         if name in _PATH_VARIABLES:  # or the store would depend on the working directory
             stated[name] = str(file.path.parent / value)
@@ -156,7 +159,8 @@ def _reject_abandoned_data(spec: ProgramSpec, folder: Path) -> None:
     former = Path(DEFAULT_DATA)
     if not former.is_dir() or former.resolve() == folder.resolve():
         return
-    if DATA_VARIABLE in os.environ and not spec.project:  # an ASGI server has always read it
+    # An ASGI server has always read the variable, and a directory with data was chosen before.
+    if DATA_VARIABLE in os.environ and (not spec.project or _filled_tables(folder) != set()):
         return
     tables = _filled_tables(former)
     cells = {cell.soma_path for cell in spec.live}

@@ -16,7 +16,7 @@ from typing import Any, TextIO
 from ..base.error_tracking import NODE
 from ..base.exception_summary import stand_in, summarize
 from ..base.log_escaping import printable
-from ..base.secret_text import mask_text
+from ..base.secret_text import mask_printed, mask_text
 from ..base.url_credentials import without_secret_parameters, without_url_paths
 from ..context import trace_context
 from ..context.call_context import CAUSE, ENTITY, CallContext
@@ -249,7 +249,7 @@ class HandlerStdout:
 
     def write(self, text: str) -> int:
         try:
-            written = self._stream.write(mask_text(text))
+            written = self._stream.write(mask_printed(text))
             self._stream.flush()  # a file or a pipe would get the line only when its buffer is full
         except (OSError, ValueError):
             return len(text)

@@ -7,8 +7,10 @@ leaves its folder is a rejection.
 from __future__ import annotations
 
 import re
+from contextvars import ContextVar
 from pathlib import Path
 
+from ..base.key_digest import key_digest
 from ..base.text_decoding import TextDecodingError, codec_name, decode_text
 from ..context.external_effects import begin_effect
 from ..errors import type_error
@@ -28,6 +30,10 @@ _PARENT = re.compile(r"(^|[/\\])\.\. *([/\\]|\Z)")
 """Windows also separates by backslashes, and ignores the spaces after a name."""
 
 
+SCRATCH_FOLDER: ContextVar[Path | None] = ContextVar("somart_scratch_folder", default=None)
+"""Set by a simulation. Files are written there, and then read from there."""
+
+
 def literal_path(path: str) -> Value:
     """Mark a path that the program spells out in full, and which `confined` therefore accepts."""
     return Path(path)
@@ -40,12 +46,22 @@ def confined(path: Value, usage: str) -> Path:
     So that may stand only at the start, and `soma check` keeps clients from choosing the start.
     """
     if isinstance(path, Path):
-        return path
+        return _latest(path)
     if type(path) is not str:
         raise type_error(usage)
     if _PARENT.search(_LEADING_PARENTS.sub("", path, count=1)):
         raise rejected(400, "the name of a file must not leave its folder with '..'")
-    return Path(path)
+    return _latest(Path(path))
+
+
+def _latest(path: Path) -> Path:
+    copy = _destination(path)
+    return copy if copy != path and copy.exists() else path
+
+
+def _destination(path: Path) -> Path:
+    folder = SCRATCH_FOLDER.get()
+    return path if folder is None or path.parent == folder else folder / key_digest(str(path))
 
 
 def os_message(error: OSError | ValueError) -> str:
@@ -93,7 +109,7 @@ def file_encoding(name: Value) -> str | None:
 
 def _write(path: Path, content: str | bytes) -> bool | Row:
     try:
-        path.write_bytes(content if isinstance(content, bytes) else content.encode())
+        _destination(path).write_bytes(content if isinstance(content, bytes) else content.encode())
     except (OSError, ValueError) as error:
         return _failure(error)
     return True

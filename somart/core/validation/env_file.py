@@ -37,11 +37,24 @@ def read_env_file(spec: ProgramSpec | None, testing: bool = False) -> EnvFile:
     if named := environment.get(FILE_VARIABLE):
         return EnvFile(Path(named), _parse(Path(named), environment))
     folders = (spec.modules, spec.project) if spec else (_enclosing_project(),)
-    for folder in (*folders, ""):
-        path = Path(folder, TEST_FILE if testing else FILE)
-        if os.path.exists(path) and not path.is_dir():  # a virtual environment may be named `.env`
-            return EnvFile(path, _parse(path, environment))
-    return EnvFile(path, {})
+    paths = [Path(folder, TEST_FILE if testing else FILE) for folder in (*folders, "")]
+    path = next(filter(_is_file, paths), paths[-1])
+    if spec and not testing and spec.project and path.parent != Path(spec.project):
+        _reject_hidden_variables(Path(spec.project, FILE), path)
+    return EnvFile(path, _parse(path, environment) if _is_file(path) else {})
+
+
+def _is_file(path: Path) -> bool:
+    return os.path.exists(path) and not path.is_dir()  # a virtual environment may be named `.env`
+
+
+def _reject_hidden_variables(of_project: Path, chosen: Path) -> None:
+    """Raise SomaError if the commands that run no program would find other `SOMA_` variables."""
+    if not _is_file(of_project) or of_project.samefile(chosen):
+        return
+    for name in _parse(of_project, os.environ):
+        if name.startswith("SOMA_"):
+            raise SomaError(f"'{chosen}' hides {name} of '{of_project}': keep only the second file")
 
 
 def _enclosing_project() -> str:

@@ -19,6 +19,8 @@ _SECRET_NUMBER = lazy_pattern(
     r"(?:^|_)(?:pin|otp|cvc|cvv|passcode|password|secret|token)$", re.IGNORECASE
 )
 """Other numbers with a secret's name, such as `max_tokens`, are counts."""
+_PINS = range(1_000, 10**18)
+"""A shorter number in a message is more likely a status."""
 
 
 def mask(
@@ -58,20 +60,26 @@ def _mask_string(string: str) -> str:
         return string if hidden == parsed else to_json(hidden)
     if PASSWORD_HASH.search(string):
         return MASK
-    return mask_text(without_secret_parameters(string, MASK))
+    as_query = without_secret_parameters(f"?{string}", MASK)  # it may be an encoded form
+    return mask_text(as_query[1:])
 
 
-def secrets_in(variables: Iterable[tuple[str, Value]]) -> list[str]:
-    """Return the Strings that their names make secret, so that a message can be rid of them."""
+def secrets_in(variables: Iterable[tuple[str, Value]], are_secret: bool = False) -> list[str]:
+    """Return the texts of the secrets among variables, so that a message can be rid of them.
+
+    Their names decide, unless they all `are_secret`, because they may come from an encrypted slot.
+    """
     secrets = []
-    pending = [(is_secret_name(name), value) for name, value in variables]
-    for is_secret, value in islice(pending, limits.SECRET_SEARCH_VALUES):  # it grows meanwhile
+    pending = [(name, are_secret or is_secret_name(name), value) for name, value in variables]
+    for name, is_secret, value in islice(pending, limits.SECRET_SEARCH_VALUES):  # it grows
         parts = value.payload if type(value) is Variant else value
         if type(parts) is dict:
             fields = islice(parts.items(), limits.SECRET_SEARCH_VALUES)
-            pending += [(is_secret or is_secret_name(str(name)), item) for name, item in fields]
+            pending += [(str(key), is_secret or is_secret_name(str(key)), x) for key, x in fields]
         elif type(parts) is list:
-            pending += [(is_secret, item) for item in parts[: limits.SECRET_SEARCH_VALUES]]
+            pending += [(name, is_secret, item) for item in parts[: limits.SECRET_SEARCH_VALUES]]
         elif is_secret and type(value) is str and len(value) >= limits.SHORTEST_SECRET:
             secrets.append(value)
+        elif type(value) is int and value in _PINS and _SECRET_NUMBER.search(name):
+            secrets.append(str(value))
     return sorted(secrets, key=len, reverse=True)  # one may contain another

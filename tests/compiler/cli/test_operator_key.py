@@ -37,7 +37,7 @@ def test_the_owner_needs_no_option_and_no_home(node, bus, tmp_path):
     assert "rejected" not in node.log
 
 
-@pytest.mark.parametrize("role", ["admin", "status", "tail"])
+@pytest.mark.parametrize("role", ["admin", "status", "tail", "node"])
 @pytest.mark.parametrize("proof", ["", "0" * 64, "of another port"])
 def test_a_client_without_the_key_is_rejected(node, bus, role, proof):
     if proof == "of another port":

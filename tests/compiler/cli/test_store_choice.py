@@ -129,6 +129,24 @@ def test_two_stores_are_an_error(project, line, in_file):
     assert bump("--data", "copy") == 2
 
 
+def test_a_directory_in_the_variable_is_a_second_store_too():
+    os.environ |= {"SOMA_DATABASE_URL": CLOSED, "SOMA_DATA": "trial"}
+    assert "two stores are given" in refusal("run", "bump")
+
+
+def test_an_empty_url_in_the_env_file_needs_a_named_directory(project):
+    (project / ".env").write_text("SOMA_DATABASE_URL=${PRODUCTION}")
+    assert "set but empty" in refusal("run", "bump")
+
+
+def test_an_env_file_beside_the_entry_does_not_hide_the_projects_store(project):
+    (project / "soma.toml").write_text('[package]\nname = "app"\nentry = "lib/app.cell"\n')
+    (project / "main.cell").rename(project / "lib" / "app.cell")
+    (project / ".env").write_text(f"SOMA_DATABASE_URL={CLOSED}")
+    (project / "lib" / ".env").write_text("REGION=north")
+    assert "hides SOMA_DATABASE_URL" in refusal("run", "bump")
+
+
 def test_python_chooses_its_store_as_a_node_does():
     spec = compile_text(COUNTER)
     os.environ["SOMA_DATABASE_URL"] = CLOSED

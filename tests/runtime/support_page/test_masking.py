@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from somart.core.base.secret_text import MASK, mask_text
+from somart.core.base.secret_text import MASK, mask_printed, mask_text
 from somart.core.http.routes.secret_paths import SecretPaths
-from somart.core.values.masking import mask
+from somart.core.values.masking import mask, secrets_in
 from tests.support.work import hang_guard
 
 
@@ -27,6 +27,9 @@ def test_a_secret_field_is_masked_at_every_depth(value, shown):
     ("name", "value", "shown"),
     [
         ("pin", 1234, MASK),
+        ("userPin", "1234", MASK),
+        ("spin", "1234", "1234"),
+        ("form", "password=abc&name=ann", f"password={MASK}&name=ann"),
         ("max_tokens", 1234, 1234),
         ("headers", {"Cookie": "a=1", "Accept": "*/*"}, {"Cookie": MASK, "Accept": "*/*"}),
         ("link", "https://h/reset?token=abc&a=1", f"https://h/reset?token={MASK}&a=1"),
@@ -82,3 +85,27 @@ def test_path_parameters_with_a_secret_name_are_hidden(path, shown):
     paths = "/links/{token} /links/new /users/{id}/keys/{api_key}.json /vault/{...secret}"
     by_name = SimpleNamespace(route=None, name="login", params=("user", "password"))
     assert SecretPaths([*map(route, paths.split()), by_name]).shown(path) == shown
+
+
+@pytest.mark.parametrize(
+    "printed",
+    [
+        "ann: password=abc",
+        "password: abc, name: ann",
+        r'{"user": "ann", "cookies": {"id": "abc"}, "body": "{\"password\": \"abc\"}"}',
+    ],
+)
+def test_a_printed_value_is_masked_by_the_name_before_it(printed):
+    assert "ann" in mask_printed(printed)
+    assert "abc" not in mask_printed(printed)
+
+
+def test_a_printed_link_stays_usable():
+    link = "Mail to ann: http://localhost:8080/reset?token=abc"
+    assert mask_printed(link) == link
+
+
+def test_the_secrets_of_a_failed_call_include_pins_and_what_may_be_encrypted():
+    variables = [("form", {"pin": 4711, "count": 4712}), ("card", "4242-4242")]
+    assert secrets_in(variables) == ["4711"]
+    assert secrets_in(variables, are_secret=True) == ["4242-4242", "4711"]

@@ -72,6 +72,10 @@ cell Billing {
     STRONG
     on retry() [POST "/card/foreign", public] { later collect(Vault.card()) [in 1d] }
     on collect(card: String) { len(card) }
+    on tell() [POST "/card/progress", public] { later report() }
+    on report() [outside] { progress("card", Vault.card()) }
+    on decline() [POST "/card/declined", public] { later refuse(Vault.card()) [tries 1] }
+    on refuse(card: String) { fail(500, "declined {card}") }
 }
 cell Notes {
     memory { notes: Map<String, String> [encrypted] }
@@ -135,7 +139,7 @@ def send_masked_values(node):
 def send_sealed_values(node, listener):
     """Each secret is the card for one step, so that a finding names the step that has leaked."""
     post(node, "/note", {"note": marked("sealednote")})
-    for step in "job", "run", "foreign":
+    for step in "job", "run", "foreign", "progress", "declined":
         post(node, "/card", {"card": marked(f"sealed{step}")})
         post(node, f"/card/{step}")
     post(node, "/card", {"card": marked("sealedresponse")})

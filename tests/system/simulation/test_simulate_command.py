@@ -200,14 +200,15 @@ def test_a_simulation_writes_no_file_and_opens_no_connection(tmp_path, monkeypat
             on save(id: Int) [effects] {{
                 write_file("note.txt", "text")?
                 write_csv("rows.csv", [{{ id }}])?
-                saved.set(id, true)
+                fail(409, "read {{read_file("note.txt")}} again")
             }}
+            on mark(id: Int) {{ saved.set(id, true) }}
             on connect() [effects] {{ link("127.0.0.1:{listener.getsockname()[1]}") }}
         }}""")
         words = ["--nodes", "3", "--minutes", "1", "--calls", "20", "--faults", "none", "--trace"]
         assert run_command(["simulate", "app.cell", *words]) == 0
         trace = capsys.readouterr().out
-        assert "save(" in trace
+        assert "read text again" in trace
         assert "`link` opens no connection in a simulation" in trace
         with pytest.raises(BlockingIOError):
             listener.accept()

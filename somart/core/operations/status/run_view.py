@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ...base import limits
-from ...base.secret_text import MASK
+from ...base.secret_text import MASK, mask_text
 from ...executor.concealment import shown_error
 from ...executor.workflow_jobs import failing_jobs, is_retryable
 from ...model.workflow_spec import ABORTING, UNTIL, WorkflowSpec, in_steps, is_generated
 from ...txn.outbox.job_outbox import Job
 from ...values.json_codec import to_json
-from ...values.masking import mask
+from ...values.masking import mask, secrets_in
 
 if TYPE_CHECKING:
     from ...executor.app import App
@@ -35,7 +34,11 @@ async def describe_run(
     is_parked = any(is_retryable(app, job) for job in jobs)
     is_encrypted = getattr(cell, cell.soma_slots[workflow.runs].attribute).rules.encrypted
     is_hidden = is_encrypted or bool(workflow.secret)
-    public = partial(shown_error, app.outboxes[cell])
+    secrets = secrets_in(row.items())  # a step may have got one under another name
+
+    def public(error: str) -> str:
+        return mask_text(shown_error(app.outboxes[cell], error), secrets)
+
     names = [name for name in step.variables if not name.startswith("_")] if step else []
     actions = []
     if is_parked:

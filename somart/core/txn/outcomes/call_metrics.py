@@ -258,7 +258,8 @@ class CallMetrics:
 
     def _record_failure(self, cause: CallContext, tally: HandlerMetrics, error: SomaError) -> None:
         name, rejection = HandlerName(cause.cell, cause.handler), is_rejection(error)
-        error.secrets = error.secrets or secrets_in(variables(error, self._source_map))
+        if not error.secrets:
+            error.secrets = secrets_in(variables(error, self._source_map), cause.has_secrets)
         if not rejection:  # the message of a rejection is the program's response
             error.mask()
         if (attempt := ATTEMPT.get()) is not None and attempt.endpoint_failed:
