@@ -8,7 +8,7 @@ from somart.core.model import read_plan as r
 
 from ..frontend.catalogue.builtins import ROW_STREAMS, Effect
 from ..frontend.declarations.identity_handlers import SESSION_ROLES, identity_handlers
-from ..frontend.program import Program
+from ..frontend.program import Program, per_program
 from ..resolve.annotations.scale_settings import is_shared, is_shared_slot
 from ..resolve.annotations.slot_annotations import slot_annotations
 from ..resolve.code.bodies import Body, handler_body
@@ -46,6 +46,7 @@ def read_plan(program: Program, body: Body) -> r.Terms | str:
     return terms or ""
 
 
+@per_program
 def roles_handler(program: Program) -> Body | None:
     """Return the `[session_roles]` handler, which runs in the transaction of each request."""
     handlers = identity_handlers(program, SESSION_ROLES)

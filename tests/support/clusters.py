@@ -65,6 +65,8 @@ class ClusterNode(Node):
     """Options passed on every start."""
     patience: float = 10
     """The response timeout in seconds."""
+    has_local_data: bool = False
+    """Whether it needs its directory beside a database too."""
     process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -83,7 +85,7 @@ class ClusterNode(Node):
         """Starts the process, and does not wait for it."""
         self.folder.mkdir(parents=True, exist_ok=True)
         words = ["-p", str(self.port), "--node-id", self.name]
-        if "SOMA_DATABASE_URL" not in self.environment:
+        if self.has_local_data or "SOMA_DATABASE_URL" not in self.environment:
             words += ["--data", str(self.data)]
         command = [sys.executable, "-m", PACKAGE, *words, "--quiet"]
         command += [*self.options, *options]
@@ -124,6 +126,7 @@ class Cluster:
     package: Path
     folder: Path
     nodes: list[ClusterNode] = field(default_factory=list)
+    has_local_data: bool = False
 
     def __enter__(self) -> Cluster:
         return self
@@ -139,6 +142,7 @@ class Cluster:
         name = settings.pop("name", f"n{len(self.nodes) + 1}")
         port = settings.pop("port", None) or free_port()
         node = ClusterNode(self.package, self.folder / name, name, port, **settings)
+        node.has_local_data = self.has_local_data
         self.nodes.append(node)
         return node
 

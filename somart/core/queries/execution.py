@@ -247,8 +247,8 @@ class Execution:
         has_keys = route.searches_one_range and not self._is_fallback
         if has_keys or (route.searches and not is_fetched):
             return await self._search(route, ranges)
-        if self._lists_keys(ranges):  # a row may have changed since its key was listed
-            ranges = ranges._replace(exact=False)
+        if self.pause is not None and self._lists_keys(ranges):
+            ranges = ranges._replace(exact=False)  # a row may change after its key was listed
         only_counts = plan.goal in ("count", "exists")
         stream = await self._rows(route, ranges, values=not (only_counts and ranges.exact))
         filters = [] if ranges.exact else self._filters()
@@ -265,13 +265,7 @@ class Execution:
 
     def _lists_keys(self, ranges: Ranges) -> bool:
         """Return whether updates between the pages could make a cursor miss or repeat a row."""
-        return self.pause is not None and not self._table.log and can_rows_move(ranges.parts)
-
-    def _cursor(self, route: PreparedRoute, ranges: Ranges, has_values: bool) -> Cursor:
-        if not self._lists_keys(ranges):
-            return route.cursor(ranges, has_values)
-        keys = route.cursor(ranges, values=False)
-        return cast("Cursor", ListedCursor(CURRENT.get(), self._table, keys))
+        return not self._table.log and can_rows_move(ranges.parts)
 
     def _is_untyped(self) -> bool:
         columns = (column for clause in self._plan.clauses for column, _ in clause)
@@ -295,7 +289,11 @@ class Execution:
             if is_plain and self.pause is None:
                 return self._beside_joins(self._local_scan(), ranges)
         has_values = values or bool(policy and policy.needs_values())
-        cursor = self._cursor(route, ranges, has_values)
+        if self.pause is not None and self._lists_keys(ranges):
+            keys = route.cursor(ranges, values=False)
+            cursor = cast("Cursor", ListedCursor(CURRENT.get(), self._table, keys))
+        else:
+            cursor = route.cursor(ranges, has_values)
         next_rows: ReadRows
         if self.caller_race and self.pause is None:
             # Where a range is read whole, no short page can show that most rows are hidden.

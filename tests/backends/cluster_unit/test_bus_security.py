@@ -342,12 +342,14 @@ def test_only_this_machine_may_watch_an_unprotected_bus() -> None:
         async with running_bus(Memo()) as open_bus:
             judge = open_bus.bus._judge
             reason = "only local clients may watch a bus that has neither a secret nor TLS"
-            assert judge(hello(role="tail"), "10.1.2.3") == reason
-            assert judge(hello(role="tail"), "127.0.0.1") is None
-            assert judge(hello(role="admin"), "10.1.2.3") == reason.replace("watch", "administer")
-            assert judge(hello(role="admin"), "127.0.0.1") == "not a cluster node"
+            assert judge(hello(role="tail"), "10.1.2.3", 1) == reason
+            assert judge(hello(role="tail"), "127.0.0.1", 1) is None
+            assert judge(hello(role="admin"), "10.1.2.3", 1) == reason.replace(
+                "watch", "administer"
+            )
+            assert judge(hello(role="admin"), "127.0.0.1", 1) == "not a cluster node"
         async with running_bus(Memo(), secret=SECRET) as closed_bus:
-            assert closed_bus.bus._judge(hello(role="tail"), "10.1.2.3") is None
+            assert closed_bus.bus._judge(hello(role="tail"), "10.1.2.3", 1) is None
 
     run(test)
 

@@ -155,6 +155,7 @@ def test_every_value_of_the_recording_opens_through_its_backup(
         shutil.copy(key, data)
     if url:
         call_soma("restore", BACKUP, "--database", url, *with_key).check()
+        (data / "local-only").touch()
     with serve("a", url, "--data", str(data), *with_key) as node:
         assert observed(node.wait_ready(), expected["cookies"]) == expected["shared"]
         assert [node.get("/draft"), node.get("/visits")] == expected["local"]["n1"]

@@ -289,6 +289,7 @@ def test_a_move_to_postgres_keeps_local_slots_on_one_node(
     assert "Shop.mine (1 rows)" in warning
     assert PASSWORD not in said.out
     assert not query(database_url, "select from soma.tables where name like 'Shop.mine%'")
+    (tmp_path / "n1" / "data" / "local-only").touch()
     source = LOCAL.replace("SCALE", SCALES["strong"] + " on own() { mine.keys }")
     with Cluster(build(source, tmp_path / "program", MANIFEST), tmp_path) as cluster:
         node = started(cluster, "--database", database_url, "--key-file", embedded / "soma.key")

@@ -82,7 +82,7 @@ def site(package, tmp_path_factory):
     with (
         PostgresServer(max_connections="40") as server,
         Proxy(server.port) as proxy,
-        Cluster(package, tmp_path_factory.mktemp("site")) as cluster,
+        Cluster(package, tmp_path_factory.mktemp("site"), has_local_data=True) as cluster,
     ):
         url = server.create_database()
         name = database_name(url)
@@ -185,7 +185,7 @@ ONLY_IN_SOAK = (other_password, unreachable)
 
 def start_up_error(package, folder, url):
     """Return the log of a node that must fail to start."""
-    with Cluster(package, folder) as cluster:
+    with Cluster(package, folder, has_local_data=True) as cluster:
         node = cluster.add(environment={VARIABLE: url})
         node.start()
         assert node.process.wait(60) == 1
@@ -216,7 +216,7 @@ def test_an_outage_is_reported_and_ends_without_a_restart(site, package, tmp_pat
             log = start_up_error(package, tmp_path, url)
             assert re.search(f"error: .*({OUTAGES[outage]})", log)
         else:
-            with Cluster(package, tmp_path) as cluster:
+            with Cluster(package, tmp_path, has_local_data=True) as cluster:
                 starting = cluster.add(environment={VARIABLE: url})
                 starting.start()
                 starting.wait_for_log(f"(waiting|warning).*({OUTAGES[outage]})")
@@ -321,7 +321,7 @@ def test_a_node_that_dies_in_a_commit_keeps_local_memory_in_step(site, key, appl
 
 
 def test_commits_lost_in_a_failover_are_reported_and_their_ids_not_reused(package, tmp_path):
-    with PostgresServer() as primary, Cluster(package, tmp_path) as cluster:
+    with PostgresServer() as primary, Cluster(package, tmp_path, has_local_data=True) as cluster:
         url = primary.create_database()
         writer, other = (cluster.add(environment={VARIABLE: url}) for _ in range(2))
         for node in (writer, other):

@@ -95,7 +95,8 @@ def test_errors_of_encrypted_programs_are_not_shared(tmp_path, postgres_server, 
         assert "swordfish" not in report()
 
 
-def test_startup_errors_are_plain(storefront, database_url, monkeypatch):
+def test_startup_errors_are_plain(storefront, database_url, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
     with pytest.raises(SomaError, match=r"^the database .* is unavailable") as raised:
         open_app(storefront, None, database=url_of("nothing", free_port()))
     assert PASSWORD not in str(raised.value)
