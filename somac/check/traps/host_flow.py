@@ -1,22 +1,19 @@
-"""Where the host in a URL, or the folder in a path, comes from within one call."""
+"""Where the host in a URL comes from within one call."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, supplied_names
 from ...frontend.catalogue.builtins import SETTING, builtins_marked
 from ...resolve.access.rights import client_handlers
 from ...resolve.code.bodies import Body
-from ...resolve.code.call_syntax import literal_string
 from ..context import CheckContext
 
 _FIXES_HOST = re.compile(r"/[^/\\]|[^/]*[?#]|[^/]*[^/:]/|(?:[a-z]+:)?//[^/]+[/?#]", re.IGNORECASE)
 """Matches a beginning after which nothing can change the host."""
-_FIXES_FOLDER = re.compile(r"[./\\]*[^./\\]")
-"""Matches the beginning of a path that has a name. The runtime rejects any later `..`."""
 _TEXT_TYPES = ("String", "Any", "Map", "List", "Request")
 _KEEP_HOST = builtins_marked("keeps") | builtins_marked("leads") | {"get"}
 """The builtins whose result may begin like their first argument."""
@@ -77,7 +74,7 @@ class HostFlow:
         match node:
             case n.Str() | n.Binary(op="+"):
                 return self._leading_holes(body, node)
-            case n.Call() if self.joined_parts(node):
+            case n.Call() if self.joined_parts(body, node):
                 return self._leading_holes(body, node)
             case n.Field(name="user" | "ip" | "url", target=n.Name(name)) if name in requests:
                 return []
@@ -127,14 +124,32 @@ class HostFlow:
         ]
         return bool(beginnings) and all(map(self._fixed.match, beginnings))
 
-    def joined_parts(self, node: n.Node) -> list[n.Expr]:
+    def joined_parts(self, body: Body, node: n.Node) -> list[n.Expr]:
         """Return the strings that a call of `concat` or `join` puts together, if they are known."""
         match node:
             case n.Call("concat", parts) if self._context.types.of(node).kind == "String":
                 return list(parts)
-            case n.Call("join", (n.ListLit(items), separator)):
-                return [part for item in items for part in (separator, item)][1:]
+            case n.Call("join", (joined, *separator)) if len(separator) < 2:
+                items = self._items(body, joined)
+                return [part for item in items for part in (*separator, item)][len(separator) :]
         return []
+
+    def _items(self, body: Body, items: n.Node) -> Sequence[n.Expr]:
+        """Return the items of a List literal, also through a variable that has no other value."""
+        if isinstance(items, n.Name) and items.name not in body.params:
+            name = items.name
+            values = [value for _, value in self.assigned(body, name)]
+            is_declared = any(
+                isinstance(node, n.Let) and node.name == name
+                for node in self._resolution.nodes(body)
+            )
+            if is_declared and len(values) == 1:
+                items = values[0]
+        return items.items if isinstance(items, n.ListLit) else ()
+
+    def builtin_operands(self, body: Body, call: n.Call) -> Sequence[n.Node]:
+        """Return the arguments with whose text the result of another builtin may begin."""
+        return call.args[:1]
 
     def _pieces(self, body: Body, text: n.Node) -> Iterator[str | n.Node]:
         """Yield the literal text and the values that make up a string, in order."""
@@ -149,7 +164,7 @@ class HostFlow:
             case n.Binary("+", left, right):
                 yield from self._pieces(body, left)
                 yield from self._pieces(body, right)
-            case n.Call() if operands := self.joined_parts(text):
+            case n.Call() if operands := self.joined_parts(body, text):
                 for operand in operands:
                     yield from self._pieces(body, operand)
             case n.Call(SETTING.name, (n.Str(name), *_)):
@@ -158,22 +173,3 @@ class HostFlow:
                 yield default.value if isinstance(default, n.Str) and default.value else text
             case _:
                 yield text
-
-
-class FolderFlow(HostFlow):
-    """Does the same for the path of a file."""
-
-    _fixed = _FIXES_FOLDER
-
-    def _stand_in(self, body: Body, value: n.Node) -> str:
-        """A variable that may be `""` or `"./"` leaves the folder to what follows it."""
-        pending, seen = [(body, value)], set()
-        for owner, node in pending:  # grows during iteration
-            literal = literal_string(node)
-            if literal is not None and not _FIXES_FOLDER.match(literal):
-                return ""
-            if id(node) not in seen:
-                seen.add(id(node))
-                is_choice = isinstance(node, n.Name | n.If | n.Match | n.Block | n.ExprStmt)
-                pending += self._sources(owner, node) if is_choice else ()
-        return "x"

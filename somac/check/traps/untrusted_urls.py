@@ -19,7 +19,8 @@ from ...resolve.code.jobs import job_calls
 from ...resolve.web.served_handlers import is_served
 from ..context import CheckContext, error
 from .findings import trap
-from .host_flow import FolderFlow, HostFlow
+from .folder_flow import FolderFlow
+from .host_flow import HostFlow
 
 _URL_POSITIONS = {"http_request": 1, "http_get": 0, "http_post": 0}
 _OPTION = "untrusted"
@@ -66,7 +67,10 @@ def check_untrusted_paths(context: CheckContext) -> Iterator[Diagnostic]:
         served = (body for body in entries if body.handler and is_served(program, body.handler))
         if entry := next(served, None):
             message = f"a client of '{entry.name}' can choose the folder that `{use.name}` uses"
-            fix = 'begin the path with a folder of its own, as in `"uploads/{name}"`'
+            fix = (
+                'begin the path with a folder of its own, as in `"uploads/{name}"`, even if you'
+                ' have checked the value against a list; a default of `""` or `"."` is no folder'
+            )
             yield error("E570", "untrusted_path", message, use.node, fix)
 
 
@@ -143,9 +147,11 @@ class _UrlFlow:
                 return args[1::2]
             case n.Call("with", args):
                 return args[::2]
-            case n.Call(name, args) if not self._hosts.joined_parts(node):
+            case n.Call(name, args) if not self._hosts.joined_parts(body, node):
                 is_string = self._context.types.of(node).kind == "String"
-                return args if name in _COMBINING and not is_string else args[:1]
+                if name in _COMBINING and not is_string:
+                    return args
+                return self._hosts.builtin_operands(body, node)
         return self._hosts.leading_parts(body, node)
 
     def _stored(self, read: Operation, field: str | None) -> Iterator[_Source]:

@@ -7,9 +7,12 @@ import pytest
 from tests.runtime.auth.served_programs import Served
 
 PROGRAM = """cell type Row { key: String }
+const HERE = "."
+setting ROOT: String = ""
 cell Docs {
     memory { paths: Map<String, String> }
     on path_of(name: String) -> String { "docs/" + name }
+    on here() -> String { env("DIR") ?? "." }
     on use_file(name: String) [POST "/use", effects] { BODY }
     on add(file: File) [POST "/add"] { [file.name] }
 }"""
@@ -63,10 +66,43 @@ def test_a_literal_path_may_go_anywhere(site):
         'paths.set("a", name)  read_csv(paths["a"] ?? "")',
         'let folder = "./"  read_file(folder + name)',
         'let folder = if name == "a" { "docs/" } else { "" }  read_file("{folder}{name}")',
+        'let folder = env("DIR") ?? "."  read_file("{folder}/{name}")',
+        'let folder = trim(env("DIR") ?? "")  let base = "{folder}/"  read_file(base + name)',
+        'read_file("{ROOT}/{name}")',
+        'read_file("{HERE}/{name}")',
+        'read_file("{here()}/{name}")',
+        'read_file(replace("LANG/index.html", "LANG", name))',
+        'let form = "./A/B"  read_file(replace(replace(form, "B", "b"), "A", name))',
+        'read_file(regex_replace("LANG/index.html", "[A-Z]+", name))',
+        'read_file(render("{{lang}}/index.html", "lang", name))',
+        'let parts = ["", "index.html"]  read_file(join(parts, name))',
+        "read_file(base64_encode(name))",
     ],
 )
 def test_a_client_must_not_choose_the_start_of_a_path(soma_on, body):
     assert "can choose the folder" in soma_on(PROGRAM.replace("BODY", body), "check").out
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        'read_file("{sha256(name)}.txt")',
+        'read_file(hmac("key", name) + "/" + name)',
+        'read_file(base64_encode(name, "base64url"))',
+        'read_file("{to_int(name) ?? 0}.txt")',
+        'read_file("{to_uuid(name) ?? uuid()}.txt")',
+        'read_file("{date(name)}.csv")',
+        'let files = { terms: "terms.txt" }  read_file(files[name] ?? "terms.txt")',
+        'let folder = env("DIR") ?? "docs"  read_file("{folder}/{name}")',
+        'read_file(replace("docs/NAME", "NAME", name))',
+        'read_file(replace(replace("A/B", "A", "docs"), "B", name))',
+        'read_file(render("{{a}}/{{b}}", "a", "docs", "b", name))',
+        'let parts = ["docs", name]  read_file(join(parts, "/"))',
+    ],
+)
+def test_a_value_that_cannot_choose_the_folder_is_accepted(soma_on, body):
+    checked = soma_on(PROGRAM.replace("BODY", body), "check").out
+    assert "error" not in checked.replace("0 errors", "")
 
 
 def test_a_script_reads_any_file_that_its_user_names(soma_on, tmp_path):
