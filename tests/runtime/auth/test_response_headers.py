@@ -1,5 +1,7 @@
 """The last step of a response: its caching, its cookies and the headers that protect pages."""
 
+import re
+
 import pytest
 
 from somart.core.http.messages.message import Request, RequestRejected
@@ -11,6 +13,11 @@ PROGRAM = """cell Api CELL {
     on login() [POST "/login", public] { sign_in("ann") }
     on theme() [POST "/theme", public] { response(200, 1, "Set-Cookie", "theme=dark") }
     on data() [GET "/data", user] { [1] }
+    on hello(req: Request) [GET "/hello", public] { [req.user] }
+    on once() [GET "/once", public, rate_limit(1, "1h", ip)] { [1] }
+    on mine() [GET "/mine", user, rate_limit(9, "1h", user)] { [1] }
+    on pin(pin: Int) [GET "/pin", public, rate_limit(9, "1h", pin)] { [1] }
+    on anybody() [GET "/anybody", public, rate_limit(9, "1h", user)] { [1] }
     on page() [GET "/page", user] { markup("<p>a</p>") }
     on gone() [GET "/gone", user] { fail(404, "gone") }
     on feed() [GET "/feed", user] { sse("news") }
@@ -49,9 +56,11 @@ def test_caching_comes_from_the_handler_then_the_cell_then_the_default():
         ("Cache-Control&value=max-age=60,Private", True),
         ("Cache-Control&value=no-store", True),
         ("ETag&value=1", True),
-        ("Cache-Control&value=max-age=60", False),
-        ("Cache-Control&value=no-cache", False),
-        ("Cache-Control&value=private=X-Other,max-age=60", False),
+        ("Cache-Control&value=max-age=60", True),
+        ("Cache-Control&value=no-cache", True),
+        ("CDN-Cache-Control&value=no-store", True),
+        ("Cache-Control&value=public,max-age=60", False),
+        ("Cache-Control&value=private=X-Other,s-maxage=60", False),
         ("CDN-Cache-Control&value=max-age=60", False),
     ],
 )
@@ -59,6 +68,30 @@ def test_a_cookie_is_renewed_only_in_a_private_response(header, is_renewed):
     headers = logged_in()(f"/own?name={header}")
     assert ("set-cookie" in headers) == is_renewed
     assert ("Cookie" in headers.get("vary", "")) != is_renewed
+    if is_renewed:
+        assert re.search("private(,|$)|no-store", headers["cache-control"].lower())
+
+
+@pytest.mark.parametrize(
+    "header",
+    [
+        '"Cache-Control", "no-cache"',
+        '"Cache-Control", "public, max-age=600"',
+        '"CDN-Cache-Control", "max-age=600"',
+    ],
+)
+def test_a_cell_cannot_share_the_response_for_one_client(header):
+    get = logged_in(f"[header({header})]")
+    assert get("/page")["cache-control"] == "private, no-store"
+    assert "set-cookie" in get("/data")
+    guest = Served(PROGRAM.replace("CELL", f"[header({header})]"))
+    assert "Cookie" in guest.ask("GET", "/hello").headers["vary"]
+    assert "vary" not in guest.ask("GET", "/once").headers
+    errors = [guest.ask("GET", path) for path in ("/once", "/data", "/missing")]
+    assert [error.status for error in errors] == [429, 401, 404]
+    for headers in (get("/data"), get("/hello"), *(error.headers for error in errors)):
+        assert headers["cache-control"] == PRIVATE
+        assert "cdn-cache-control" not in headers
 
 
 def test_a_page_can_be_framed_only_by_its_own_site_unless_it_says_otherwise():
@@ -119,3 +152,38 @@ def test_a_limit_rejects_requests_whose_client_a_proxy_hides(listed, peer, heade
             proxies.limited_caller(request, peer)
     else:
         assert proxies.limited_caller(request, peer) == counted
+
+
+@pytest.mark.parametrize(
+    ("peer", "sent", "is_proxy"),
+    [
+        ("127.0.0.1", "1.0 host=localhost:8080", False),
+        ("127.0.0.1", "1.0 host=127.0.0.1:8080 connection=close", True),
+        ("127.0.0.1", "1.1 host=127.0.0.1 connection=close", False),
+        ("127.0.0.1", "1.1 host=shop.example connection=close", True),
+        ("127.0.0.1", "1.1 host=shop.example", False),
+        ("127.0.0.1", "1.1 host=shop.org", True),
+        ("127.0.0.1", "1.1 host=shop.org:8080 connection=close", False),
+        ("172.17.0.1", "1.1 host=shop.org user-agent=Mozilla/5.0", False),
+        ("172.17.0.1", "1.1 host=shop.org connection=close", False),
+        ("172.17.0.1", "1.1 host=shop.org connection=close user-agent=Mozilla/5.0", True),
+    ],
+)
+def test_a_proxy_that_adds_no_header_is_told_from_a_direct_client(peer, sent, is_proxy):
+    version, *fields = sent.encode().split()
+    headers = dict(field.split(b"=") for field in fields)
+    request = Request("GET", "/", headers, http10=version == b"1.0")
+    if is_proxy:
+        with pytest.raises(RequestRejected, match="set X-Forwarded-For"):
+            TrustedProxies().limited_caller(request, peer)
+    else:
+        assert TrustedProxies().limited_caller(request, peer) == peer
+
+
+@pytest.mark.parametrize(
+    ("path", "status"),
+    [("/mine", 401), ("/pin?pin=x", 422), ("/pin?pin=1", 200), ("/anybody", 500)],
+)
+def test_a_hidden_address_fails_only_a_call_that_would_run_uncounted(path, status):
+    served = Served(PROGRAM.replace("CELL", ""))
+    assert served.ask("GET", path, headers={"X-Forwarded-For": "8.8.8.8"}).status == status

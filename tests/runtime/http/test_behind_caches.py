@@ -17,20 +17,26 @@ pytestmark = pytest.mark.slow
 
 CLINIC = """
 const RECORDER = "<script>onpageshow = async event => {{ await window.filled;
-    localStorage.shown = JSON.stringify([event.persisted, document.body.innerText]) }}</script>"
+    localStorage.shown = JSON.stringify([event.persisted, who.innerText]) }}</script>"
+const FORMS = "<form method=post action=/leave><button id=redirect></button></form>
+    <form method=post action=/bye><button id=page></button></form><a id=link href=/exit></a>
+    <i id=fetch onclick='fetch(`/logout`, {{method: `POST`}}).then(() => location = `/`)'></i>"
 
 cell Clinic {
     on login(name: String) [POST "/login", public] { sign_in(name) }
     on logout() [POST "/logout", public] { sign_out() }
+    on leave() [POST "/leave", public] { sign_out()  redirect("/") }
+    on bye() [POST "/bye", public] { sign_out()  markup("<p>Bye</p>") }
+    on exit_page() [GET "/exit", public] { markup("{trusted_html(FORMS)}") }
     on me(req: Request) [GET "/me", public] { { user: req.user ?? "nobody" } }
     on home() [GET "/", public] { markup("<p>Home</p>") }
     on record(req: Request) [GET "/record", public] {
-        markup("<p>{req.user ?? "nobody"}</p>{trusted_html(RECORDER)}")
+        markup("<p id=who>{req.user ?? "nobody"}</p>{trusted_html(RECORDER)}{trusted_html(FORMS)}")
     }
     on shell() [GET "/shell", public] {
         let fill = "<script>filled = fetch('/me').then(response => response.json())
-            .then(me => document.body.innerText = me.user)</script>"
-        markup("<p></p>{trusted_html(fill)}{trusted_html(RECORDER)}")
+            .then(me => who.innerText = me.user)</script>"
+        markup("<p id=who></p>{trusted_html(fill)}{trusted_html(RECORDER)}{trusted_html(FORMS)}")
     }
     on catalog(req: Request) [GET "/catalog", public] {
         response(200, { path: req.path }, "Cache-Control", "public, max-age=600")
@@ -44,6 +50,7 @@ cell Clinic {
 cell Cached [header("Cache-Control", "public, max-age=600")] {
     on link(name: String) [GET "/link/{name}", public, effects] { sign_in(name) }
     on account(req: Request) [GET "/account", user] { { user: req.user } }
+    on hello(req: Request) [GET "/hello", public] { { user: req.user ?? "nobody" } }
     on prices() [GET "/prices", public] { { id: uuid() } }
 }
 """
@@ -102,10 +109,30 @@ def test_a_cache_does_not_hand_out_a_users_page(get, path):
 
 
 @needs_nginx
-@pytest.mark.parametrize("bare", [False, True])
-def test_the_clients_of_an_unlisted_proxy_do_not_share_a_limit(clinic, tmp_path, bare):
-    defaults = f"location /search {{ proxy_pass {clinic.url}; proxy_http_version 1.0; }}"
-    with nginx_before(clinic, tmp_path, bare, defaults if bare else "") as port:
+def test_a_cache_does_not_give_a_user_the_page_of_a_guest(get):
+    assert get("/hello").json() == {"user": "nobody"}
+    assert get("/hello", stale_session("ann")).json() == {"user": "ann"}
+
+
+@needs_nginx
+@pytest.mark.parametrize("path", ["/account", "/hello", "/greeting"])
+def test_a_cache_that_ignores_vary_does_not_store_a_users_page(clinic, tmp_path, path):
+    caching = "proxy_cache pages; proxy_ignore_headers Set-Cookie Vary;"
+    with nginx_before(clinic, tmp_path, more=caching) as port:
+        url = f"http://127.0.0.1:{port}{path}"
+        for user in ("ann", "bob"):
+            response = httpx.get(url, headers=stale_session(user), trust_env=False, timeout=60)
+            assert response.json() == {"user": user}
+
+
+@needs_nginx
+@pytest.mark.parametrize(
+    "directives",
+    ["", "proxy_http_version 1.0;", "proxy_http_version 1.1; proxy_set_header Host shop.org;"],
+)
+def test_the_clients_of_an_unlisted_proxy_do_not_share_a_limit(clinic, tmp_path, directives):
+    bare = f"location /search {{ proxy_pass {clinic.url}; {directives} }}" if directives else ""
+    with nginx_before(clinic, tmp_path, bool(bare), bare) as port:
         for address in ("127.0.0.2", "127.0.0.3"):
             with httpx.Client(transport=httpx.HTTPTransport(local_address=address)) as client:
                 response = client.get(f"http://127.0.0.1:{port}/search?word=a", timeout=60)
@@ -120,8 +147,11 @@ def restoring_browser():
         yield browser
 
 
-def shown_by_back(browser, site, path, logs_out):
-    """Return whether Back has restored a user's page from memory, and the text that it shows."""
+def shown_by_back(browser, site, path, clicks):
+    """Return whether Back has restored a user's page from memory, and the text that it shows.
+
+    Each of the `clicks` is the id of an element, and the path at which it arrives.
+    """
     with browser.new_context() as context:
         # Playwright loses track of a restored page, so another tab reads what that has recorded.
         observer, page = context.new_page(), context.new_page()
@@ -129,21 +159,31 @@ def shown_by_back(browser, site, path, logs_out):
         observer.evaluate("fetch('/login?name=ann', {method: 'POST'}).then(r => r.status)")
         page.goto(site + path)
         wait_until(lambda: observer.evaluate("localStorage.shown"), "the page is shown")
-        page.goto(site)
         observer.evaluate("localStorage.clear()")
-        if logs_out:
-            page.evaluate("fetch('/logout', {method: 'POST'}).then(r => r.status)")
-        page.evaluate("() => { setTimeout(() => history.back()) }")
+        for element, destination in clicks:
+            with page.expect_navigation(url=site + destination):
+                page.evaluate(f"document.getElementById('{element}').click()")
+        page.evaluate(f"() => {{ setTimeout(() => history.go(-{len(clicks)})) }}")
         wait_until(lambda: observer.evaluate("localStorage.shown"), "Back has shown a page")
         return observer.evaluate("JSON.parse(localStorage.shown)")
 
 
 @needs_browser
 def test_back_restores_a_page_while_its_user_is_logged_in(clinic, restoring_browser):
-    assert shown_by_back(restoring_browser, clinic.url, "/shell", logs_out=False) == [True, "ann"]
+    shown = shown_by_back(restoring_browser, clinic.url, "/shell", [("link", "/exit")])
+    assert shown == [True, "ann"]
 
 
 @needs_browser
 @pytest.mark.parametrize("path", ["/record", "/shell"])
-def test_back_does_not_show_a_users_page_after_a_logout(clinic, restoring_browser, path):
-    assert shown_by_back(restoring_browser, clinic.url, path, logs_out=True) == [False, "nobody"]
+@pytest.mark.parametrize(
+    "clicks",
+    [
+        [("redirect", "/")],
+        [("page", "/bye")],
+        [("fetch", "/")],
+        [("link", "/exit"), ("redirect", "/")],
+    ],
+)
+def test_back_does_not_show_a_users_page_after_a_logout(clinic, restoring_browser, path, clicks):
+    assert shown_by_back(restoring_browser, clinic.url, path, clicks) == [False, "nobody"]

@@ -40,6 +40,7 @@ from ..routes.request_value import cookies_of, value_of
 _READING = frozenset({"GET", "HEAD"})
 _OWN_PAGES = frozenset({b"same-origin", b"none"})
 """`Sec-Fetch-Site` of requests from a page of this host, or from the address bar."""
+_SENT_BY_BROWSERS = frozenset({b"origin", b"referer", b"sec-fetch-site"})
 
 _BEARER = re.compile(r"bearer +(\S+)", re.IGNORECASE)
 _AUTHORIZATION = b"authorization"
@@ -74,6 +75,7 @@ class Authenticator:
     ) -> None:
         self._reads_roles = reads_roles
         self.handlers = handlers
+        self.credential_headers = [one.name for one in handlers if one.source == HEADER]
         self._reads_url = reads_url
         self._scheme = next((one.name for one in handlers if one.source == SCHEME), "Bearer")
         has_opaque_tokens = any(handler.takes_bearer for handler in handlers)
@@ -352,12 +354,15 @@ class Authenticator:
         """Set or clear the session cookie, if the handler has signed a user in or out."""
         if SESSION not in signed:
             return
-        entry = signed[SESSION]
-        response.headers += self.session_cookie(
-            request, sender, None if entry is None else entry.value
-        )
-        if entry is None:  # Back must not restore a page that scripts have filled with user data
-            response.headers += (("Clear-Site-Data", '"cache"'),)
+        if (entry := signed[SESSION]) is not None:
+            response.headers += self.session_cookie(request, sender, entry.value)
+            return
+        if not _SENT_BY_BROWSERS.isdisjoint(request.headers):
+            # The open page enters the back/forward cache only after `Clear-Site-Data` has acted.
+            # Chromium discards it if a cookie has been set since, but ignores a deleted one.
+            response.headers += (cookie_header(self.cookie_name(request, sender), "", 1),)
+        response.headers += self.session_cookie(request, sender, None)
+        response.headers += (("Clear-Site-Data", '"cache"'),)
 
     def renewal(self, caller: Caller, request: Request, sender: str) -> Headers:
         """Return the header that renews the caller's session cookie, if that is stale."""

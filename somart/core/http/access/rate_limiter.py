@@ -185,7 +185,7 @@ class RateLimiter:
 class Charges:
     """The limits that have yet to count one call. The methods raise like `RateLimiter.charge`.
 
-    `address` is called only if a limit counts by it, because it may warn about a proxy.
+    `address` is called only if a limit counts by it, because it fails if a proxy hides the client.
     """
 
     def __init__(
@@ -197,6 +197,7 @@ class Charges:
         self._caller = Caller()
         self._arguments: dict[str, Value] = {}
         self._deposits: list[_Deposit] = []
+        self._missing_address: RequestRejected | None = None
 
     async def by_address(self) -> None:
         await self._charge(lambda key: key == BY_ADDRESS)
@@ -208,6 +209,8 @@ class Charges:
     async def by_arguments(self, info: HandlerInfo, args: Sequence[Value]) -> None:
         self._arguments = dict(zip(info.params, args, strict=True))
         await self._charge(lambda _: True)
+        if self._missing_address is not None:  # the handler must not run uncounted
+            raise self._missing_address
 
     async def without_keys(self) -> None:
         await self._charge(lambda _: True)
@@ -224,7 +227,11 @@ class Charges:
         for limit in due:
             self._pending.remove(limit)
             key = self._limiter.key_of(limit, self._value_of, self._caller)
-            key = key or address_key(self._address())
+            try:
+                key = key or address_key(self._address())
+            except RequestRejected as error:  # the call may yet get its own 401 or 422
+                self._missing_address = error
+                continue
             if limit.only_failures:
                 self._deposits.append(await self._limiter.deposit(limit, key))
             else:

@@ -26,6 +26,9 @@ VARIABLE = "SOMA_TRUSTED_PROXIES"
 _THIS_MACHINE = (ip_address("127.0.0.1"), ip_address("::1"))
 _TEST_HOSTS = ("test", "testserver")
 """The names under which in-process clients call an ASGI application."""
+_PORTLESS_SITE = re.compile(rb"[\w-]+(?:\.[\w-]+)+")
+_MADE_UP_SITE = re.compile(rb"(?:.*\.)?(?:test|invalid|local|example(?:\.com|\.org|\.net)?)")
+"""The names that no public site can have (RFC 2606, RFC 6762)."""
 _HOST = re.compile(rb"(?:[\w.-]+|\[[0-9A-Fa-f:.]+\])(?::[0-9]{1,5})?")
 
 
@@ -79,7 +82,8 @@ class TrustedProxies:
         if self._log_once is not None:
             self._log_once(
                 f"error: a rate limit cannot tell the clients of {printable(_normalized(sender))}"
-                f" apart, so their requests fail: if that is your proxy, {remedy}"
+                " apart, so the calls that it counts by address fail:"
+                f" if that is your proxy, {remedy}"
             )
             self._log_once = None
         reason = f"this route needs the client's address, which a proxy hides: {remedy}"
@@ -88,7 +92,7 @@ class TrustedProxies:
     def _hides_client(self, request: Request, sender: str) -> bool:
         """Return whether `caller` would give the address of a proxy in front of this node."""
         peer = _parse_address(sender)
-        if peer is None or not _is_proxied(request):
+        if peer is None or not _is_proxied(request, peer):
             return False
         forwarded = request.headers.get(b"x-forwarded-for", b"").decode("latin-1")
         if self._trusts(peer):
@@ -152,9 +156,23 @@ def _is_local_url(url: str) -> bool:
     return name.rpartition(".")[2] == "localhost" or name in _TEST_HOSTS
 
 
-def _is_proxied(request: Request) -> bool:
-    """Return whether a request has passed a proxy. By default, nginx only changes the version."""
-    return is_forwarded(request) or request.http10
+def _is_proxied(request: Request, peer: Address) -> bool:
+    """Return whether a request has passed a proxy, which need not have added any header.
+
+    By default, nginx sends `Connection: close`, in HTTP/1.0. `ab` and `curl -0` omit that header.
+    """
+    if is_forwarded(request):
+        return True
+    closes = _last(request, b"connection").lower() == b"close"
+    is_browser = request.headers.get(b"user-agent", b"").startswith(b"Mozilla/")
+    if (closes and request.http10) or (is_browser and (closes or request.http10)):
+        return True
+    # A direct client names the node's port. Other peers may have come through a mapped port 80.
+    host = _last(request, b"host").lower()
+    if not (peer.is_loopback and _PORTLESS_SITE.fullmatch(host)):
+        return False
+    is_test = not closes and _MADE_UP_SITE.fullmatch(host)
+    return not (is_test or _is_local_url(f"//{host.decode()}"))
 
 
 def _last(request: Request, header: bytes) -> bytes:

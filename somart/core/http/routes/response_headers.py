@@ -1,14 +1,17 @@
 """The last step of every response, which decides its caching and completes its headers. No I/O.
 
 A header comes from the handler, else from its cell (`cell Api [header("Name", "value")]`), else
-from a default. See design/serving.md.
+from a default. Only a handler can let shared caches store a response for a user.
+See design/serving.md.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from itertools import filterfalse
 
+from ...model.program_spec import HandlerInfo
 from ...values.media_types import essence
 from ...values.response_marker import SET_COOKIE
 from ..messages.message import JSON_TYPE, PRIVATE, Headers, Request, Response
@@ -18,6 +21,7 @@ _CACHE_CONTROL = "cache-control"
 _UNSTORED = "private, no-store"
 """The Back button shows a stored page without asking the server, even with `no-cache`."""
 _IS_PRIVATE = re.compile(r"(^|,)\s*(private|no-store)\s*(,|$)", re.IGNORECASE)
+_IS_SHARED = re.compile(r"(^|,)\s*(public|s-maxage)\b", re.IGNORECASE)
 _IS_SECURE = re.compile(r";\s*secure\s*(;|$)", re.IGNORECASE)
 _FOR_PROXIES = re.compile(r".+-cache-control|surrogate-control|x-accel-expires", re.IGNORECASE)
 """The headers that a CDN or nginx obeys in place of `Cache-Control`."""
@@ -29,11 +33,25 @@ _DROPPED_COOKIE = (
 
 
 class ResponseHeaders:
-    """`declared` has the headers of each cell that requests can reach."""
+    """Completes the responses of one program.
+
+    * `declared`: the headers of each cell that requests can reach.
+    * `credential_headers`: those that its `[authenticate]` handlers read.
+    * `info_of`: returns the handler of a request, if it has one.
+    """
 
     def __init__(
-        self, declared: Mapping[str, Headers], secures_cookies: bool, log: Callable[[str], None]
+        self,
+        declared: Mapping[str, Headers],
+        credential_headers: Sequence[str],
+        info_of: Callable[[Request], HandlerInfo | None],
+        has_session: Callable[[Request], bool],
+        secures_cookies: bool,
+        log: Callable[[str], None],
     ) -> None:
+        self._credential_headers = ("Cookie", "Authorization", "X-API-Key", *credential_headers)
+        self._info_of = info_of
+        self._has_session = has_session
         self._declared = declared
         self.are_declared = any(declared.values())
         first, *others = declared.values() or [()]
@@ -41,10 +59,16 @@ class ResponseHeaders:
         self._secures_cookies = secures_cookies
         self._log_once: Callable[[str], None] | None = log
 
-    def add_declared(self, cell: str, response: Response) -> None:
+    def add_declared(self, cell: str, request: Request, response: Response) -> None:
         """Add the headers that a response lacks. Without a `cell`, add those that all declare."""
-        declared = self._declared.get(cell, self._common)
-        response.headers += _missing(response, declared)
+        declared = _missing(response, self._declared.get(cell, self._common))
+        info = self._info_of(request)
+        is_guarded = info is not None and info.access is not None
+        is_for_one_client = request.user is not None or is_guarded or response.status >= 400
+        if is_for_one_client and any(map(_allows_sharing, declared)):
+            declared = tuple(filterfalse(_allows_sharing, declared))
+            response.caching = PRIVATE
+        response.headers += declared
 
     def finish(self, request: Request, response: Response) -> None:
         """Add the defaults, and keep a user's session and data from other users."""
@@ -57,9 +81,39 @@ class ResponseHeaders:
         else:
             is_page = essence(response.content_type) in _PAGE_TYPES
             response.headers += _missing(response, _protection(response, is_page))
-        _decide_caching(request, response, _UNSTORED if is_page else PRIVATE)
+        self._decide_caching(request, response, is_page)
         if self._secures_cookies and _value(response, SET_COOKIE):
             self._secure_cookies(request, response)
+
+    def _decide_caching(self, request: Request, response: Response, is_page: bool) -> None:
+        """Set `Cache-Control` and `Vary`, and renew the session."""
+        private = _UNSTORED if is_page else PRIVATE
+        # Scripts may fill even a static page with the data of the session's user.
+        is_for_user = request.user is not None or (is_page and self._has_session(request))
+        default = private if is_for_user else response.caching
+        if default:
+            response.headers += _missing(response, (("Cache-Control", default),))
+        caching = _value(response, _CACHE_CONTROL)
+        is_unstated = not (_IS_PRIVATE.search(caching) or _IS_SHARED.search(caching))
+        if request.user is not None and is_unstated:
+            _replace(response, "Cache-Control", f"private, {caching}")
+        is_shared = not caching or any(map(_allows_sharing, response.headers))
+        if _value(response, SET_COOKIE):
+            if is_shared:  # a cache would give the cookie to everybody (RFC 9111 §7.3)
+                response.headers = tuple(filterfalse(_allows_sharing, response.headers))
+                _replace(response, "Cache-Control", private)
+        elif not is_shared:
+            response.headers += response.renewal
+        elif is_page or any(map(_allows_sharing, response.headers)):
+            self._vary_by_caller(request, response)
+
+    def _vary_by_caller(self, request: Request, response: Response) -> None:
+        """Let a cache reuse a response only for the same credentials, if they can matter."""
+        info = self._info_of(request)
+        if request.user is not None or (info is not None and info.identifies_caller):
+            names = (_value(response, "vary"), *self._credential_headers)
+            # Some caches read only one such header.
+            _replace(response, "Vary", ", ".join(filter(None, names)))
 
     def _secure_cookies(self, request: Request, response: Response) -> None:
         if is_local_site(request):
@@ -83,39 +137,16 @@ def _protection(response: Response, is_page: bool) -> Headers:
     return headers
 
 
-def _decide_caching(request: Request, response: Response, private: str) -> None:
-    """Set `Cache-Control`, and renew the session. `private` is the default for one user's data."""
-    sets_cookie = bool(_value(response, SET_COOKIE))
-    has_user = request.user is not None
-    default = response.caching
-    if has_user and not _IS_PRIVATE.search(default):
-        default = private
-    if default:
-        response.headers += _missing(response, (("Cache-Control", default),))
-    is_private = _IS_PRIVATE.search(_value(response, _CACHE_CONTROL))
-    if is_private and not any(_FOR_PROXIES.fullmatch(name) for name, _ in response.headers):
-        if not sets_cookie:
-            response.headers += response.renewal
-    elif sets_cookie:  # a shared cache would give the cookie to everybody (RFC 9111 §7.3)
-        others = (
-            (name, value)
-            for name, value in response.headers
-            if name.lower() != _CACHE_CONTROL and not _FOR_PROXIES.fullmatch(name)
-        )
-        response.headers = (*others, ("Cache-Control", private))
-    elif has_user or (response.status == 401 and _value(response, _CACHE_CONTROL)):
-        _vary_by_caller(request, response)
+def _allows_sharing(header: tuple[str, str]) -> bool:
+    """Return whether a header lets a shared cache store its response."""
+    name, value = header
+    is_caching = name.lower() == _CACHE_CONTROL or _FOR_PROXIES.fullmatch(name)
+    return bool(is_caching) and value != "0" and not _IS_PRIVATE.search(value)
 
 
-def _vary_by_caller(request: Request, response: Response) -> None:
-    """Let a shared cache reuse a response only for the same credentials."""
-    names = ["Cookie", "Authorization", "X-API-Key"]
-    if request.identified is not None:
-        names += (header.decode() for header in request.identified.proof if header)
-    if given := _value(response, "vary"):  # some caches read only one such header
-        names.insert(0, given)
-    others = (header for header in response.headers if header[0].lower() != "vary")
-    response.headers = (*others, ("Vary", ", ".join(names)))
+def _replace(response: Response, name: str, value: str) -> None:
+    others = (header for header in response.headers if header[0].lower() != name.lower())
+    response.headers = (*others, (name, value))
 
 
 def _value(response: Response, name: str) -> str:
