@@ -19,12 +19,7 @@ _FIXES_FOLDER = re.compile(r"[./\\]*[^./\\]")
 _UNKNOWN = "x"
 """Stands for text that the program does not spell out, which counts as a name."""
 _MOST_TEXTS = 64
-_HARMLESS_TYPES = ("UUID", "Date", "DateTime", "Duration")
-_HARMLESS_BUILTINS = builtins_marked("one-way") | {
-    *("sha1", "md5", "type_of", "to_int", "to_uuid", "date", "datetime"),
-    *("format_number", "format_date", "format_time"),
-}
-"""A client can spell neither a separator nor `..` in their results."""
+_HARMLESS_BUILTINS = builtins_marked("one-way") | builtins_marked("pathless")
 
 
 class FolderFlow(HostFlow):
@@ -37,7 +32,7 @@ class FolderFlow(HostFlow):
         self._known_texts: dict[int, set[str]] = {}
 
     def builtin_operands(self, body: Body, call: n.Call) -> Sequence[n.Node]:
-        if call.name in _HARMLESS_BUILTINS or self._context.types.of(call).kind in _HARMLESS_TYPES:
+        if call.name in _HARMLESS_BUILTINS:
             return []
         if call.name == "base64_encode" and "base64url" in map(literal_string, call.args[1:]):
             return []

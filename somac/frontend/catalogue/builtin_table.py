@@ -46,7 +46,7 @@ ROWS = """
 to_string(value: Any) -> String
     -     EIC-- --K native borrows prints
 to_int(value: Any) -> Int?
-    -     EIC-S --- native escapes
+    -     EIC-S --- native escapes pathless
 to_float(value: Any) -> Float?
     -     EIC-- --- native escapes
 to_json(value: Any) -> String
@@ -56,7 +56,7 @@ from_json(text: maybe PlainString | Bytes, type: Type) -> Any
 also from_json(parsed: maybe Number | Bool | List | Map | Variant | Lambda | (), type: Type)
     -     --C-- --- validates
 type_of(value: Any) -> String
-    -     --C-- --- borrows
+    -     --C-- --- borrows pathless
 is_type(value: Any, name: as String) -> Bool
     -     --C-- --- min_args=0
 decimal(value: Number | PlainString, places: Int?, rounding: PlainString? = "half_up") -> Decimal
@@ -191,7 +191,7 @@ regex_match(text: String, pattern: String) -> Int
 
 [formatting]
 format_number(number: Number, places: maybe Int, options: maybe String | Map?) -> String
-    -     -IC-- --- late
+    -     -IC-- --- late pathless
 normalize(text: String, form: maybe PlainString? = "NFC") -> String
     -     EIC-- --- late
 collation_key(text: String) -> String
@@ -281,9 +281,9 @@ left_join(left: List, right: List, key: as FieldName) -> List
 [time]
 format_date(seconds: Number) -> String
 also format_date()
-    -     -IC-- ---
+    -     -IC-- --- pathless
 format_time(time: Int | Date | DateTime [Number], zone: PlainString?, format: String?) -> String
-    -     -IC-- --- late milliseconds
+    -     -IC-- --- late milliseconds pathless
 parse_time(text: PlainString | Date | DateTime, zone: PlainString?, format: String?) -> Int
     -     E-C-- --- late validates
 now() -> Int
@@ -299,9 +299,9 @@ also sleep()
 [dates]
 date(year: Int [String], month: maybe Int, day: maybe Int) -> Date
 date(time: Time, zone: maybe PlainString?) -> Date
-    -     EIC-- --- late milliseconds validates
+    -     EIC-- --- late milliseconds validates pathless
 datetime(time: Time, zone: maybe PlainString?) -> DateTime
-    -     EIC-- --- late milliseconds validates
+    -     EIC-- --- late milliseconds validates pathless
 date_parts(time: Time, zone: maybe PlainString?) -> Map
     -     -IC-- --- late milliseconds
 add_days(time: Time, days: Int, zone: String?) -> Date | DateTime
@@ -319,9 +319,9 @@ sha256(text: String | Bytes, encoding: PlainString?) -> String
 sha512(text: String | Bytes, encoding: PlainString?) -> String
     -     EIC-- --- late one-way orders
 sha1(text: String | Bytes, encoding: PlainString?) -> String
-    -     EIC-- --- late orders
+    -     EIC-- --- late orders pathless
 md5(text: String | Bytes, encoding: PlainString?) -> String
-    -     EIC-- --- late orders prints
+    -     EIC-- --- late orders prints pathless
 hmac(key: String | Bytes, text: String | Bytes, algorithm: PlainString?,
      encoding: PlainString?) -> String
     -     --C-- --- late one-way orders
@@ -341,7 +341,7 @@ url_encode(value: maybe String | Number | Bool | Bytes | Variant | Map) -> Strin
 url_decode(text: String) -> String
     -     EIC-- --- late leads
 to_uuid(text: String) -> UUID?
-    -     E-C-- --- late
+    -     E-C-- --- late pathless
 
 [text in bulk]
 word_count(texts: maybe String | List<String | Map>) -> Map

@@ -29,6 +29,7 @@ Trait = Literal[
     "joins",  # it puts several Strings together
     "leads",  # the result may begin like the first argument, which `keeps` implies
     "milliseconds",  # the first argument may be a time in milliseconds
+    "pathless",  # its first argument cannot spell a path in the result
     "searches",  # it looks into a String, and so depends on its wording
     "sorts",  # it compares items by their order
     "superseded",  # new programs rarely need it

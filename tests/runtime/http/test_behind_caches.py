@@ -23,8 +23,11 @@ const FORMS = "<form method=post action=/leave><button id=redirect></button></fo
     <i id=fetch onclick='fetch(`/logout`, {{method: `POST`}}).then(() => location = `/`)'></i>"
 
 cell Clinic {
-    on login(name: String) [POST "/login", public] { sign_in(name) }
     on logout() [POST "/logout", public] { sign_out() }
+    on enter(page: String) [GET "/enter/{page}", public, effects] {
+        sign_in("ann")
+        redirect(if page == "shell" { "/shell" } else { "/record" })
+    }
     on leave() [POST "/leave", public] { sign_out()  redirect("/") }
     on bye() [POST "/bye", public] { sign_out()  markup("<p>Bye</p>") }
     on exit_page() [GET "/exit", public] { markup("{trusted_html(FORMS)}") }
@@ -156,8 +159,7 @@ def shown_by_back(browser, site, path, clicks):
         # Playwright loses track of a restored page, so another tab reads what that has recorded.
         observer, page = context.new_page(), context.new_page()
         observer.goto(site)
-        observer.evaluate("fetch('/login?name=ann', {method: 'POST'}).then(r => r.status)")
-        page.goto(site + path)
+        page.goto(f"{site}/enter{path}")  # Chromium is most willing to keep the page of a login
         wait_until(lambda: observer.evaluate("localStorage.shown"), "the page is shown")
         observer.evaluate("localStorage.clear()")
         for element, destination in clicks:

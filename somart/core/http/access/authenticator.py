@@ -359,7 +359,8 @@ class Authenticator:
             return
         if not _SENT_BY_BROWSERS.isdisjoint(request.headers):
             # The open page enters the back/forward cache only after `Clear-Site-Data` has acted.
-            # Chromium discards it if a cookie has been set since, but ignores a deleted one.
+            # Chromium discards it if a cookie has changed, but a deletion alone is not enough for
+            # the page to which the login has redirected.
             response.headers += (cookie_header(self.cookie_name(request, sender), "", 1),)
         response.headers += self.session_cookie(request, sender, None)
         response.headers += (("Clear-Site-Data", '"cache"'),)
