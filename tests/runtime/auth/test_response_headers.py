@@ -94,6 +94,11 @@ def test_a_cell_cannot_share_the_response_for_one_client(header):
         assert "cdn-cache-control" not in headers
 
 
+def test_a_users_data_keeps_the_lifetime_that_its_cell_states():
+    headers = logged_in('[header("Cache-Control", "max-age=60")]')("/data")
+    assert (headers["cache-control"], "set-cookie" in headers) == ("private, max-age=60", True)
+
+
 def test_a_page_can_be_framed_only_by_its_own_site_unless_it_says_otherwise():
     get = logged_in()
     assert get("/page")["x-frame-options"] == "SAMEORIGIN"

@@ -25,6 +25,8 @@ _IS_SHARED = re.compile(r"(^|,)\s*(public|s-maxage)\b", re.IGNORECASE)
 _IS_SECURE = re.compile(r";\s*secure\s*(;|$)", re.IGNORECASE)
 _FOR_PROXIES = re.compile(r".+-cache-control|surrogate-control|x-accel-expires", re.IGNORECASE)
 """The headers that a CDN or nginx obeys in place of `Cache-Control`."""
+_PRIVATE_HEADERS = (("Cache-Control", PRIVATE),)
+_DATA_TYPES = (JSON_TYPE, "")
 _PAGE_TYPES = ("text/html", "application/xhtml+xml")
 _DROPPED_COOKIE = (
     "error: a page on plain HTTP was sent a Secure cookie, which its browser drops: use HTTPS, or"
@@ -64,22 +66,25 @@ class ResponseHeaders:
         declared = _missing(response, self._declared.get(cell, self._common))
         info = self._info_of(request)
         is_guarded = info is not None and info.access is not None
-        is_for_one_client = request.user is not None or is_guarded or response.status >= 400
-        if is_for_one_client and any(map(_allows_sharing, declared)):
+        is_error = response.status >= 400
+        has_user = request.user is not None
+        # A user's data keeps a mere lifetime, to which `_decide_caching` adds `private`.
+        is_data = has_user and not is_error and essence(response.content_type) not in _PAGE_TYPES
+        is_unfit = _demands_sharing if is_data else _allows_sharing
+        if (has_user or is_guarded or is_error) and any(map(is_unfit, declared)):
             declared = tuple(filterfalse(_allows_sharing, declared))
             response.caching = PRIVATE
         response.headers += declared
 
     def finish(self, request: Request, response: Response) -> None:
         """Add the defaults, and keep a user's session and data from other users."""
-        is_page = False
-        if response.content_type in (JSON_TYPE, ""):
-            if not (response.headers or response.caching or response.renewal):  # most responses
-                if request.user is not None:
-                    response.headers = (("Cache-Control", PRIVATE),)
-                return
-        else:
-            is_page = essence(response.content_type) in _PAGE_TYPES
+        is_data = response.content_type in _DATA_TYPES
+        if is_data and not (response.headers or response.caching or response.renewal):
+            if request.user is not None:  # most responses need no more
+                response.headers = _PRIVATE_HEADERS
+            return
+        is_page = essence(response.content_type) in _PAGE_TYPES
+        if not is_data:
             response.headers += _missing(response, _protection(response, is_page))
         self._decide_caching(request, response, is_page)
         if self._secures_cookies and _value(response, SET_COOKIE):
@@ -142,6 +147,12 @@ def _allows_sharing(header: tuple[str, str]) -> bool:
     name, value = header
     is_caching = name.lower() == _CACHE_CONTROL or _FOR_PROXIES.fullmatch(name)
     return bool(is_caching) and value != "0" and not _IS_PRIVATE.search(value)
+
+
+def _demands_sharing(header: tuple[str, str]) -> bool:
+    name, value = header
+    is_meant = name.lower() != _CACHE_CONTROL or _IS_SHARED.search(value)
+    return bool(is_meant) and _allows_sharing(header)
 
 
 def _replace(response: Response, name: str, value: str) -> None:
