@@ -108,7 +108,7 @@ def _recover(
                 recovery.run(tables)
             except SomaError:
                 if recovery.counts and not is_dry_run:
-                    report("some rows are stored: run the same command again to resume")
+                    report("some rows are stored: run the same command again, with --same-tenant")
                 raise
         for warning in cleared_link_warnings(links, recovery.outcomes):
             _warn(warning)

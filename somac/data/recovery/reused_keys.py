@@ -7,15 +7,13 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from somart.core.base import limits
 from somart.core.errors import SomaError
-from somart.core.storage.value_codec import encode
-from somart.core.txn.slots.slot import Slot
 from somart.core.values import Value, text
 from somart.core.values.row_digest import row_digest
 from somart.data_commands.row_import import ImportRequest, ImportResponse
 
 from ...frontend.program import Program
+from ...resolve.data_flow.single_use_keys import has_single_use_keys
 from ..import_checksums import split_digests
 from ..import_options import ImportOptions
 from .copied_tables import CopiedTable, listed
@@ -45,39 +43,28 @@ def reject_taken_tenants(
     app: App, program: Program, tables: Sequence[CopiedTable], options: ImportOptions, send: Send
 ) -> None:
     """Raise SomaError if a new tenant may have the key of one whose rows are selected."""
-    root = named_table(program, tables, options.into) if options.tenant else None
-    if root is not None:
-        keys = {text(key) for key, _ in root.selected.values()}
-    elif (root := declared_tenants(program, tables)) is not None:
-        keys = TenantRows(program, tables, root).tenants_of_selected()
-    if root is None or not keys:
-        return
-    is_equal = dict(_compare_rows(app, root, keys, send))
-    if changed := [key for key in is_equal if not is_equal[key]]:
-        doubt = f"the tenant {listed(changed)} of {root.name} has changed since the backup"
-    elif options.tenant and is_equal and _lacks_all_rows(tables, keys, send):
-        # An equal row proves little, since it may hold only a name, which is the key too.
-        doubt = f"the tenant {options.tenant} of {root.name} exists, but has none of these rows"
-    else:
-        return
-    raise SomaError(
-        f"{doubt}. If a new tenant has taken the key, it would receive the recovered rows, so"
-        " nothing is stored. Check that it is still the same one, and pass --same-tenant"
-    )
-
-
-def _lacks_all_rows(tables: Sequence[CopiedTable], tenants: set[str], send: Send) -> bool:
-    """Return whether the service has no selected row, apart from those under a tenant's key."""
-    rows = [
-        [table.name, key, None]
-        for table in tables
-        if isinstance(table.target, Slot)
-        for key, _ in table.selected.values()
-        if text(key) not in tenants  # a new tenant gets its settings there too
-    ]
-    starts = range(0, len(rows), limits.IMPORT_ROWS)
-    pages = (encode(rows[start : start + limits.IMPORT_ROWS])[1] for start in starts)
-    return not any(send(ImportRequest("has", rows=[page])).unchanged for page in pages)
+    named = named_table(program, tables, options.into) if options.tenant else None
+    for root in dict.fromkeys([named, declared_tenants(program, tables)]):
+        if root is None:
+            continue
+        tenants = TenantRows(program, tables, root)
+        keys = tenants.tenants_of_selected()
+        if root is named or options.existing == "replace":
+            keys |= {text(key) for key, _ in root.selected.values()}
+        is_equal = dict(_compare_rows(app, root, keys, send)) if keys else {}
+        is_single_use = has_single_use_keys(program, root.name)
+        # An operator, or a service that has started again without data, can reuse any key.
+        doubtful = [key for key in is_equal if not (is_single_use and is_equal[key])]
+        if doubtful:
+            doubt = f"the tenant {listed(doubtful)} of {root.name} exists, and may be a new one"
+        elif unnamed := tenants.with_unknown_tenants(is_single_use):
+            doubt = f"the rows of {', '.join(unnamed)} do not name their tenant by its key"
+        else:
+            continue
+        raise SomaError(
+            f"{doubt}. A tenant that has taken the place of a deleted one would receive the"
+            " recovered rows, so nothing is stored. Check that none has, and pass --same-tenant"
+        )
 
 
 def _compare_rows(

@@ -91,6 +91,29 @@ class TenantRows:
             for name in _names(table, ".".join(path))
         }
 
+    def with_unknown_tenants(self, has_single_use_keys: bool) -> list[str]:
+        """Return the tables whose selected rows may reach a new tenant, other than by its key.
+
+        They refer to a unique field of the root, which is free after a deletion, or only to a row
+        that is not recovered with them.
+        """
+        linked, names = self.linked(), []
+        for table, links in self._links.items():
+            targets = {target for _, parent, target in links if parent is self._root}
+            has_other_parent = any(
+                parent in linked and not self._has_parents(table, path, parent, target)
+                for path, parent, target in links
+            )
+            is_indirect = has_other_parent and not (targets or has_single_use_keys)
+            if table.selected and (is_indirect or targets - {KEY}):
+                names.append(table.name)
+        return names
+
+    @staticmethod
+    def _has_parents(table: CopiedTable, path: list[str], parent: CopiedTable, target: str) -> bool:
+        """Return whether the rows to which the selected ones refer are selected too."""
+        return _names(table, ".".join(path)) <= {text(None), *_names(parent, target)}
+
     def _children(self, parents: set[CopiedTable]) -> list[CopiedTable]:
         return [x for x in self._tables if any(link[1] in parents for link in self._links[x])]
 

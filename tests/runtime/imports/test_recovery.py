@@ -149,7 +149,7 @@ def test_a_tenant_comes_back_after_a_migration(backend, request, tmp_path, monke
         monkeypatch.setattr(Recovery, "_commit", commit_beside_a_writer)
         shop.node.call("remove", org=1)
         assert "run the same command again" in shop.recover(*TENANT).err
-        assert "6 rows (3 already stored, 0 newer kept, 0 rejected)" in shop.recover(*TENANT).out
+        assert "6 rows (3 already stored, 0 newer kept, 0 rej" in shop.recover(*SAME_TENANT).out
         assert shop.node.call("rows") == undisturbed
         assert shop.node.call("visit") == len(visits) + 2
 
@@ -157,7 +157,7 @@ def test_a_tenant_comes_back_after_a_migration(backend, request, tmp_path, monke
 def test_newer_rows_stay_unless_they_are_to_be_replaced(shop):
     for note in (10, 11):
         shop.node.call("edit", id=note, org=1, title=f"newer {note}")
-    assert "0 rows (7 already stored, 2 newer kept" in shop.recover(*TENANT).out
+    assert "0 rows (7 already stored, 2 newer kept" in shop.recover(*SAME_TENANT).out
     replace = partial(shop.recover, "--into", "notes", "--existing", "replace")
     assert "recovered 1 row (0 already" in replace("--key", "10").out
     assert "recovered 1 row (1 already" in replace("--where", "row.price == 1900 && key < 12").out
@@ -171,7 +171,7 @@ def test_a_rejected_row_takes_only_its_dependents_along(shop):
     rejected = [line.split(": ")[1] for line in done.err.splitlines() if "rejected:" in line]
     assert (done.code, rejected) == (1, ["Shop.notes 12", "Shop.replies 10", "Shop.replies 12"])
     shop.recover("--into", "notes", "--key", "20", "--existing", "replace").check()
-    assert "recovered 3 rows" in shop.recover(*TENANT).out
+    assert "recovered 3 rows" in shop.recover(*SAME_TENANT).out
 
 
 def test_a_row_keeps_its_expiry_and_history_names_the_recovery(shop):
@@ -367,7 +367,6 @@ def test_a_new_tenant_with_the_same_key_receives_nothing(tmp_path, monkeypatch):
         call_soma("backup", node.address, "-o", "monday.json").check()
         write("for key in tokens.keys { tokens.delete(key) }").check()
         recover = partial(call_soma, "import", node.address, "monday.json")
-        assert "exists, but has none of these rows" in recover("--tenant", "1").err
         write('accounts.delete(1)  orgs.delete(1)  orgs.set(1, "eve")').check()
         for selection in ("--tenant 1", "--tenant 1 --existing replace", "--into tokens"):
             done = recover(*selection.split())
@@ -376,6 +375,47 @@ def test_a_new_tenant_with_the_same_key_receives_nothing(tmp_path, monkeypatch):
         recover("--into", "tokens", "--key", "2,mail").check()
         assert write("tokens.values").out == '["secret 2"]\n'
         assert "recovered 1 row" in recover("--into", "tokens", "--same-tenant").out
+
+
+NAMED = """
+cell type Row { org: String }
+cell type Post { channel: String }
+cell Shop [user] {
+    memory {
+        orgs: Map<String, Row>
+        channels: Map<String, Row> [tenant(org), references(org -> orgs, cascade)]
+        notes: Map<Int, Row> [tenant(org), references(org -> orgs, cascade)]
+        posts: Map<Int, Post> [public, references(channel -> channels, cascade)]
+    }
+    tenant org in orgs { org == caller.user }
+    policy "only the system" [write] for row in orgs { false }
+    on create(org: String) {
+        orgs.set(org, { org })
+        channels.set("{org}/general", { org })
+    }
+}
+"""
+
+
+def test_a_new_tenant_with_the_same_name_and_defaults_receives_nothing(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
+    (program := tmp_path / "main.cell").write_text(NAMED)
+    with ServedNode(tmp_path, "a", "", "-p", str(free_port()), program=program) as node:
+        write = partial(call_soma, "eval", node.wait_ready().address, "--write", "--literal")
+        write('create("a")  notes.set(1, { org: "a" })').check()
+        write('posts.set(1, { channel: "a/general" })').check()
+        call_soma("backup", node.address, "-o", "monday.json").check()
+        recover = partial(call_soma, "import", node.address, "monday.json")
+        write('orgs.delete("a")').check()
+        assert "would recover 4 rows" in recover("--tenant", "a", "--dry-run").out
+        write('create("a")').check()
+        replacing = "--into orgs --existing replace"
+        for selection in ("--tenant a", "--into notes", "--into posts", replacing):
+            done = recover(*selection.split())
+            assert (done.code, "pass --same-tenant" in done.err) == (1, True)
+        assert write("notes.len + posts.len").out == "0\n"
+        assert "recovered 2 rows" in recover("--tenant", "a", "--same-tenant").out
 
 
 LABELLED = """

@@ -248,7 +248,7 @@ def test_an_interrupted_recovery_of_new_rows_resumes(tmp_path, monkeypatch):
         monkeypatch.setattr(limits, "IMPORT_ROWS", 4)
         monkeypatch.setattr(Recovery, "_commit", commit_or_fail)
         assert "run the same command again" in shop.recover(*TENANT).err
-        assert "0 newer kept, 0 rejected" in shop.recover(*TENANT).check().out
+        assert "0 newer kept, 0 rejected" in shop.recover(*TENANT, "--same-tenant").check().out
         assert (shop.node.call("rows"), max(sizes)) == (before, 4)
 
 
