@@ -188,7 +188,9 @@ class ClusterBackend:
         rejoin = self._member.rejoin
         # `withdraw` cancels the node's own stop request, and fails if another request is pending.
         if self._restarts_after_recovery and stopper.withdraw():
-            cluster = replace(cluster, join=(), other_seeds=())
+            assert self._member.core is not None
+            survivors = self._member.core.membership.live()
+            cluster = replace(cluster, join=(), other_seeds=(), survivors=survivors)
         elif self._member.stops_to_found and stopper.withdraw():
             if self._member.cluster_identity.newcomer:  # else a seed has admitted it meanwhile
                 cluster = replace(cluster, join=(), other_seeds=())

@@ -30,7 +30,8 @@ from .join_checks import BootError, prepare
 from .log_messages import ClockSkewLogger, ClusterEventLogger, ReadinessLogger
 from .membership.cluster_id import ClusterIdentity
 from .membership.duplicate_ids import is_duplicate_id
-from .membership.member_table import JOINING, REMOVED, Change, Superseded
+from .membership.member_table import JOINING, LEFT, REMOVED, Change, Superseded
+from .membership.node_ids import generated_id
 from .membership.seed_survey import survey_status, undecided_seeds
 from .missing_voters import describe_missing, missing_majority, recovery_advice, recovery_command
 from .node_assembly import NodeComponents, NodeSettings, voter_count
@@ -59,14 +60,11 @@ SCRUB_SLEEP_RATIO = 19
 """The ratio of sleep to work during a scrub, which limits it to 5% of the event loop."""
 SCRUB_INTERVAL_SECONDS = 24 * 60 * 60
 
-_DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
-
 
 def node_id(data: Path, requested: str | None, clock: Clock) -> str:
     """Return the node id stored in the data directory, creating it on first use.
 
-    Generated ids sort by creation time, so that the founder leads. Raises BootError if `requested`
-    differs from the stored id.
+    Raises BootError if `requested` differs from the stored id.
     """
     file = data / ID_FILE
     try:
@@ -82,21 +80,13 @@ def node_id(data: Path, requested: str | None, clock: Clock) -> str:
         )
     if stored:
         return stored
-    name = requested or f"n{_base36(clock.wall())}-{secrets.token_hex(2)}"
+    name = requested or generated_id(clock.wall())
     try:
         make_folder(data)
         write_atomic(file, f"{name}\n".encode())
     except OSError as error:
         raise BootError(f"cannot write '{file}': {error.strerror}") from error
     return name
-
-
-def _base36(number: int) -> str:
-    text = ""
-    while number:
-        number, digit = divmod(number, 36)
-        text = _DIGITS[digit] + text
-    return text
 
 
 class ClusterNode:
@@ -212,6 +202,8 @@ class ClusterNode:
 
     def on_lost_member_claim(self, peer: Hello) -> str:
         """See `FounderRejoin.on_lost_member_claim`."""
+        if peer.id in self._options.cluster.survivors:
+            return ""  # the operator has had this node leave them, with its data
         return self.rejoin.on_lost_member_claim(peer)
 
     def has_pending_handshake(self) -> bool:
@@ -506,14 +498,14 @@ class ClusterNode:
         return rejection
 
     def _has_dialled_all(self) -> bool:
-        """Return whether every member has been dialled. Any of them may report a duplicate id."""
+        """Return whether all members that may run are dialled. Any may report a duplicate id."""
         core, bus = self.core, self._bus
         assert core is not None
         assert bus is not None
         return all(
             core.membership.is_linked(id) or bus.has_tried(member.state.address)
             for id, member in core.membership.members.items()
-            if core.membership.should_dial(id)
+            if core.membership.should_dial(id) and member.state.status not in (LEFT, REMOVED)
         )
 
     async def wait_ready(self, seconds: float, should_stop: Callable[[], bool]) -> None:

@@ -26,7 +26,12 @@ from .membership.swim import Membership
 from .raft.core import RaftConfig
 from .redundancy_gate import RedundancyGate
 from .replication.core import ClusterCore
-from .replication.member_records import stored_cluster, stored_members, stored_record
+from .replication.member_records import (
+    stored_cluster,
+    stored_lost_founder,
+    stored_members,
+    stored_record,
+)
 from .timer_leadership import TimerLeadership
 
 if TYPE_CHECKING:
@@ -106,6 +111,7 @@ class NodeComponents:
             cluster=stored_cluster(shared),
             on_lost_member_claim=host.on_lost_member_claim,
             may_found=settings.may_found,
+            lost_founder=stored_lost_founder(shared),
         )
 
     def start(self) -> None:

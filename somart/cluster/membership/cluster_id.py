@@ -12,11 +12,12 @@ from collections.abc import Callable, Iterable
 
 from msgspec.structs import replace
 
-from ...core.bus.program_fingerprint import peer_rejection_reason
+from ...core.bus.program_fingerprint import difference, peer_rejection_reason
 from ...core.protocols.wire.handshake import Hello
 from ...core.protocols.wire.messages import Join, MemberState
 from ..timer_queue import WakeupFlag
-from .member_table import REMOVED, MemberTable
+from .member_table import REMOVED, MemberTable, is_live
+from .node_ids import is_generated
 from .peer_dialer import DialTargets
 from .seed_survey import NO_CLUSTER
 
@@ -32,6 +33,11 @@ def cluster_name_for(founder: MemberState) -> str:
     It includes the boot id, so another run with the same node id founds a different cluster.
     """
     return f"{founder.id[:_ID_CHARS]}-{founder.boot[:_EPOCH_CHARS]}"
+
+
+def founder_of(cluster: str) -> str:
+    """Return the id of the node after which a cluster is named, or "" if it has no name."""
+    return cluster.rpartition("-")[0]
 
 
 class ClusterIdentity:
@@ -60,6 +66,8 @@ class ClusterIdentity:
         """Called when another cluster claims this node as a lost member just after it founded its
         own. Returns the node's reaction for the log, or "" if it ignores the claim.
         """
+        self.lost_founder: MemberState | None = None
+        """The founder, if it was removed in its absence. It may return without a disk or seeds."""
         self._me = me.id
         self._is_founder = is_founder
         self._members = members
@@ -79,16 +87,44 @@ class ClusterIdentity:
 
     def _expected_member_at(self, address: str) -> str:
         """Return the id of the member expected at `address`, or "" if there is none."""
-        states = (self._members.state(id) for id in self._dial_targets.members_at(address))
-        sought = [state.id for state in states if state is not None and state.status != REMOVED]
-        return sought[-1] if sought else ""
+        founder = founder_of(self.name)
+        residents = self._dial_targets.members_at(address)
+        sought = [id for id in residents if self.is_expected(id)]
+        if not sought:
+            # A seed may be the founder's HTTP port, or a name that outlasts its IP address.
+            may_be_founder = self._dial_targets.is_seed_for(address, founder)
+            return founder if may_be_founder and self.is_expected(founder) else ""
+        members = [id for id in sought if self._members[id].state.status != REMOVED]
+        latest = (members or sought)[-1]
+        # A founder without `--node-id` has rejoined under another id, and may lose that one too.
+        return founder if founder in sought and is_generated(latest) else latest
+
+    def is_expected(self, id: str) -> bool:
+        """Return whether another node is a member or the lost founder."""
+        state = self._members.state(id)
+        if state is None or id == self._me:
+            return False
+        is_lost_founder = self.lost_founder is not None and self.lost_founder.id == id
+        return state.status != REMOVED or is_lost_founder
+
+    def on_member_change(self, old: MemberState | None, state: MemberState) -> None:
+        """Keep `lost_founder` up to date. Only a decommission removes a member that is live."""
+        lost = self.lost_founder
+        if state.status != REMOVED:
+            if lost is not None and lost.id == state.id:
+                self.lost_founder = None
+        elif old is not None and is_live(old):
+            if lost is not None and lost.address == state.address:
+                self.lost_founder = None  # its successor has released the address
+        elif old is not None and old.status != REMOVED and state.id == founder_of(self.name):
+            self.lost_founder = state
 
     def judge(self, hello: Hello, peer: Hello, dialled: str = "") -> str | None:
         """Return why an authenticated peer is rejected, for both logs, or None to admit it.
 
         `hello` is this node's handshake message. `dialled` is the address of an outgoing link.
         """
-        claim = "" if dialled else self._lost_member_claim(peer)
+        claim = "" if dialled else self._lost_member_claim(hello, peer)
         reason = claim or peer_rejection_reason(self.introduce(hello), peer)
         # Between established nodes, a peer without a cluster name needs no further check.
         if reason is not None or not (self.newcomer or peer.cluster):
@@ -115,13 +151,25 @@ class ClusterIdentity:
             return f"'{self._me}' is asking its seeds whether a cluster exists"
         return f"'{self._me}' {NO_CLUSTER}: start one node without --join or seeds"
 
-    def _lost_member_claim(self, peer: Hello) -> str:
+    def _lost_member_claim(self, hello: Hello, peer: Hello) -> str:
         """Return this node's reaction if the peer claims it as a lost member, else ""."""
         if self._on_lost_member_claim is None or peer.cluster == self.name:
             return ""
-        seeks_this_node = peer.seeks == self._me and peer.id != self._me
         is_lone_founder = self._is_founder and len(self._members) == 1
-        return self._on_lost_member_claim(peer) if seeks_this_node and is_lone_founder else ""
+        is_claimed = is_lone_founder and self._is_sought(hello, peer)
+        return self._on_lost_member_claim(peer) if is_claimed else ""
+
+    def _is_sought(self, hello: Hello, peer: Hello) -> bool:
+        """Return whether this node is the member that a peer expects at its address."""
+        if peer.seeks == self._me:
+            return peer.id != self._me
+        # A generated id is lost with the disk, so the founder is known by its program instead.
+        return (
+            peer.seeks == founder_of(peer.cluster)
+            and is_generated(peer.seeks)
+            and is_generated(self._me)
+            and difference(hello.digests, peer.digests) is None
+        )
 
     def _is_known_peer(self, peer: Hello, dialled: str) -> bool:
         return peer.id in self._members or self._dial_targets.is_seed(dialled)

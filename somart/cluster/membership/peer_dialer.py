@@ -1,7 +1,8 @@
 """Tracks the addresses to dial: the seeds and all members that are not connected.
 
-Dead members are dialled too, which is how partitions heal. Dialling stops when the member connects,
-leaves or is removed, or when another member is connected at its address.
+Dead and stopped members are dialled too, which heals partitions and finds a founder that has lost
+its disk. Dialling stops when the member connects or is no longer expected (`cluster_id.py`), or
+when another member is connected at its address.
 """
 
 from __future__ import annotations
@@ -84,6 +85,10 @@ class DialTargets:
     def is_seed(self, address: str) -> bool:
         """Return whether `address` is a seed."""
         return address in self._seeds
+
+    def is_seed_for(self, address: str, id: str) -> bool:
+        """Return whether `address` is a seed that may lead to a member, which is not connected."""
+        return self.is_seed(address) and not self._membership.is_linked(id)
 
     def members_at(self, address: str) -> Sequence[str]:
         """Return the members last known at `address`, most recent last."""

@@ -105,8 +105,8 @@ class Membership:
     """One node's instance of the membership protocol. Times are `clock.monotonic()` ms.
 
     `record` is the last stored `OwnRecordChanged` (or `first_record`) with the current address.
-    `known` and `cluster` are the stored members and cluster name. After each call, the caller
-    executes what `take` returns, which is empty unless `wakeup_flag` has been set since.
+    `known`, `cluster` and `lost_founder` are stored too. After each call, the caller executes what
+    `take` returns, which is empty unless `wakeup_flag` has been set since.
     """
 
     def __init__(
@@ -120,6 +120,7 @@ class Membership:
         cluster: str = "",
         on_lost_member_claim: LostMemberCallback | None = None,
         may_found: bool = False,
+        lost_founder: MemberState | None = None,
     ) -> None:
         self.config = config
         self.id = record.id
@@ -169,15 +170,22 @@ class Membership:
         self._table_sync = MemberTableSync(
             config, clock, self.timers, self.members, self.send, self.cluster_identity
         )
-        for state in others:
-            self._put(state, gossip=False, dial_now=True)
-        self._changes.clear()  # the stored members are not news
+        self._resume(others, lost_founder)
         self._ring_ids: tuple[str, ...] = ()
         self._update_own_state(self.me)
         self.timers.add(self._now() + rng.randrange(config.heartbeat_ms), self._probe)
         self.timers.add(
             self._now() + self._jittered(config.compare_ms), self._sync_with_random_peer
         )
+
+    def _resume(self, others: list[MemberState], lost_founder: MemberState | None) -> None:
+        """Enter the stored members in the table, and dial them."""
+        self.cluster_identity.lost_founder = lost_founder
+        if lost_founder is not None:
+            others = [lost_founder, *others]  # if it has returned, its later record replaces this
+        for state in others:
+            self._put(state, gossip=False, dial_now=True)
+        self._changes.clear()  # the stored members are not news
 
     # --- queries ----------------------------------------------------------------------------------
 
@@ -433,6 +441,7 @@ class Membership:
             member.last_contact = now
         if state.ring == JOINING and (old is None or old.joined != state.joined):
             member.joined_at = now
+        self.cluster_identity.on_member_change(old, state)
         self._schedule(member, old)
         self._update_dial_targets(member, old)
         self._report(old, state)
@@ -656,7 +665,7 @@ class Membership:
     def should_dial(self, id: str) -> bool:
         """Return whether a disconnected member is due to be dialled."""
         member = self.members.get(id)
-        if member is None or id == self.id or member.state.status in (LEFT, REMOVED):
+        if member is None or not self.cluster_identity.is_expected(id):
             return False
         return member.dial_at <= self._now()
 

@@ -302,7 +302,8 @@ class ClusterCore:
 
     def _on_membership_changes(self, changes: list[Change]) -> None:
         """Store membership changes, update segment ownership, and notify the host."""
-        rows = membership_rows(changes, self.membership.members.state)
+        lost_founder = self.membership.cluster_identity.lost_founder
+        rows = membership_rows(changes, self.membership.members.state, lost_founder)
         if any(isinstance(change, OwnRecordChanged) for change in changes):
             self._unstored_records += 1
             self._store_record(rows)

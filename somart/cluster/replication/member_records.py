@@ -8,6 +8,7 @@ import msgspec
 
 from ...core.protocols.wire.messages import MemberState
 from ..eventual.replica_state import SystemRows
+from ..membership.cluster_id import founder_of
 from ..membership.member_table import (
     Change,
     ClusterNamed,
@@ -25,6 +26,9 @@ MEMBERS = "members"
 
 CLUSTER = "cluster"
 """The STATE row with the name of this node's cluster."""
+
+_LOST_FOUNDER = "lost founder"
+"""The optional STATE row with `ClusterIdentity.lost_founder`, which has no row in MEMBERS."""
 
 _ME = "#me"
 _encode = msgspec.json.Encoder().encode
@@ -48,8 +52,19 @@ def stored_cluster(engine: ReplicationEngine) -> str:
     return SystemRowCache(engine, (STATE,)).row(STATE, CLUSTER) or ""
 
 
+def stored_lost_founder(engine: ReplicationEngine) -> MemberState | None:
+    """Return the founder of this node's cluster, if it was removed in its absence."""
+    row = SystemRowCache(engine, (STATE,)).row(STATE, _LOST_FOUNDER)
+    if row is None:
+        return None
+    founder = _decode(row)
+    return founder if founder.id == founder_of(stored_cluster(engine)) else None
+
+
 def membership_rows(
-    changes: Iterable[Change], state: Callable[[str], MemberState | None]
+    changes: Iterable[Change],
+    state: Callable[[str], MemberState | None],
+    lost_founder: MemberState | None,
 ) -> SystemRows:
     """Return the rows that persist `changes`. `state` looks up a member's current state."""
     rows: dict[tuple[str, str], str | None] = {}
@@ -66,6 +81,8 @@ def membership_rows(
                     rows[MEMBERS, id] = _encode(ready_member).decode()
             case MemberRemoved(id):
                 rows[MEMBERS, id] = None
+                founder_row = None if lost_founder is None else _encode(lost_founder).decode()
+                rows[STATE, _LOST_FOUNDER] = founder_row
             case _:
                 pass
     return rows

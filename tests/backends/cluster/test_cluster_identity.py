@@ -107,17 +107,22 @@ def test_a_program_without_replicas_cannot_join_a_cluster(
         node.wait_ready()
 
 
-@pytest.mark.parametrize("consistency", ci_keeps(["eventual", "strong"], "eventual"))
+@pytest.mark.parametrize(("consistency", "end"), [("eventual", "kill"), ("strong", "stop")])
 def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
-    consistency: str, cluster: MakeCluster
+    consistency: str, end: str, cluster: MakeCluster
 ) -> None:
     nodes = cluster(consistency)
-    one, two, _ = nodes.of(3)
+    one = nodes.grow()
+    two, three = nodes.add(), nodes.add()
+    for node, seed in ((two, one), (three, two)):
+        node.start("--join", f"127.0.0.1:{seed.port}")  # the HTTP port, as in the manual
+        node.wait_ready()
+    nodes.settle()
     if consistency == "strong":
         wait_until(lambda: len(two.status()["consensus"]["voters"]) == 3, "three voters")
     assert two.request("POST", "/put/a/1").status == 200
     ids = [node.post("/number")["result"] for node in nodes.nodes for _ in range(3)]
-    one.kill()
+    one.kill() if end == "kill" else one.stop()
     one.wipe()
     one.start()  # as ever
     early: list[Response] = []
@@ -135,6 +140,32 @@ def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
     assert one.status()["cluster"] == two.status()["cluster"]
     ids += [node.post("/number")["result"] for node in nodes.nodes for _ in range(3)]
     assert len(set(ids)) == len(ids)
+
+
+def test_a_founder_that_lost_its_generated_id_rejoins_and_is_ready(cluster: MakeCluster) -> None:
+    nodes = cluster("causal")
+    one, two = nodes.add(name="nmyij0qbq-a258"), nodes.add(name="n2")
+    for node, options in ((one, ()), (two, ("--join", one.bus))):
+        node.start(*options)
+        node.wait_ready()
+    assert two.request("POST", "/put/a/1").status == 200
+    assert one.stop() == 0
+    one.wipe()
+    one.name = "nmyij13w0-c73d"
+    one.start()
+    wait_until(lambda: one.is_ready() and look(one, "a") == 1, "it has its data again")
+
+
+def test_a_node_that_recovers_the_quorum_is_not_claimed_by_a_survivor(cluster: MakeCluster) -> None:
+    one, survivor, *lost = cluster("strong").of(4)
+    wait_until(lambda: len(one.status()["consensus"]["voters"]) == 4, "four voters")
+    assert one.request("POST", "/put/a/1").status == 200
+    for node in lost:
+        node.kill()
+    command = "cluster", "recover", one.bus, *(f"--lost={node.name}" for node in lost)
+    wait_until(lambda: run_soma(*command).code == 0, "the quorum is missed")
+    wait_until(lambda: f"'{survivor.name}' belongs to" in one.log, "the survivor dials it")
+    wait_until(lambda: one.is_ready() and look(one, "a") == 1, "it serves its data")
 
 
 def test_a_wiped_bootstrap_node_with_strong_writes_explains_how_to_rejoin(

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from somart.cluster.membership.member_table import first_record
+from somart.cluster.membership.node_ids import generated_id
 from somart.cluster.membership.swim import Membership
 from somart.core.protocols.wire.cluster_config import ClusterConfig
 from somart.core.protocols.wire.handshake import Hello
@@ -120,6 +121,58 @@ def test_only_a_wiped_bootstrap_node_with_the_same_id_is_recognized() -> None:
     for other in (founder("x1"), founder("n1", record=known("n1"), cluster="theirs")):
         assert "belongs to the cluster" in str(shake(member, other, "n1:1"))
     assert missed == ["n2"]
+
+
+FORGETFUL = ClusterConfig().adjusted({"forget_ms": 60_000})
+
+
+def claimants(net: TinyNetwork, id: str, address: str, *aliases: str) -> set[str]:
+    """Return the members whose dialling makes a new founder at an address rejoin."""
+    record = first_record(id, address, "", True)
+    wiped = node(id, record=record, on_lost_member_claim=lambda _: "it comes")
+    return {
+        place.id
+        for place in net.running
+        for dialled in place.dialling & {address, *aliases}
+        if shake(place.node, wiped, dialled) == "it comes"
+    }
+
+
+@pytest.mark.parametrize("pause", [2_000, 200_000])
+@pytest.mark.parametrize("end", ["killed", "stopped", "decommissioned"])
+@pytest.mark.parametrize("has_id", [True, False])
+def test_members_find_a_wiped_founder_unless_it_was_decommissioned(
+    has_id: bool, end: str, pause: int
+) -> None:
+    ids = [generated_id(1_800_000_000_000 + later) for later in range(2)]
+    before, after = ("n1", "n1") if has_id else ids
+    net = TinyNetwork(config=FORGETFUL)
+    founder = net.start(before, address="n1:1", founder=True)
+    net.start("n2", seeds=["n1:1", "name:1"])
+    net.start("n3", seeds=["n2:1"])
+    net.run(60_000, until=net.formed)
+    net.kill(founder) if end == "killed" else net.leave(founder, end == "decommissioned")
+    net.run(pause)
+    is_expected = end != "decommissioned"
+    assert claimants(net, after, "n1:1") == ({"n2", "n3"} if is_expected else set())
+    assert claimants(net, after, "moved:1", "name:1") == ({"n2"} if is_expected else set())
+    assert not claimants(net, "other", "n1:1", "name:1")
+
+
+def test_a_founder_with_generated_ids_is_found_until_a_successor_is_decommissioned() -> None:
+    first, second, third = (generated_id(1_800_000_000_000 + later) for later in range(3))
+    net = TinyNetwork(config=FORGETFUL)
+    place = net.start(first, address="a:1", founder=True)
+    net.start("n2", seeds=["a:1"])
+    net.run(60_000, until=net.formed)
+    net.leave(place)
+    net.run(200_000)
+    for is_decommissioned in (False, True):
+        net.start(second, seeds=["n2:1"], address="a:1", wipe=True)
+        net.run(30_000)
+        net.leave(place, is_decommissioned)
+        net.run(2_000)
+        assert claimants(net, third, "a:1") == (set() if is_decommissioned else {"n2"})
 
 
 # --- the next one at an address ------------------------------------------------------------------

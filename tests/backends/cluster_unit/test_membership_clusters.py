@@ -264,7 +264,6 @@ def test_a_clean_leave_is_known_at_once_and_moves_no_data() -> None:
         assert place.statuses()["n4"] == "left"
         assert [change for _, change in place.of(MemberLeft)] == [MemberLeft("n4")]
         assert "n4" in _members(place)
-        assert "n4:1" not in place.dialling
         assert place.node is not None
         assert place.node.count_reachable() == (3, 3)
     net.run(60_000)

@@ -128,3 +128,23 @@ def test_a_cluster_is_founded_once(platform, consistency, order, lost, is_remove
         assert (stage.foundings, stage.member(victim).cluster_identity.name) == (1, name)
 
     SeededStage(platform, consistency).direct(script)
+
+
+def test_members_remember_a_removed_founder_when_they_restart():
+    async def script(stage):
+        founder, *others = stage.machines
+        for machine in stage.machines:
+            stage.launch(machine)
+        await stage.until(lambda: stage.is_whole("strong"))
+        founder.wipe()
+        await stage.until(
+            lambda: all(len(stage.member(m).membership.ring.ids) == 2 for m in others)
+        )
+        await stage.wait(1_000)
+        for machine in others:
+            machine.crash()
+            machine.start()
+        await stage.wait(1_000)
+        assert [machine.hello(founder.address).seeks for machine in others] == [founder.name] * 2
+
+    SeededStage("compose", "strong").direct(script)

@@ -38,7 +38,8 @@ class ClusterOptions:
 
     `advertise` is the address that other nodes dial, if it differs from the listening address.
     A node that is the first of the seeds, as `own_seed`, has the rest in `other_seeds` and not in
-    `join`, since only its data can tell whether it needs them.
+    `join`, since only its data can tell whether it needs them. `survivors` are the members that
+    were live when this process recovered from the loss of a quorum.
     """
 
     join: tuple[str, ...] = ()
@@ -51,6 +52,7 @@ class ClusterOptions:
     config: ClusterConfig = field(default_factory=ClusterConfig)
     own_seed: str = ""
     other_seeds: tuple[str, ...] = ()
+    survivors: tuple[str, ...] = ()
 
 
 def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
