@@ -88,7 +88,8 @@ def mask_printed(text: str) -> str:
 
     The runtime's own messages would lose words by this, as in "password: a value is required".
     """
-    parts, end = [], 0
+    parts: list[str] = []
+    end = 0
     for named in _PRINTED_VALUE.finditer(text):
         if named.start() >= end and is_secret_name(named[1]):
             parts += text[end : named.start(3)], MASK

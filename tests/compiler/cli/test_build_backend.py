@@ -36,10 +36,10 @@ def build(soma, cell):
     return run
 
 
-def failure(folder, *arguments):
+def failure(folder, *arguments, code=1):
     command = [sys.executable, *arguments]
     done = subprocess.run(command, cwd=folder / "dist", capture_output=True, text=True, timeout=60)
-    assert done.returncode == 1
+    assert done.returncode == code
     return done.stderr
 
 
@@ -70,7 +70,7 @@ def test_single_serves_and_evaluates_but_rejects_other_backends(build, soma, tmp
     finally:
         assert server.stop() == 0
     node = ("-m", "app", "-p", "0")
-    assert "`--backend postgres`" in failure(tmp_path, *node, "--database", UNUSED_URL)
+    assert "`--backend postgres`" in failure(tmp_path, *node, "--database", UNUSED_URL, code=2)
     assert "`--backend cluster`" in failure(tmp_path, *node, "--join", "127.0.0.1:1")
 
 
@@ -86,7 +86,7 @@ def test_cluster_replicates_but_rejects_postgres(build, tmp_path):
     finally:
         for node in nodes:
             node.kill()
-    error = failure(tmp_path, "-m", "app", "-p", "0", "--database", UNUSED_URL)
+    error = failure(tmp_path, "-m", "app", "-p", "0", "--database", UNUSED_URL, code=2)
     assert "error: this package cannot use PostgreSQL" in error
 
 

@@ -46,7 +46,7 @@ SUMMARIZED = """
     _FreshKeys.__init__ _condition_roots _ends_call _own_plans _shared_cells _stored_field_names
     _values batched_jobs client_handlers file_uses granted_statements has_links infer
     internal_handlers isolated_cells plans_of rights_of _served_bodies _responding_with_errors
-    _bodies_of_requesting_jobs
+    _bodies_of_requesting_jobs roles_handler
 """
 """These have their results in `somac/codegen/reuse/summaries.py`."""
 
@@ -62,7 +62,7 @@ OF_USED_PARTS = """
 
 NEVER_CACHED = """
     _IdFlow.__init__ _renamed_handlers _sends_events _slots_named_by_jobs id_sources
-    reads_request_url restricting_offers
+    reads_request_url restricting_offers secret_stores
 """
 """Only `CellLowering.declarations` and the modules of the whole program use these."""
 
