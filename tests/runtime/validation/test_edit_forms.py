@@ -316,7 +316,7 @@ def test_a_hidden_input_lets_a_box_of_a_map_be_unticked(sent, value):
     assert response.json["rights"] == {"edit": value}
 
 
-def test_a_kept_hash_is_not_hashed_again(caplog):
+def test_a_kept_hash_is_not_hashed_again():
     api = Service("""cell type Login { name: String, password: String }
     cell A {
         memory { logins: Map<Int, Login> }
@@ -327,6 +327,7 @@ def test_a_kept_hash_is_not_hashed_again(caplog):
         on admits() [GET "/"] { check_password("tulip", logins[1]?.password) }
     }""")
     assert api.upload("/", ("name", "ann"), ("password", "tulip")).status == 200
-    assert api.upload("/", ("name", "Ann"), ("password", "")).status == 500
-    assert "store the hash under another name" in caplog.text
+    again = api.upload("/", ("name", "Ann"), ("password", ""))
+    assert again.status == 422
+    assert "store the hash under another name" in again.json["error"]
     assert api.ask("GET", "/").json == {"result": True}

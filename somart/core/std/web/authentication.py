@@ -32,6 +32,10 @@ from ..numbers.randomness import generator
 T = TypeVar("T")
 
 _PASSWORD, _RESERVED_NAME = "password", "reserved name"
+_HASH_AS_PASSWORD = (
+    "a password hash cannot be a password; if `bind_form` kept it for an empty field, store the "
+    "hash under another name than the form's field"
+)
 
 
 def sign_in(*args: Value) -> None:
@@ -100,10 +104,7 @@ async def hash_password(password: Value, *_: Value) -> str:
     """Return a salted hash of a password, suitable for storage."""
     _require_text(password, "hash_password(password)")
     if passwords.is_password_hash(password):  # hashing it again would lock its user out
-        raise type_error(
-            "hash_password(password) got a password hash, such as the stored one that `bind_form`"
-            " keeps for an empty field: store the hash under another name than the form's field"
-        )
+        raise rejected(422, _HASH_AS_PASSWORD)  # a client can send one, too
     _note(_PASSWORD)
     salt = b64decode(observe("hash_password", _salt))
     return await _in_thread(passwords.make_password_hash, password, salt)
