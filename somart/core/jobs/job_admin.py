@@ -272,8 +272,7 @@ def _describe_job(app: App, ref: JobRef, job: Job) -> dict[str, Any]:
 
 def _arguments(app: App, ref: JobRef, job: Job) -> str:
     """Return a job's arguments for display. Any of them may come from an encrypted slot."""
-    rules = ref[0].rules  # a job may be older than the `encrypted` of its cell
-    if job.has_secrets or rules.encrypted or rules.has_run_secrets:
+    if job.has_secrets or ref[0].rules.has_run_secrets:
         return ", ".join(MASK for _ in job.args)
     return ", ".join(_argument(name, value) for name, value in named_arguments(app, job))
 
