@@ -50,7 +50,9 @@ class OperatorKey:
         except OSError as error:
             return f"the node cannot store {KEY_FILE} ({error.strerror}): {_USE_SECRET}"
         if not peer.key_proof:
-            reason = KeyWanted(f"use a client of Soma 0.9 or later that can read {KEY_FILE}")
+            reason = KeyWanted(
+                f"use Soma 0.9 or later as a user who can read {KEY_FILE}, or a cluster secret"
+            )
             reason.key_file = quote(os.fsencode(self._file))
             return reason
         if hmac.compare_digest(peer.key_proof.encode(), wanted.encode()):

@@ -254,13 +254,16 @@ def test_a_node_of_0_8_is_rejected_unless_the_edition_is_stated(tmp_path: Path) 
 def test_a_node_of_an_old_release_is_rejected_on_the_bus(
     version: str, joiner: str, old: Path, tmp_path: Path
 ) -> None:
+    (secret := tmp_path / "secret").write_text("a secret of at least thirty-two characters")
+    secret.chmod(0o600)
+    protected = "--cluster-secret-file", str(secret)
     with Cluster(old, tmp_path) as cluster:
         outdated, current = cluster.add(name="outdated"), cluster.add(name="current")
         outdated.package = released(version, tmp_path)
         first, second = (current, outdated) if joiner == "old" else (outdated, current)
-        first.start()
+        first.start(*protected)
         first.wait_ready()
-        second.start("--join", first.bus)
+        second.start("--join", first.bus, *protected)
         said = "'outdated' runs a version of Soma that is too old"
         wait_until(lambda: said in current.log, "the current node says why")
         assert "upgrade it to Soma 0.8.0 first, or stop it" in current.log
@@ -268,6 +271,18 @@ def test_a_node_of_an_old_release_is_rejected_on_the_bus(
             wait_until(lambda: said in outdated.log, "the rejected node says why")
             assert current.request("POST", "/add", {"name": "a", "amount": 1}).status == 200
         assert not second.is_ready()
+
+
+@pytest.mark.slow
+def test_an_old_node_without_a_secret_is_told_how_to_join(old: Path, tmp_path: Path) -> None:
+    with Cluster(old, tmp_path) as cluster:
+        outdated, current = cluster.add(name="outdated"), cluster.add(name="current")
+        outdated.package = released("0.8.0", tmp_path)
+        current.start()
+        current.wait_ready()
+        outdated.start("--join", current.bus)
+        wait_until(lambda: "operator.key, or a cluster secret" in outdated.log, "it says why")
+        assert not outdated.is_ready()
 
 
 @pytest.mark.slow
