@@ -168,8 +168,9 @@ def test_a_face_lists_only_caller_supplied_parameters() -> None:
 
 
 def test_the_command_line_supplies_the_other_parameters(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.chdir(tmp_path)  # the data directory is created there
     file = tmp_path / "shop.cell"
     file.write_text(SHOP)
     assert run_command(["run", str(file), "buy", "pen", "2"]) == 0
