@@ -83,13 +83,13 @@ class DatabaseUrl:
     @property
     def address(self) -> str:
         """The hosts, their ports and the name of the database. This is not its identity."""
-        located = [one for one in self.parameters if one.startswith(_ADDRESS_PARAMETERS)]
+        located = [pair for pair in self.parameters if pair.startswith(_ADDRESS_PARAMETERS)]
         return _with_query(self._path, located)
 
     @property
     def is_local(self) -> bool:
         """Whether it names only this machine: a loopback address, or a Unix socket."""
-        named = (one.partition("=")[2] for one in self.parameters if one.startswith("host"))
+        named = (pair.partition("=")[2] for pair in self.parameters if pair.startswith("host"))
         hosts = ",".join([self._path.partition("/")[0], *named]).split(",")
         return all(map(_LOCAL_HOST.fullmatch, hosts))
 

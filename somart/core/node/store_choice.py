@@ -122,7 +122,7 @@ def _database(
         url = DatabaseUrl.of(given)
     except ValueError as error:
         raise SomaError(str(error)) from None
-    if configured is not None and url.address not in (one.address for one in configured.all):
+    if configured is not None and url.address not in (known.address for known in configured.all):
         raise SomaError(
             f"two stores are given: {url}, and {configured} in {_source(VARIABLE)}. To use the "
             f"first, begin the command with `{VARIABLE}=`"

@@ -195,6 +195,7 @@ def test_keys_are_cached_and_rotated_at_a_bounded_rate(provider):
     trio.run(main, clock=clock)
 
 
+@pytest.mark.slow
 def test_a_key_that_is_replaced_under_its_id_is_fetched_at_a_bounded_rate(provider, monkeypatch):
     clock, served = MockClock(), provider.served
     provider.published = ["ec"]

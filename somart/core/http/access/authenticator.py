@@ -75,9 +75,9 @@ class Authenticator:
     ) -> None:
         self._reads_roles = reads_roles
         self.handlers = handlers
-        self.credential_headers = [one.name for one in handlers if one.source == HEADER]
+        self.credential_headers = [part.name for part in handlers if part.source == HEADER]
         self._reads_url = reads_url
-        self._scheme = next((one.name for one in handlers if one.source == SCHEME), "Bearer")
+        self._scheme = next((part.name for part in handlers if part.source == SCHEME), "Bearer")
         has_opaque_tokens = any(handler.takes_bearer for handler in handlers)
         self._takes_bearer = bool(credentials.tokens or credentials.keys or has_opaque_tokens)
         self._token_pattern = _OPAQUE if has_opaque_tokens else _JWT_OR_KEY

@@ -41,7 +41,7 @@ def make_password_hash(password: str, salt: bytes) -> str:
 
 
 def is_password_hash(text: str) -> bool:
-    """Return whether a text is a result of `make_password_hash`."""
+    """Return whether a string is a result of `make_password_hash`."""
     return _HASH.fullmatch(text) is not None
 
 
