@@ -39,6 +39,8 @@ REQUIREMENTS = {
     "argon2": "argon2-cffi>=23.1",
     "dotenv": "python-dotenv>=1.0",
     "zoneinfo": "tzdata>=2024.1",
+    "chardet": "chardet>=7.9",
+    "webencodings": "webencodings>=0.6",
 }
 """The requirement that a package needs for each module that its runtime may import."""
 

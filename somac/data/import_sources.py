@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
 from itertools import chain, islice
 from pathlib import Path
@@ -14,10 +14,10 @@ from typing import Any, NamedTuple
 import apsw
 
 from somart.core.base import limits
-from somart.core.base.text_decoding import TextDecodingError, detect_encoding
+from somart.core.base.text_decoding import TextDecodingError, codec_of, guess_encoding
 from somart.core.errors import SomaError
 from somart.core.std.csv.csv_format import csv_options
-from somart.core.std.csv.csv_reader import DECLARED_SEPARATOR, CSVOptions, decode_csv
+from somart.core.std.csv.csv_reader import DECLARED_SEPARATOR, NOT_TEXT, CSVOptions
 from somart.core.std.csv.csv_records import CSVError, Record, detect_separator, records
 from somart.core.std.csv.csv_writer import unescape_formula
 from somart.core.std.texts.strings import WHITE_SPACE
@@ -29,7 +29,7 @@ from .table_cells import Padded
 
 TITLE_HINT = "pass --skip N for title lines above the header, or --header NAMES if there is none"
 
-_CHUNK = 256 * 1024
+_ESCAPED_BYTE = re.compile("[\udc80-\udcff]")
 _FORMS = {".jsonl": "jsonl", ".ndjson": "jsonl", ".json": "jsonl", ".copy": "copy"}
 _COPY_ESCAPE = re.compile(r"\\([Nbfnrtv\\])")
 _CONTROLS = dict(zip("bfnrtv", "\b\f\n\r\t\v", strict=True))
@@ -60,7 +60,7 @@ def is_whole_database(options: ImportOptions) -> bool:
     return not options.query and is_file
 
 
-def read_source(options: ImportOptions) -> Iterator[SourceRow]:
+def read_source(options: ImportOptions, warn: Callable[[str], None]) -> Iterator[SourceRow]:
     """Yield the rows of files or of a query. Raises SomaError or OSError."""
     if is_postgres(options.source):
         yield from _postgres_rows(options)
@@ -72,20 +72,25 @@ def read_source(options: ImportOptions) -> Iterator[SourceRow]:
     for path in files:
         try:
             with path.open("rb") as file:
-                yield from _file_rows(path, file, options, csv)
+                yield from _file_rows(path, file, options, csv, warn)
         except (CSVError, TextDecodingError, UnicodeError, apsw.Error) as error:
             raise SomaError(f"{path}: {error}") from None
 
 
 def _file_rows(
-    path: Path, file: io.BufferedReader, options: ImportOptions, csv: CSVOptions
+    path: Path,
+    file: io.BufferedReader,
+    options: ImportOptions,
+    csv: CSVOptions,
+    warn: Callable[[str], None],
 ) -> Iterator[SourceRow]:
     form = options.form or ("sqlite" if is_sqlite(path) else _FORMS.get(path.suffix.lower(), "csv"))
     if form == "sqlite":
         return _sqlite_rows(path, options.query)
     if options.query:
         raise SomaError("--query needs an SQLite file or a PostgreSQL URL")
-    table, lines = SourceTable(path.stem, f"{path.name} line"), _lines(file, csv.encoding)
+    table = SourceTable(path.stem, f"{path.name} line")
+    lines = _lines(file, _codec(file, csv.encoding, warn))
     numbered = islice(enumerate(lines, 1), csv.skip, None)
     if form == "jsonl":
         return _json_lines(table, numbered)
@@ -114,22 +119,31 @@ def _json_lines(table: SourceTable, lines: Iterable[tuple[int, str]]) -> Iterato
         yield table, number, line
 
 
-def _lines(file: io.BufferedReader, encoding: str | None) -> Iterator[str]:
-    """Yield the lines of a file with their ends. It is decoded as `from_csv` would."""
-    first = file.peek().partition(b"\n")[0]
-    is_text = b"\0" not in first  # then later zero bytes are characters of Strings
-    codec, mark = detect_encoding(first if is_text else file.peek(), encoding)
-    file.read(len(mark))
-    named, before = codec if encoding or mark or codec != "utf-8" else None, 0
-    with io.TextIOWrapper(file, codec, "surrogateescape", newline="") as text:
-        while lines := text.readlines(_CHUNK):
-            data = mark + "".join(lines).encode(codec, "surrogateescape")
-            try:
-                chunk = decode_csv(data, codec if is_text and b"\0" in data else named)
-            except TextDecodingError as error:
-                raise TextDecodingError(error.reason, before + error.line) from None
-            before += len(lines)
-            yield from io.StringIO(chunk, newline="")
+def _codec(file: io.BufferedReader, encoding: str | None, warn: Callable[[str], None]) -> str:
+    """Return the codec of a file, as `from_csv` would choose it, and say if that is a guess."""
+    codec = codec_of(file.peek(), encoding)
+    if encoding is not None or codec != "utf-8":
+        return codec
+    if b"\0" in file.peek().partition(b"\n")[0]:  # later zero bytes are characters of Strings
+        raise TextDecodingError(NOT_TEXT, 1)
+    if not file.seekable():
+        return codec
+    with open(file.name, encoding="latin-1", newline="") as lines:  # splits at CR too
+        codec = guess_encoding(line.encode("latin-1") for line in lines)
+    if codec != "utf-8":
+        warn(f"{file.name} is not UTF-8, and is read as {codec}; name another with --encoding")
+    return codec
+
+
+def _lines(file: io.BufferedReader, codec: str) -> Iterator[str]:
+    """Yield the lines of a file with their ends. Raises TextDecodingError."""
+    with io.TextIOWrapper(file, codec, "surrogateescape", newline="") as lines:
+        for number, line in enumerate(lines, 1):
+            if not line.isascii() and (bad := _ESCAPED_BYTE.search(line)):
+                reason = f"byte 0x{ord(bad[0]) & 0xFF:02X} is not valid {codec.upper()}"
+                hint = "repair it, or name the encoding with --encoding"
+                raise TextDecodingError(f"{reason}; {hint}", number)
+            yield line
 
 
 def _csv_records(lines: Iterator[str], separator: str, line: int) -> Iterator[Record]:

@@ -248,7 +248,7 @@ class Importer:
                 read_as_declared(database, self._target_of, types, renamed)
                 yield from self._database_rows(database)
         elif self._options.source:
-            yield from self._encoded(read_source(self._options))
+            yield from self._encoded(read_source(self._options, self._warn))
         for target in self._targets:
             if (last := self._last_ids[target.name]) and (target.has_id_keys or target.records_ids):
                 self._send(ImportRequest("advance", target=target.name, after=last))

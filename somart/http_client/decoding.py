@@ -6,7 +6,7 @@ import codecs
 import zlib
 from collections.abc import Iterator
 
-from ..core.base.text_decoding import TextDecodingError, codec_name, detect_encoding
+from ..core.base.text_decoding import TextDecodingError, codec_of, guess_encoding
 
 ACCEPTED_ENCODINGS = "gzip, deflate"
 
@@ -105,19 +105,17 @@ def media_type(content_type: str) -> str:
 def body_text(data: bytes, content_type: str, truncated: bool = False) -> str | None:
     """Return a body as text, or None if it is binary. A `truncated` body may end mid-character.
 
-    As in browsers, a byte-order mark takes precedence over the declared charset, and `text/…` that
-    is not valid in either is Windows-1252.
+    As in browsers, a byte that is not valid in the charset of a text spoils only itself.
     """
     declared = content_type.lower().partition("charset=")[2].partition(";")[0].strip(" \"'")
+    kind = media_type(content_type)
+    is_text = kind.startswith("text/") or kind.endswith(("json", "xml"))
     try:
-        named = codec_name(declared or "utf-8")
-    except TextDecodingError:
-        named = "utf-8"
-    is_text = media_type(content_type).startswith("text/")
-    codec, mark = detect_encoding(data, named)
-    if mark and codec != "utf-8" and not (is_text or declared or "json" in content_type):
-        return None  # binary data can begin like a byte-order mark of UTF-16
+        codec = codec_of(data, declared)
+    except TextDecodingError:  # no charset, or an unknown one
+        codec = codec_of(data, guess_encoding(data.splitlines(True))) if is_text else "utf-8-sig"
+    decoder = codecs.getincrementaldecoder(codec)("replace" if is_text else "strict")
     try:
-        return codecs.getincrementaldecoder(codec)().decode(data[len(mark) :], not truncated)
+        return decoder.decode(data, not truncated)
     except UnicodeError:
-        return data.decode("cp1252", "replace") if is_text else None
+        return None

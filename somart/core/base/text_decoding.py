@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import codecs
+import json
+import re
+from collections.abc import Iterable
 
-_BYTE_ORDER_MARKS = (
-    (codecs.BOM_UTF32_LE, "utf-32-le"),  # before UTF-16, whose mark is a prefix of this one
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-    (codecs.BOM_UTF8, "utf-8"),
+_MARKED = ("utf-8-sig", "utf-16", "utf-32")
+"""The codecs of data that begins with a byte-order mark. They remove it."""
+_CODE_PAGES = (
+    *(f"cp{number}" for number in (*range(1250, 1259), 850, 874, 932, 949)),
+    *("gb18030", "big5", "euc-jp", "koi8-r", "iso8859-2", "mac-roman"),
 )
-_SAMPLE_BYTES = 4096
+"""What spreadsheets write. Rarer candidates would often win by chance in a short file."""
+_SAMPLE_BYTES = 100_000
+_NOT_ASCII = re.compile(rb"[\x80-\xff]+")
 _NOT_CHARACTER_SETS = frozenset(
     {"idna", "punycode", "unicode-escape", "raw-unicode-escape", "undefined", "utf-7", "charmap"}
 )
@@ -30,27 +34,25 @@ class TextDecodingError(ValueError):
 def decode_text(data: bytes, encoding: str | None = None, *, keep_line_ends: bool = False) -> str:
     """Return the text of a file without its byte-order mark, with CRLF and CR turned into LF.
 
-    A byte-order mark takes precedence over `encoding`, as it does in browsers. With neither, the
-    file is UTF-8, or UTF-16 if its zero bytes show that.
+    It is Unicode unless an `encoding` is named. Raises TextDecodingError.
     """
-    codec, mark = detect_encoding(data, encoding)
-    content = data[len(mark) :]
+    codec = codec_of(data, encoding)
     try:
-        text = content.decode(codec)
+        text = data.decode(codec)
     except UnicodeDecodeError as error:
-        before = normalize_line_ends(content[: error.start].decode(codec, "replace"))
-        reason = f"byte 0x{content[error.start]:02X} is not valid {codec.upper()}"
+        before = normalize_line_ends(error.object[: error.start].decode(codec, "replace"))
+        name = codec.removesuffix("-sig").upper()
+        reason = f"byte 0x{error.object[error.start]:02X} is not valid {name}"
         raise TextDecodingError(reason, before.count("\n") + 1) from None
     return text if keep_line_ends else normalize_line_ends(text)
 
 
 def encode_like(text: str, original: bytes) -> bytes:
     """Encode `text` with the encoding, byte-order mark and line ends of the file `original`."""
-    codec, mark = detect_encoding(original)
     before = decode_text(original, keep_line_ends=True)
     if 2 * before.count("\r\n") > before.count("\n"):
         text = text.replace("\n", "\r\n")
-    return mark + text.encode(codec)
+    return text.encode(codec_of(original))
 
 
 def normalize_line_ends(text: str) -> str:
@@ -58,21 +60,23 @@ def normalize_line_ends(text: str) -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n") if "\r" in text else text
 
 
-def detect_encoding(data: bytes, encoding: str | None = None) -> tuple[str, bytes]:
-    """Return the codec that decodes `data`, and its byte-order mark (empty if it has none)."""
+def codec_of(data: bytes, encoding: str | None = None) -> str:
+    """Return the codec for `data`. As in browsers, a byte-order mark overrides `encoding`."""
     named = None if encoding is None else codec_name(encoding)
-    for mark, codec in _BYTE_ORDER_MARKS:
-        if data.startswith(mark):
-            return codec, mark
-    if named == "utf-16":
-        return _unmarked_utf16(data) or "utf-16-le", b""
-    return named or _unmarked_utf16(data) or "utf-8", b""
+    unicode_form = json.detect_encoding(data)
+    return unicode_form if named is None or unicode_form in _MARKED else named
 
 
 def codec_name(encoding: str) -> str:
-    """Return Python's name for a character encoding, or raise TextDecodingError."""
+    """Return the codec for a WHATWG label or a name of Python's, or raise TextDecodingError.
+
+    The labels mean what people's files contain: "shift_jis" includes the characters of Windows.
+    """
+    import webencodings
+
     try:
-        name = codecs.lookup(encoding).name
+        labelled = webencodings.lookup(encoding)
+        name = codecs.lookup(labelled.codec_info.name if labelled else encoding).name
         "a".encode(name)  # rejects codecs such as zlib, which do not convert text
     except (LookupError, ValueError):
         name = "undefined"
@@ -81,14 +85,18 @@ def codec_name(encoding: str) -> str:
     return "utf-8" if name == "utf-8-sig" else name
 
 
-def _unmarked_utf16(data: bytes) -> str | None:
-    """Recognize UTF-16 by the zero half of its ASCII characters, always on the same side."""
-    sample = data[:_SAMPLE_BYTES]
-    if len(data) % 2 or b"\0" not in sample:
-        return None
-    even, odd = sample[0::2].count(0), sample[1::2].count(0)
-    zeros, others = max(even, odd), min(even, odd)
-    # A UTF-8 file with a stray zero byte must not qualify.
-    if zeros < 2 or zeros * 8 < len(sample) or others * 8 > zeros:
-        return None
-    return "utf-16-le" if odd > even else "utf-16-be"
+def guess_encoding(lines: Iterable[bytes]) -> str:
+    """Return the likeliest encoding of a text that names none."""
+    sample = b""
+    for line in lines:
+        if not line.isascii():  # the others are the same in every candidate, and dilute the sample
+            sample += line[:_SAMPLE_BYTES]
+            if len(sample) >= _SAMPLE_BYTES:
+                break
+    # Any code page would accept damaged UTF-8, and garble all the characters that are intact.
+    runs = _NOT_ASCII.findall(sample)
+    if 10 * sum("\ufffd" not in run.decode(errors="replace") for run in runs) >= len(runs):
+        return "utf-8"
+    import chardet  # takes 70 ms, which Unicode never pays
+
+    return chardet.detect(sample, include_encodings=_CODE_PAGES)["encoding"] or "utf-8"

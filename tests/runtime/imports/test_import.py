@@ -78,6 +78,12 @@ def test_a_file_imports_like_the_clean_one(shop, content, options):
     )
 
 
+def test_an_assumed_code_page_is_named(shop):
+    assert shop.load_text(CLEAN.replace("Zoë", "Jiří Dvořák").encode("cp1250")) == (2, 0, 0)
+    assert fields(shop, "full_name") == [("Jiří Dvořák",), ("Bob",)]
+    assert any("is read as Windows-1250; name another with --encoding" in x for x in shop.lines)
+
+
 @pytest.mark.parametrize(
     ("content", "cause"),
     [
@@ -86,7 +92,7 @@ def test_a_file_imports_like_the_clean_one(shop, content, options):
         (CLEAN.partition("\n")[2], "--header"),
         (CLEAN.replace("credit", "id"), "2 columns have the name 'id'"),
         (CLEAN.replace("Bob", '"Bob'), "line 3: the quote"),
-        (CLEAN.replace("Zoë", "Иванов").encode("cp1251"), "line 2: .*name the encoding"),
+        (CLEAN.encode() + b"3,Zo\xeb,1\n", "line 4: byte 0xEB .*name the encoding"),
         (CLEAN.replace(",", "\t").replace("Bob", "\\N"), "--format copy"),
         (b"PK\3\4\0\0xlsx.", "not text"),
         ("", "empty"),

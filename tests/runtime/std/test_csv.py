@@ -113,9 +113,7 @@ def test_a_byte_order_mark_is_stripped() -> None:
         ("Statement, May\ndate;amount\n2030;1,50", "title rows"),
         ("," * 10_000 + "a\n" + "1\n" * 600, "fields are missing"),
         ("n\nZoë\n".encode() + b"Zo\xeb", "line 3: byte 0xEB is not valid UTF-8"),
-        ("n\nМосква".encode("cp1251"), "name the encoding"),
-        ("n\nWałęsa Michał Białystok".encode("cp1250"), "name the encoding"),
-        ("n\nとうきょう".encode("shift_jis"), "name the encoding"),
+        ("n\nZoë\n".encode() * 9 + b"Zo\xeb", "name the encoding"),
     ],
     ids=lambda v: ascii(v[:20]),
 )
@@ -123,6 +121,25 @@ def test_data_that_would_be_lost_is_an_error(content, message):
     with pytest.raises(SomaError, match=message) as raised:
         std.from_csv(content)
     assert raised.value.status == 422
+
+
+@pytest.mark.parametrize("plain_rows", [0, 20_000])
+@pytest.mark.parametrize(
+    ("codec", "name"),
+    [
+        ("cp1250", "Jiří Dvořák"),
+        ("cp1250", "Wałęsa Michał Białystok"),
+        ("cp1251", "Москва"),
+        ("cp1252", "François Muñoz"),
+        ("cp1254", "Ayşe Yılmaz"),
+        ("cp1257", "Jānis Bērziņš"),
+        ("cp932", "とうきょう"),
+        ("mac-roman", "Jürgen Müller aus Köln"),
+    ],
+)
+def test_a_code_page_is_recognized(codec, name, plain_rows):
+    content = "id,name\r\n" + "1,John Smith\r\n" * plain_rows + f"2,{name}\r\n"
+    assert std.from_csv(content.encode(codec))[-1] == {"id": 2, "name": name}
 
 
 @pytest.mark.parametrize(

@@ -28,11 +28,19 @@ def test_line_ends_can_be_kept():
 def test_a_named_encoding_is_used_unless_there_is_a_byte_order_mark():
     assert decode_text(TEXT.encode("cp1250"), "windows-1250") == TEXT
     assert decode_text(TEXT.encode("utf-8-sig"), "windows-1250") == TEXT
-    assert decode_text(TEXT.encode("utf-16-be"), "utf-16") == TEXT
+    assert decode_text(TEXT.encode("utf-32"), "windows-1250") == TEXT
+
+
+@pytest.mark.parametrize(
+    ("label", "codec", "text"),
+    [("Shift_JIS", "cp932", "髙橋①"), ("gb2312", "gbk", "镕"), ("ISO-8859-1", "cp1252", "“€”")],
+)
+def test_a_label_names_what_browsers_read(label, codec, text):
+    assert decode_text(text.encode(codec), label) == text
 
 
 def test_a_stray_zero_byte_does_not_make_a_file_utf16():
-    assert decode_text(b"a\0") == "a\0"
+    assert decode_text(b"ab\0") == "ab\0"
     assert decode_text(b"one\0two\0three four five\n") == "one\0two\0three four five\n"
 
 
@@ -40,7 +48,8 @@ def test_a_stray_zero_byte_does_not_make_a_file_utf16():
     ("data", "message"),
     [
         (b"a\r\nb\r\nZo\xeb\r\n", "line 3: byte 0xEB is not valid UTF-8"),
-        ("a\nb\nc".encode("utf-16")[:-1], "line 3: byte 0x63 is not valid UTF-16-LE"),
+        (b"\xef\xbb\xbfa\n\n\xeb\n", "line 3: byte 0xEB is not valid UTF-8"),
+        ("a\nb\nc".encode("utf-16")[:-1], "line 3: byte 0x63 is not valid UTF-16"),
     ],
 )
 def test_a_bad_byte_is_reported_with_its_line(data, message):

@@ -5,11 +5,12 @@ from __future__ import annotations
 import math
 import re
 from collections import Counter
+from contextlib import suppress
 from dataclasses import dataclass
 from decimal import Decimal
 from itertools import chain
 
-from ...base.text_decoding import TextDecodingError, decode_text, detect_encoding
+from ...base.text_decoding import TextDecodingError, codec_of, decode_text, guess_encoding
 from ...errors import invalid_value
 from ...values.numbers import parse_int
 from ...values.string_format import excerpt
@@ -20,6 +21,7 @@ from .csv_writer import MAX_EMPTY_CELLS, unescape_formula
 DECLARED_SEPARATOR = re.compile(r'sep=([^"\r\n])(?:\r\n?|\n)', re.IGNORECASE)
 """The first line of files that tell Excel their separator."""
 _LINE_END = re.compile(r"\r\n?|\n")
+NOT_TEXT = "the file is not text; export a spreadsheet as CSV first"
 TITLE_HINT = 'if there are title rows above the column names, pass map("skip", NUMBER_OF_LINES)'
 
 _LONGEST_NUMBER = 64
@@ -36,14 +38,6 @@ _GROUPED = {
     for sign, group in (".,", ",.")
 }
 _PLAIN = {sign: str.maketrans(sign, ".", f"+{group} '\xa0\u202f") for sign, group in (".,", ",.")}
-
-_UTF8_SEQUENCE = re.compile(rb"[\xc2-\xd1][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|\xf0[\x80-\xbf]{3}")
-_NOT_WESTERN = re.compile(
-    rb"[\x81\x8d\x8f\x90\x9d]"  # undefined in Windows-1252
-    rb"|([\xc0-\xff])(?!\1)[\xc0-\xff]{3}"  # a word in another alphabet
-    rb"|[\x82\x83\x88-\x8c\x8e][\x80-\xff]{3}"  # Shift JIS
-    rb"|[a-z][\xb3\xb9\xbe\xbf][a-z]"  # a Windows-1250 letter where Windows-1252 has a symbol
-)
 
 
 class BinaryData(TextDecodingError):
@@ -70,24 +64,19 @@ class CSVOptions:
 
 
 def decode_csv(data: bytes, encoding: str | None = None) -> str:
-    """Return the text of a CSV file. Raises TextDecodingError.
-
-    A file that is not UTF-8 is read as Windows-1252, which Excel writes in Western locales, unless
-    its bytes contradict that.
-    """
-    guessed = encoding is None and detect_encoding(data) == ("utf-8", b"")
-    if guessed and b"\0" in data:
-        line = data.count(b"\n", 0, data.index(b"\0")) + 1
-        raise BinaryData("the file is not text; export a spreadsheet as CSV first", line)
-    try:
+    """Return the text of a CSV file, in any encoding if none is named. Raises TextDecodingError."""
+    if encoding is not None or codec_of(data) != "utf-8":
         return decode_text(data, encoding, keep_line_ends=True)
+    if b"\0" in data:
+        line = data.count(b"\n", 0, data.index(b"\0")) + 1
+        raise BinaryData(NOT_TEXT, line)
+    with suppress(UnicodeDecodeError):
+        return data.decode()
+    try:
+        return decode_text(data, guess_encoding(data.splitlines(True)), keep_line_ends=True)
     except TextDecodingError as error:
-        if not guessed:
-            raise
-        if _UTF8_SEQUENCE.search(data) or _NOT_WESTERN.search(data):
-            hint = 'repair it, or name the encoding, as in map("encoding", "windows-1250")'
-            raise TextDecodingError(f"{error.reason}; {hint}", error.line) from None
-    return decode_text(data, "cp1252", keep_line_ends=True)
+        hint = 'repair it, or name the encoding, as in { encoding: "windows-1250" }'
+        raise TextDecodingError(f"{error.reason}; {hint}", error.line) from None
 
 
 def read_rows(content: str, options: CSVOptions) -> list[Value]:
