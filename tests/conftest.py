@@ -61,6 +61,15 @@ def seeded_random(request):
 
 
 @pytest.fixture(scope="module", autouse=True)
+def no_data_in_the_repository():
+    """Fail the module that leaves a data directory behind, not all the later ones that find it."""
+    yield
+    if (data := TESTS.parent / ".soma_data").exists():
+        shutil.rmtree(data, ignore_errors=True)
+        pytest.fail("a test ran a durable program without changing to a temporary directory")
+
+
+@pytest.fixture(scope="module", autouse=True)
 def own_import_path():
     """Remove the projects that Python handlers have put on `sys.path`.
 

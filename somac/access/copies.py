@@ -13,14 +13,14 @@ from collections.abc import Iterator
 from functools import cache, reduce
 from typing import NamedTuple
 
+from ..flow import values as v
+from ..flow.trace import Sink, Trace, all_hold
+from ..flow.values import Origin, Row, Value
 from ..frontend.declarations.foreign_keys import KEY, VALUE, fields_of, foreign_keys
 from ..frontend.declarations.tenant_slots import has_members_policy, tenant_path
 from ..frontend.program import Program
 from ..resolve.access.policies import restricting
-from . import values as v
 from .slots import any_row, policy_conditions
-from .trace import Sink, Trace, all_hold
-from .values import Origin, Row, Value
 
 
 class Copy(NamedTuple):

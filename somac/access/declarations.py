@@ -8,6 +8,11 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Sequence
 
+from ..flow import values as v
+from ..flow.trace import Trace
+from ..flow.typed_values import signature
+from ..flow.values import Value
+from ..flow.wording import one_line
 from ..frontend import nodes as n
 from ..frontend.declarations.identity_handlers import (
     FIRST_LOGIN,
@@ -22,13 +27,8 @@ from ..resolve.access.policies import policies_of
 from ..resolve.annotations.claims import CLAIMS
 from ..resolve.code.effects import effects_of
 from ..verify.machines.state_graph import state_names
-from . import values as v
-from .evaluator import Evaluator
+from .operations import evaluator_of
 from .table import Entry, fingerprint
-from .trace import Trace
-from .typed_values import signature
-from .values import Value
-from .wording import one_line
 
 _UNRECORDED_KEYS = ("secret", "client_secret", "redirect_uri")
 """The keys of an identity provider that do not decide who a caller is."""
@@ -79,7 +79,7 @@ def _way(program: Program, edge: n.Transition) -> Value:
     if (guard := next(bodies, None)) is None:
         return v.apply(edge.source)
     trace = Trace()
-    result = Evaluator(program, trace).call(guard, [v.apply(name) for name in guard.params])
+    result = evaluator_of(program, trace).call(guard, [v.apply(name) for name in guard.params])
     return v.apply(edge.source, result, *trace.requirements)
 
 

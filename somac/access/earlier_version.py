@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from ..flow.wording import IDENTIFIER
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.declarations.tenant_slots import NO_TENANT
@@ -22,7 +23,6 @@ from ..verify.machines.state_graph import state_names
 from .slots import named_slots, written_cells
 from .table import Table
 from .table_file import recorded_routes
-from .wording import IDENTIFIER
 
 _NAME_OUTSIDE_IMPORT = re.compile(rf"(?m)^use .*|{IDENTIFIER.pattern}")
 _NOT_CODE = re.compile(r'"(?:\\.|[^"\\\n])*"|//.*')

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from . import values as v
+from ..flow import values as v
+from ..flow.trace import Condition, Kind, Path, Step, Trace, all_hold
+from ..flow.values import CALLER, Decision, Value
+from ..flow.wording import shortened
 from .route_lines import RouteLines
-from .trace import Condition, Kind, Path, Step, Trace, all_hold
-from .values import CALLER, Decision, Value
-from .wording import shortened
 
 
 def requirements(trace: Trace, copied: Collection[str], lines: RouteLines) -> Iterator[Value]:

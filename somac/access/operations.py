@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from functools import reduce
-from typing import Protocol
+from collections.abc import Iterable, Sequence
+from functools import partial, reduce
 
+from ..flow import values as v
+from ..flow.evaluator import Evaluator
+from ..flow.trace import Kind, Sink, Step, Trace, all_hold
+from ..flow.typed_values import row_of
+from ..flow.values import UNIT, Origin, Row, Value
+from ..flow.wording import conjuncts
 from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import Builtin, Effect, Items, items_of
 from ..frontend.declarations.foreign_keys import KEY
@@ -20,11 +25,6 @@ from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation, effects_of
 from ..resolve.code.jobs import is_unique, job_calls
 from ..resolve.web.event_offers import restricting_offers
-from . import values as v
-from .trace import Kind, Sink, Step, Trace, all_hold
-from .typed_values import row_of
-from .values import UNIT, Origin, Row, Value
-from .wording import conjuncts
 
 _DRAWS = Effect.RANDOM | Effect.NEXT_ID | Effect.NETWORK
 """The effects of the builtins that have a new result for each call."""
@@ -32,21 +32,15 @@ _LEAVES = Effect.CHANGES | Effect.NETWORK | Effect.PRINT
 """The effects of the builtins whose arguments go somewhere else than into their result."""
 
 
-class Code(Protocol):
-    """The evaluator, as operations use it."""
-
-    @property
-    def body(self) -> Body: ...
-    def text(self, node: n.Node) -> str: ...
-    def value(self, node: n.Node) -> Value: ...
-    def function(self, node: n.Lambda) -> Callable[[Value], Value]: ...
-    def call(self, body: Body, args: Sequence[Value], written: Sequence[n.Node] = ()) -> Value: ...
+def evaluator_of(program: Program, trace: Trace, keeps_order: bool = False) -> Evaluator:
+    """Return an evaluator that records what matters for access in `trace`."""
+    return Evaluator(program, trace, partial(Operations, program, trace), keeps_order)
 
 
 class Operations:
     """The operations of one evaluation."""
 
-    def __init__(self, program: Program, trace: Trace, code: Code) -> None:
+    def __init__(self, program: Program, trace: Trace, code: Evaluator) -> None:
         self._program = program
         self._trace = trace
         self._code = code

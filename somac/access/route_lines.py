@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from textwrap import wrap
 
-from .trace import Kind, Path, Step
-from .wording import WIDTH, negated, shortened
+from ..flow.trace import Kind, Path, Step
+from ..flow.wording import WIDTH, negated, shortened
 
 _VERBS = {Kind.READ: "read ", Kind.WRITE: "write ", Kind.FILTER: "  where "}
 

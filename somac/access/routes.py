@@ -8,6 +8,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
+from ..flow import values as v
+from ..flow.trace import Kind, Path, Step, Trace, all_hold
+from ..flow.typed_values import any_request, argument_of, constraints_of, narrowed
+from ..flow.values import Origin, Value
 from ..frontend import nodes as n
 from ..frontend.declarations.identity_handlers import identity_kind
 from ..frontend.declarations.policies import READ
@@ -19,16 +23,12 @@ from ..resolve.annotations.access_control import EVENTS, enforced_access, names_
 from ..resolve.annotations.routes import START_HOOKS
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import effects_of
-from . import values as v
 from .copies import Copy, CopyFinder
-from .evaluator import Evaluator
 from .guards import decisions, guarded_fields, guarded_steps, requirements, streams
+from .operations import evaluator_of
 from .route_lines import RouteLines
 from .slots import tests_caller
 from .table import Entry, fingerprint
-from .trace import Kind, Path, Step, Trace, all_hold
-from .typed_values import any_request, argument_of, constraints_of, narrowed
-from .values import Origin, Value
 
 _USER = "a user"
 _OF_EVENTS = (Kind.AUDIENCE, Kind.PUBLIC, Kind.CHANNELS)
@@ -71,7 +71,7 @@ class RouteRecorder:
         self._bypasses |= self._identifies
 
     def _evaluated(self, trace: Trace) -> tuple[Trace, Value]:
-        return trace, Evaluator(self._program, trace).call(self._body, list(self._arguments()))
+        return trace, evaluator_of(self._program, trace).call(self._body, list(self._arguments()))
 
     def _arguments(self) -> Iterator[Value]:
         if handler := self._body.handler:

@@ -4,6 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from ..flow import values as v
+from ..flow.trace import Trace
+from ..flow.typed_values import any_request, row_of
+from ..flow.values import UNIT, Origin, Row, Value
+from ..flow.wording import IDENTIFIER, declaration
 from ..frontend import nodes as n
 from ..frontend.declarations.foreign_keys import CASCADE, KEY, foreign_keys
 from ..frontend.declarations.policies import READ, WRITES
@@ -14,13 +19,8 @@ from ..resolve.access.policies import RowPolicy, policies_of, restricting
 from ..resolve.access.tenants import tenant_of
 from ..resolve.code.effects import effects_of
 from ..typecheck import infer
-from . import values as v
-from .evaluator import Evaluator
+from .operations import evaluator_of
 from .table import Entry, Reason, fingerprint
-from .trace import Trace
-from .typed_values import any_request, row_of
-from .values import UNIT, Origin, Row, Value
-from .wording import IDENTIFIER, declaration
 
 OPERATIONS = (READ, *WRITES)
 """The order of the fingerprints of a slot."""
@@ -42,7 +42,7 @@ def policy_conditions(
         if policy.node.of_changes:
             rows.insert(0, any_row(program, row.slot, "the old row").value)
         trace = Trace()
-        evaluator = Evaluator(program, trace, keeps_order)
+        evaluator = evaluator_of(program, trace, keeps_order)
         yield evaluator.call(policy.body, [any_request(), row.key, *rows])
         yield from map(v.negation, trace.requirements)
         yield v.TRUE if policy.is_public else _IS_USER

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from ..flow.values import Value
 from ..frontend.source import Span
-from .values import Value
 
 FINGERPRINT_LENGTH = 12
 

@@ -1,6 +1,7 @@
 """Evaluates code to fingerprinted values, along all branches and into all helpers.
 
-It knows the control flow of the language. `operations` knows what builtins and slots do.
+It knows the control flow of the language. Each client's `Operations` say what builtins and
+slots do.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import reduce
+from typing import Protocol
 
 from somart.core.model.workflow_spec import UNTIL
 
@@ -24,7 +26,6 @@ from ..typecheck import infer
 from ..typecheck.rules.suspensions import Suspension
 from . import values as v
 from .limits import NODES_PER_ROUTE
-from .operations import Operations
 from .trace import Condition, Kind, Path, Step, Trace, all_hold
 from .typed_values import narrowed
 from .values import NEVER, UNIT, Value
@@ -48,6 +49,18 @@ class _Frame:
     breaks: list[Value] = field(default_factory=list)
 
 
+class Operations(Protocol):
+    """What a client makes of everything but control flow."""
+
+    def name(self, node: n.Name) -> Value: ...
+    def member(self, node: n.Field | n.Method) -> Value: ...
+    def builtin(self, node: n.Call) -> Value: ...
+    def python(self, node: n.PythonCall) -> Value: ...
+    def unfollowed(self, bodies: list[Body], args: Sequence[Value], node: n.Node) -> Value: ...
+    def emit(self, node: n.Emit) -> None: ...
+    def later(self, node: n.Later) -> None: ...
+
+
 class Evaluator:
     """Evaluates one entry point into its `trace`.
 
@@ -57,13 +70,19 @@ class Evaluator:
 
     _frame: _Frame
 
-    def __init__(self, program: Program, trace: Trace, keeps_order: bool = False) -> None:
+    def __init__(
+        self,
+        program: Program,
+        trace: Trace,
+        operations: Callable[[Evaluator], Operations],
+        keeps_order: bool = False,
+    ) -> None:
         self._program = program
         self._trace = trace
         self._keeps_order = keeps_order
         self._resolution = resolve(program)
         self._types = infer(program)
-        self._operations = Operations(program, trace, self)
+        self._operations = operations(self)
         self._stack: list[Body] = []
         self._nodes = 0
         self._has_left = False  # by `return`, `break` or `continue`
