@@ -933,7 +933,8 @@ TENANT = "tenant"
 class DataRule(Node):
     """`rule "no order ships unpaid" expr`: must hold for each entity `_id` after every call.
 
-    `annotations` are "proved" and "enforced", as in `rule "…" [enforced] expr` (design/schemas.md).
+    `annotations` are "enforced", "proved", "scan" and "unchecked", as in `rule "…" [scan] expr`
+    (design/schemas.md).
     """
 
     name: str

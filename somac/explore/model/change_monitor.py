@@ -2,6 +2,9 @@
 
 A violation leaves a row in a scratch table. That makes it a property of the next state, so it is
 searched for, minimized and replayed like any other.
+
+A node checks every rule at commit, but the model must run as if the checks of plain rules were
+absent. `ChangeMonitor` therefore leaves only the `[enforced]` rules in `Rules.at_commit`.
 """
 
 from __future__ import annotations
@@ -38,7 +41,9 @@ class ChangeMonitor:
         ]
         if rules is not None:
             rules.at_commit = [
-                (rule, check) for rule, check in rules.at_commit if check not in self.conditions
+                (rule, check)
+                for rule, check in rules.at_commit
+                if check.rule.enforced and check not in self.conditions
             ]
 
     def check(self, committed: Committed) -> None:

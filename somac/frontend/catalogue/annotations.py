@@ -249,8 +249,10 @@ workflow-steps#properties
     accepts("…")            WORKFLOW       confirms an edit for the runs that are under way
 
 rules#writing-rules
-    enforced                RULE           a transaction that violates the rule is rejected
+    enforced                RULE           requests may rely on the rejection of a violation
     proved                  RULE           `soma verify` fails unless it proves the rule
+    scan                    RULE           its check at commit may read any number of rows
+    unchecked               RULE           no commit checks it
 
 policies#declaring-a-policy
     read                    POLICY         applies to reads
