@@ -11,7 +11,7 @@ from ..manifest import Manifest
 from ..resolve.access.policies import policies_of
 from ..typecheck.precision.lost_types import lost_types
 from .context import CheckContext
-from .contracts.enforced_rules import check_enforced_rules
+from .contracts.rule_checks import check_rules
 from .contracts.face_contracts import check_faces, check_interior
 from .contracts.identity_handlers import check_identity_handlers
 from .contracts.operator_role import check_operator_role
@@ -162,7 +162,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_promoted_helpers,
     check_import_order,
     check_invariants,
-    check_enforced_rules,
+    check_rules,
     check_policies,
     check_tenant,
     check_read_policies,

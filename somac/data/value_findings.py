@@ -71,7 +71,7 @@ def _rollback_finding(old: Schema, new: Schema, change: Difference) -> Migration
 
 def _proof_warnings(spec: ProgramSpec) -> Iterator[MigrationFinding]:
     hint = f"{REVIEW}: `soma migrate DATA NEW.cell` tests what it assumes on the stored runs"
-    for rule in (rule for cell in spec.all_cells for rule in cell.soma_rules if not rule.enforced):
+    for rule in (rule for cell in spec.all_cells for rule in cell.soma_rules if not rule.checked):
         text = f"the proof of {rule.title} may assume that every run has passed the new code"
         yield MigrationFinding("adds", text, hint, caveat="review")
 

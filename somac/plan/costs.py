@@ -29,7 +29,9 @@ from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation
 from ..resolve.code.jobs import batched_jobs, is_outside, is_unique, job_calls
 from ..resolve.code.name_resolution import FoundSlot, LocalCall
-from ..resolve.data_flow.rule_reads import Read, RuleReads, parts_reading
+from ..resolve.data_flow.rule_aggregates import balances
+from ..resolve.data_flow.rule_checks import is_checked_by_change, parts_reading
+from ..resolve.data_flow.rule_reads import Read, RuleReads
 from ..typecheck.rules.orders import KEYED
 from ..typecheck.uses.file_uses import file_uses
 from .amounts import ONE, ZERO, Amount, Amounts, Bound, Symbol, capacity_of, largest
@@ -417,7 +419,7 @@ class _CallCost:
         return cost
 
     def _rules(self, write: Operation) -> Cost:
-        """Return the cost of the enforced rules that a write makes the commit evaluate."""
+        """Return the cost of the rules that a write makes the commit evaluate."""
         found = _FREE
         cascades = self._code.effects.cascades(write)
         for one in cascades:
@@ -432,9 +434,24 @@ class _CallCost:
                 or (isinstance(read.member, n.Machine) and write.effects & Effect.WRITE_STATE)
             ]
             if reads:  # for the ids that the old and the new row belong to
-                once = self._costs.of_system.of_part(body, part) + Cost(Bound.of(2), Bound.of(2))
-                found += sum((self._other_ids(part, one, write) for one in reads), once + once)
+                found += self._rule_part(body, part, reads, write)
         return found
+
+    def _rule_part(self, body: Body, part: RuleReads, reads: list[Read], write: Operation) -> Cost:
+        program = self._code.program
+        if is_checked_by_change(program, body, part):
+            lookups = Bound.of(4 * len(part.reads))  # for two parents, before and after the write
+            text = f'if rule "{body.name}" holds, and a new parent has few children'
+            cost = Cost(lookups, lookups) + _unbounded(Growth.BOUNDED, text, write.node)
+            found = balances(program, body, part)
+            summed = {id(total.read.node) for total in found.sums} if found else set()
+            reads = [read for read in reads if id(read.node) not in summed]
+        else:
+            once = self._costs.of_system.of_part(body, part) + Cost(Bound.of(2), Bound.of(2))
+            cost = once + once
+        cost = sum((self._other_ids(part, read, write) for read in reads), cost)
+        # A rule that scans is an error by itself, unless its author has accepted the cost.
+        return replace(cost, causes=tuple(cause._replace(warns=False) for cause in cost.causes))
 
     def _other_ids(self, part: RuleReads, read: Read, write: Operation) -> Cost:
         """Return the cost of checking a rule for the rows that may refer to a written one."""

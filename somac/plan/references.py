@@ -1,4 +1,4 @@
-"""The index columns by which an enforced rule finds the rows that refer to a changed row."""
+"""The index columns by which a checked rule finds the rows that refer to a changed row."""
 
 from __future__ import annotations
 
@@ -45,6 +45,9 @@ def further_columns(code: Code, read: Read) -> dict[str, str]:
 
 def _selected_field(code: Code, read: Read, name: str) -> Path | None:
     assert isinstance(read.member, n.Slot)
+    if read.key_part is not None:
+        finder = ColumnFinder(code, Source((read.cell, read.member), "keys"))
+        return finder.element(finder.row, n.Int(read.key_part))
     finder = ColumnFinder(code, Source((read.cell, read.member), "values"))
     return finder.field(finder.row, name) if name else finder.row
 

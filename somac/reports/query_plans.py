@@ -27,7 +27,7 @@ from ..resolve.annotations.slot_annotations import slot_annotations
 from ..resolve.annotations.unique_fields import unique_fields
 from ..resolve.code.bodies import Body
 from ..resolve.code.name_resolution import FoundSlot
-from ..resolve.data_flow.rule_reads import enforced_parts
+from ..resolve.data_flow.rule_checks import checked_parts
 from .read_statements import statement_verdicts
 from .slot_locks import slot_locks
 
@@ -248,7 +248,7 @@ def _slot_indexes(program: Program, line: int | None) -> Iterator[str]:
                 )
                 rules = (
                     body.name
-                    for body, part in enforced_parts(program)
+                    for body, part in checked_parts(program)
                     if id(body.root) not in tenant_code(program)
                     for read in part.reads
                     if referring.get(read) == index and read.parent and read.parent.member is slot

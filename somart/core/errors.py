@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 from .base import limits
 from .base.secret_text import mask_text, without_settings
@@ -58,6 +58,13 @@ CONSTRAINT_VIOLATED = ": constraint violated"
 _HARMLESS = frozenset({CONFLICT, NO_QUORUM, DEPOSED, UNAVAILABLE, TOO_LARGE, READ_LIMIT})
 
 
+class BrokenRule(NamedTuple):
+    """The rule that has rejected a transaction. That `is_bug` unless the rule is `[enforced]`."""
+
+    title: str
+    is_bug: bool = False
+
+
 class SomaError(Exception):
     """A run-time error of a Soma program."""
 
@@ -75,7 +82,10 @@ class SomaError(Exception):
     """
 
     is_violation = False
-    """Whether an enforced rule rejected the transaction."""
+    """Whether a rule rejected the transaction."""
+
+    broken_rule: BrokenRule | None = None
+    """The rule that rejected it. The error of an `each` keeps that of its cause."""
 
     is_concealed = False
     """Whether the message may quote encrypted data, so that only the log may have it."""

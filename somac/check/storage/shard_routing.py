@@ -34,7 +34,8 @@ from ...resolve.code.callgraph import CallEdge, call_graph
 from ...resolve.code.effects import Operation, effects_of
 from ...resolve.code.jobs import JobCall, is_unique, job_calls
 from ...resolve.code.name_resolution import FoundSlot
-from ...resolve.data_flow.rule_reads import Read, enforced_rules, rule_reads
+from ...resolve.data_flow.rule_checks import checked_rules
+from ...resolve.data_flow.rule_reads import Read, rule_reads
 from .shard_keys import (
     VARYING,
     BodyTerms,
@@ -170,8 +171,7 @@ class _Analysis:
         self.effects = effects_of(program)
         self.rules = [
             (rule.name, rule_reads(program, cell, rule).reads)
-            for cell in program.all_cells
-            for rule in enforced_rules(cell)
+            for cell, rule in checked_rules(program)
         ]
         self.program = program
         self.graph = call_graph(program)
@@ -267,7 +267,7 @@ class _Analysis:
             yield from self._builtin(body.cell, terms, one.effects, one.args)
 
     def _enforced(self, one: Operation, terms: BodyTerms) -> Shards:
-        """Yield what the enforced rules read when they check a write before its commit."""
+        """Yield what the rules read when they check a write before its commit."""
         if not (one.effects & (Effect.WRITE_SLOT | Effect.WRITE_STATE) and one.args):
             return
         owner = self.resolution.machine_cell(one.body.cell) or one.body.cell

@@ -31,14 +31,23 @@ from ...frontend.program import sections
 from ...frontend.source import Span
 from ...frontend.syntax.printer import expr_text
 from ...plan.isolated_cells import plans_for
-from ...plan.pipelines import pipelines_of
+from ...plan.pipelines import Instance, pipelines_of
 from ...plan.references import further_columns
+from ...resolve.data_flow.rule_aggregates import (
+    Balances,
+    RequiredTest,
+    balances,
+    required_tests,
+    shared_aggregates,
+)
+from ...resolve.data_flow.rule_checks import is_checked, is_checked_by_change
 from ...resolve.data_flow.rule_reads import Read, RuleReads, rule_parts
 from ...resolve.stored.meaning import condition_digest
 from ...resolve.stored.shard_fields import shard_field
 from ...resolve.stored.stored_names import stored_names
 from ..analysis import type_inference as k
-from ..lowering import ModuleContext, RoutineLowering
+from ..lowering import ModuleContext
+from ..lowering.rule_conditions import PROBE, Aggregates, ConditionLowering
 from ..naming.routines import Routine
 from ..naming.variable_names import RULE_PARAMETERS
 from ..python.code_writer import CodeWriter, Method
@@ -46,7 +55,8 @@ from ..python.literals import literal, tuple_of
 from ..python.py_expr import RETURN, PyExpr
 from ..python.unused_variables import mark_unused
 
-_ROWS, _OLD, _PARTNERS = RULE_PARAMETERS
+_ROWS, _OLD, _PARTNERS, _ = RULE_PARAMETERS
+_NUMBERS = ("Int", "Float", "Decimal", "Any")
 
 
 class RuleLowering:
@@ -72,12 +82,13 @@ class RuleLowering:
             if routine := self._routine(rule.value):
                 # Queries rely on a shard field, also in a program that nobody has verified.
                 field = shard_field(self._cell, rule)
-                enforced = rule.enforced or field is not None
+                checked = is_checked(self._program, rule) or field is not None
                 conditions = rule_parts(self._program, routine.source)
-                parts = tuple(self._part(routine, part, enforced) for part in conditions)
+                parts = tuple(self._part(routine, part) for part in conditions)
                 kind = _kind_of(rule)
-                spec = RuleSpec(kind, rule.name, self._digest(routine), parts, enforced)
+                spec = RuleSpec(kind, rule.name, self._digest(routine), parts, rule.enforced)
                 yield spec._replace(
+                    checked=checked,
                     cascades=CASCADE in rule.annotations,
                     sets_null=SET_NULL in rule.annotations,
                     shard_field=field.name if field else "",
@@ -99,7 +110,7 @@ class RuleLowering:
     ) -> Iterator[RulePart]:
         for found in rule_parts(self._program, routine.source):
             is_whole = found.node is routine.body and not found.over
-            part = self._part(routine, found, True, method if is_whole else "")
+            part = self._part(routine, found, method if is_whole else "")
             used = [name for name in routine.params if n.Name(name) in walk(found.node)]
             if not used:
                 yield part
@@ -108,31 +119,35 @@ class RuleLowering:
                 own = RuleRead(table, uses=()) if "_key" in used else RuleRead(table, "any")
                 yield part._replace(reads=(own, *part.reads), slot=table, sized="_slot_len" in used)
 
-    def _part(
-        self, routine: Routine, found: RuleReads, enforced: bool, method: str = ""
-    ) -> RulePart:
+    def _part(self, routine: Routine, found: RuleReads, method: str = "") -> RulePart:
         reads = [self._read(routine, found, one) for one in found.reads]
         if found.other_uses:  # any key may then be a value of `_id` that matters
             reads += [RuleRead(one.table) for one in reads]
-        if not any(one.via for one in reads) and not found.over:
+        sums = None
+        if routine.source.kind == "rule" and not found.other_uses:
+            sums = balances(self._program, routine.source, found)
+        if sums:
+            for total in sums.sums:
+                at = found.reads.index(total.read)
+                reads[at] = reads[at]._replace(summed=total.read.operation)
+        if not (found.over or sums or any(one.via for one in reads)):
             reads = list(dict.fromkeys(reads))
-        part = RulePart(method or self._method(routine, found, found.node), (*reads,), found.over)
-        is_total = n.Name("_slot_len") in walk(found.node) or any(
-            one.rows != "key" and not one.link for one in found.reads
+        return RulePart(
+            method or self._method(routine, found),
+            tuple(reads),
+            found.over,
+            measure=self._measure(routine, found),
+            change=self._change(routine, found, sums) if sums else "",
+            shares_aggregates=bool(self._aggregates(routine, found)),
         )
-        match found.node:
-            case n.Binary("<" | "<=" | ">" | ">=" | "==" as op, left, right):
-                if enforced and is_total and not found.over:
-                    return part._replace(sides=self._method(routine, found, left, right), op=op)
-        return part
 
     def _read(self, routine: Routine, part: RuleReads, read: Read) -> RuleRead:
         uses = None if read.uses is None else tuple(sorted(read.uses))
         table = self._stored.of(read.cell, read.member)
         found = RuleRead(table, read.rows, read.field or "", uses=uses, needs_row=read.needs_row)
-        found = found._replace(skips_null=read.skips_null)
+        found = found._replace(skips_null=read.skips_null, key_part=read.key_part)
         if read.quantifier is not None:
-            method = self._method(routine, part, part.node, partners=read)
+            method = self._method(routine, part, partners=read)
             found = found._replace(pair_method=method, items=read.items)
         plans = plans_for(self._program, self._cell)
         index = plans.referring.get(read)
@@ -151,12 +166,60 @@ class RuleLowering:
             defaults=tuple(key for origin in read.link.values() for key in origin.defaults),
         )
 
-    def _method(
-        self, routine: Routine, part: RuleReads, *results: n.Node, partners: Read | None = None
-    ) -> str:
-        """Add a method that returns some nodes of a part, and return its name.
+    def _aggregates(self, routine: Routine, part: RuleReads) -> Aggregates:
+        """Return the aggregates that a check computes only once for each of their inputs."""
+        source = routine.source
+        if source.kind != "rule" or is_checked_by_change(self._program, source, part):
+            return {}
+        deferred = pipelines_of(self._program).of(source).deferred
+        found = shared_aggregates(self._program, source, part)
+        return {at: inputs for at, inputs in found.items() if at not in deferred}
 
-        The method takes the result of the read `partners` as a parameter.
+    def _measure(self, routine: Routine, part: RuleReads) -> str:
+        """Add a method that tells a probe by how much a part is false, if it compares anything."""
+        tests = required_tests(part)
+        if routine.source.kind != "rule":  # of an invariant, only a total has a tolerance
+            is_total = n.Name("_slot_len") in walk(part.node) or any(
+                read.rows != "key" and not read.link for read in part.reads
+            )
+            tests = [test for test in tests if is_total and test.node is part.node]
+        tests = [test for test in tests if self._may_compare_numbers(test.node)]
+        return self._method(routine, part, tests=tests) if tests else ""
+
+    def _may_compare_numbers(self, test: n.Binary) -> bool:
+        types = self._module.kinds.types
+        return all(types.of(side).kind in _NUMBERS for side in (test.left, test.right))
+
+    def _change(self, routine: Routine, part: RuleReads, sums: Balances) -> str:
+        """Add a method that evaluates a part with only the written rows in its sums."""
+        helpers = {id(body.root): body for body in sums.helpers.values()}
+        names = {at: f"_rule_{len(self.methods) + x}" for x, at in enumerate(helpers, 1)}
+        for body in helpers.values():
+            helper, out = self._module.routines.of(body.root), CodeWriter(body.root.span)
+            lowering = ConditionLowering(self._module, helper, out, Instance(body))
+            lowering.use_written_rows(part, sums, names)
+            lowering.begin()
+            lowering.convert_parameters()
+            assert isinstance(body.root, n.Block)
+            lowering.block(body.root.statements, RETURN)
+            params = self._module.parameters.of(helper, self._module.use)
+            self._add(lowering, [f"{PROBE}: Value", *params], body.root.span)
+        out = CodeWriter(part.node.span)
+        lowering = ConditionLowering(self._module, routine, out, Instance(routine.source))
+        lowering.use_written_rows(part, sums, names)
+        lowering.probe(sums.equalities)
+        return self._lower(lowering, part, f"{PROBE}: Value")
+
+    def _method(
+        self,
+        routine: Routine,
+        part: RuleReads,
+        partners: Read | None = None,
+        tests: Sequence[RequiredTest] = (),
+    ) -> str:
+        """Add a method that evaluates a part, and return its name.
+
+        It takes the result of the read `partners` as a parameter, or else a probe for the `tests`.
         """
         planned, stages = pipelines_of(self._program).of(routine.source), {*map(id, part.stages)}
         if partners:
@@ -166,33 +229,38 @@ class RuleLowering:
             deferred={at: one for at, one in planned.deferred.items() if at not in stages},
             runs={at: one for at, one in planned.runs.items() if at not in stages},
         )
-        out = CodeWriter(part.node.span)
-        lowering = RoutineLowering(self._module, routine, out, instance)
-        params = ["_id: str"] if routine.source.kind == "rule" else self._params
+        lowering = ConditionLowering(self._module, routine, CodeWriter(part.node.span), instance)
+        lowering.aggregates = self._aggregates(routine, part)
+        if partners:
+            lowering.substitutes[id(partners.node)] = _parameter(_PARTNERS, k.LIST)
+            return self._lower(lowering, part, f"{_PARTNERS}: list[Value]")
+        if tests:
+            lowering.probe(tests)
+            return self._lower(lowering, part, f"{PROBE}: Value")
+        return self._lower(lowering, part)
+
+    def _lower(self, lowering: ConditionLowering, part: RuleReads, *more_params: str) -> str:
+        params = ["_id: str"] if lowering.routine.source.kind == "rule" else [*self._params]
         if part.over:
             params = [f"{_ROWS}: list[Value]"]
-            lowering.substitutes[id(part.stages[0])] = PyExpr(
-                _ROWS, k.LIST, constant=True, pure=True
-            )
+            lowering.substitutes[id(part.stages[0])] = _parameter(_ROWS, k.LIST)
         if part.over == n.CHANGES:
-            params = [*params, f"{_OLD}: Value"]
-            lowering.substitutes[id(change_of(part.node).old)] = PyExpr(
-                _OLD, constant=True, pure=True
-            )
-        if partners:
-            params = [*params, f"{_PARTNERS}: list[Value]"]
-            lowering.substitutes[id(partners.node)] = PyExpr(
-                _PARTNERS, k.LIST, constant=True, pure=True
-            )
+            params.append(f"{_OLD}: Value")
+            lowering.substitutes[id(change_of(part.node).old)] = _parameter(_OLD, k.ANY)
         lowering.begin()
-        if results[1:]:
-            out.add(f"return {', '.join(one.text for one in lowering.operands(results))}")
-        else:
-            lowering.deliver_expr(results[0], RETURN)
-        mark_unused(out.lines, routine)
+        lowering.deliver_expr(part.node, RETURN)
+        return self._add(lowering, [*params, *more_params], part.node.span)
+
+    def _add(self, lowering: ConditionLowering, params: list[str], span: Span) -> str:
+        routine, lines = lowering.routine, lowering.out.lines
+        mark_unused(lines, routine)
         name = f"_rule_{len(self.methods) + 1}"
-        self.methods.append((part.node.span, Method(name, params, out.lines, routine.is_async)))
+        self.methods.append((span, Method(name, params, lines, routine.is_async)))
         return name
+
+
+def _parameter(name: str, kind: str) -> PyExpr:
+    return PyExpr(name, kind, constant=True, pure=True)
 
 
 def spec_text(module: ModuleContext, value: Any) -> str:

@@ -23,7 +23,7 @@ from ...resolve.code.each_loops import has_each
 from ...resolve.code.jobs import internal_handlers
 from ...resolve.code.name_resolution import FoundSlot, Target, resolve
 from ...resolve.code.scopes import Scopes
-from ...resolve.data_flow.rule_reads import enforced_rules
+from ...resolve.data_flow.rule_checks import checked_rules
 from ...resolve.stored.backfills import backfills_of
 from .names import ProgramNames
 from .variable_names import VariableNames
@@ -152,8 +152,8 @@ class Routines:
 
     @cached_property
     def enforces_rules(self) -> bool:
-        """Whether the program has an `[enforced]` rule."""
-        return any(map(enforced_rules, self.program.all_cells))
+        """Whether the program has a rule that each commit checks."""
+        return bool(checked_rules(self.program))
 
     @cached_property
     def passes_failures(self) -> bool:

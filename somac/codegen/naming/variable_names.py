@@ -13,7 +13,7 @@ from .value_names import value_name
 _FIRST = {"param": 0, "lambda": 0, "copy": 0, "assigned": 1}
 """Allocation order: variables visible in the whole handler go first and so keep their names."""
 
-RULE_PARAMETERS = ("_soma_rows", "_soma_old", "_soma_partners")
+RULE_PARAMETERS = ("_soma_rows", "_soma_old", "_soma_partners", "_soma_probe")
 """The parameters that the methods of a rule have besides its variables."""
 
 

@@ -22,7 +22,7 @@ from ...resolve.batched_reads import batched_reads, calls_stored_lambda
 from ...resolve.code.bodies import Body, all_bodies
 from ...resolve.code.effects import effects_of
 from ...resolve.code.jobs import job_calls
-from ...resolve.data_flow.rule_reads import parts_reading
+from ...resolve.data_flow.rule_checks import parts_reading
 from ..cells.cell_modules import CellModules, file_name
 from ..lowering import ModuleContext
 from ..naming.routines import Routine

@@ -87,6 +87,8 @@ class ReplayNode:
         )
         if self._spec.settings:
             app.settings = DrawnSettings(self._spec, self._stubs)
+        if app.rules is not None:  # a counterexample shows what the other checks would prevent
+            app.rules.check_only_enforced()
         self._prepare(app)
         self._timers = schedule_of(app, _ignore).timers if app.has_timers else []
         self.tables = {table.name: table for table in engine.tables}

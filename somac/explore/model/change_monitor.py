@@ -40,10 +40,9 @@ class ChangeMonitor:
             check for check in checks if isinstance(check, Condition) and check.part.over == CHANGES
         ]
         if rules is not None:
+            rules.check_only_enforced()
             rules.at_commit = [
-                (rule, check)
-                for rule, check in rules.at_commit
-                if check.rule.enforced and check not in self.conditions
+                (rule, check) for rule, check in rules.at_commit if check not in self.conditions
             ]
 
     def check(self, committed: Committed) -> None:

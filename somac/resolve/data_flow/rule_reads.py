@@ -14,7 +14,7 @@ from ...frontend.catalogue.builtins import Effect
 from ...frontend.catalogue.operators import COMPARISONS
 from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ...frontend.expansion.builtin_types import tuple_key
-from ...frontend.program import Program, per_program, sections
+from ...frontend.program import Program, sections
 from ..code.bodies import Body, is_about_changes, rule_body
 from ..code.call_syntax import literal_string
 from ..code.effects import Operation, effects_of
@@ -52,7 +52,8 @@ class Read:
     `rows` is "key" for the row of the id, "field" for the rows whose `field` equals the id (the
     whole value if `field` is empty), and "any" otherwise. A read of "any" rows that has a `link`
     takes its key, the components of that at some positions, or its `field`, from another row.
-    That row also gives the values of the fields in `further_links`.
+    That row also gives the values of the fields in `further_links`. With a `key_part`, that
+    component of a tuple key takes the place of the field. Either is compared with the `selector`.
     A `quantifier` tests each of its `items`, "values" or "keys", and the rule needs all to pass.
     """
 
@@ -69,6 +70,10 @@ class Read:
     quantifier: n.Node | None = None
     items: str = ""
     further_links: tuple[tuple[str, Origin], ...] = ()
+    key_part: int | None = None
+    selector: n.Node | None = None
+    operation: str = ""
+    """The name of the operation on a slot."""
 
     @property
     def parent(self) -> Read | None:
@@ -87,7 +92,8 @@ class RuleReads:
     They are complete only if there are no `effects`, which do more than read memory, and no
     `other_uses` of `_id` than those that select rows. If the part holds for a slot exactly when it
     holds for each row alone, it is `over` the "values", "keys", "list" or "changes" of the first
-    read. `stages` then lead from that read to `node`, and apply the `lambdas`.
+    read. `stages` then lead from that read to `node`, and apply the `lambdas`. If they end in
+    `all`, each row must satisfy its `condition`.
     """
 
     node: n.Node
@@ -97,33 +103,12 @@ class RuleReads:
     over: str = ""
     stages: list[n.Node] = field(default_factory=list)
     lambdas: list[n.Lambda] = field(default_factory=list)
+    condition: n.Node | None = None
 
 
-def enforced_rules(cell: n.Cell) -> list[n.DataRule]:
-    """Return the rules of a cell that are annotated with `[enforced]`."""
-    return [rule for rule in sections(cell, n.DataRule) if rule.enforced]
-
-
-@per_program
-def enforced_parts(program: Program) -> list[tuple[Body, RuleReads]]:
-    """Return the parts of all enforced rules."""
-    bodies = (rule_body(cell, rule) for cell in program.all_cells for rule in enforced_rules(cell))
-    return [(body, part) for body in bodies for part in rule_parts(program, body)]
-
-
-def parts_reading(program: Program, slot: n.Slot | None) -> list[tuple[Body, RuleReads]]:
-    """Return the `enforced_parts` that read `slot`, or with None, a state machine."""
-    return _parts_by_slot(program).get(None if slot is None else id(slot), [])
-
-
-@per_program
-def _parts_by_slot(program: Program) -> dict[int | None, list[tuple[Body, RuleReads]]]:
-    parts: dict[int | None, list[tuple[Body, RuleReads]]] = {}
-    for body, part in enforced_parts(program):
-        members = (read.member for read in part.reads)
-        for key in {id(member) if isinstance(member, n.Slot) else None for member in members}:
-            parts.setdefault(key, []).append((body, part))
-    return parts
+def is_range(operation: str) -> bool:
+    """Return whether an operation on a slot may read any number of rows."""
+    return operation not in ("", "get", "has", "len")
 
 
 def rule_reads(program: Program, cell: n.Cell, rule: n.DataRule) -> RuleReads:
@@ -153,7 +138,7 @@ def rule_parts(program: Program, body: Body) -> list[RuleReads]:
 def _part(program: Program, body: Body, node: n.Node) -> RuleReads:
     found, seen = RuleReads(node), set[object]()
     first = _BodyReads(program, body, {len(body.params) - 1: _ID}, found)
-    condition = first.quantified(node)
+    condition = found.condition = first.quantified(node)
     decisive = {id(one) for one in _decisive(condition or node)}
     pending = first.collect(node)
     for callee, args in pending:  # grows during iteration
@@ -167,7 +152,7 @@ def _part(program: Program, body: Body, node: n.Node) -> RuleReads:
     for read in found.reads:
         is_test = id(read.node) in decisive and effects_of(program).at(body, read.node)
         read.needs_row = bool(is_test and is_test.name == "has")
-    if any(rule.of_tenant and rule.value is body.root for rule in enforced_rules(body.cell)):
+    if any(rule.of_tenant and rule.value is body.root for rule in sections(body.cell, n.DataRule)):
         # A new key has no children yet, and a stored one keeps its tenant.
         for read in found.reads:
             read.needs_row = read.parent is not None and read.field is None
@@ -205,7 +190,7 @@ class _BodyReads:
             _escapes(origin)
 
     def _builtin(self, node: n.Node) -> tuple[str, tuple[n.Expr, ...]]:
-        return _builtin(self._program, self._body, node)
+        return builtin_of(self._program, self._body, node)
 
     # --- rules about each row ---------------------------------------------------------------------
 
@@ -332,34 +317,60 @@ class _BodyReads:
         return found._replace(steps=(*found.steps, step))
 
     def _printed(self, node: n.Node) -> n.Node:
-        """Return the `x` of `to_string(x)`, which selects the same rows, or else the node."""
-        name, args = self._builtin(node)
-        return args[0] if name == "to_string" and len(args) == 1 else node
+        return printed(self._program, self._body, node)
 
     # --- reads ------------------------------------------------------------------------------------
 
     def _add(self, read: Read) -> Read:
+        operation = self._effects.at(self._body, read.node)
+        read.operation = operation.name if operation and operation.slot else ""
         self._found.reads.append(read)
         return self._reads.setdefault(id(read.node), read)
 
     def _selection(self, source: n.Expr, test: n.Expr, returns_rows: bool) -> None:
         """Recognize `slot.values |> filter(row => row.field == _id && …)`."""
         values = self._effects.at(self._body, source)
-        if not (values and values.slot and values.name == "values") or id(source) in self._reads:
+        if not (values and values.slot and isinstance(test, n.Lambda)) or id(source) in self._reads:
             return
-        if not isinstance(test, n.Lambda):
+        if values.name == "keys" and values.slot[1].type.name == "Map":
+            self._selection_of_keys(Read(*values.slot, source, uses=set()), test)
+        if values.name != "values":
             return
         row = self._scopes.var(test)
-        present = [left for left, right in _comparisons(test.body, "!=") if right == n.Unit()]
-        for written, right in _comparisons(test.body, "=="):
+        present = [left for left, right in comparisons(test.body, "!=") if right == n.Unit()]
+        for written, right in comparisons(test.body, "=="):
             left = self._printed(written)
             target, name = (left.target, left.name) if isinstance(left, n.Field) else (left, "")
             is_own = isinstance(target, n.Name) and self._scopes.var(target) is row
             read = Read(*values.slot, source, field=name, uses=None if returns_rows else set())
             if is_own and self._select(read, "field", right):
                 read.skips_null = left in present or (left is written and right in present)
+                read.selector = self._printed(right)
                 read.further_links = tuple(self._further_links(read, test).items())
                 self._bind(row, Origin(self._add(read)))
+                return
+
+    def _selection_of_keys(self, read: Read, test: n.Lambda) -> None:
+        """Recognize `key => key[0] == x`, and `key => { let row = slot[key]  row.field == x }`."""
+        self._bind(self._scopes.var(test), Origin(self._add(read), in_key=True))
+        condition: n.Node = test.body
+        match condition:
+            case n.Block((n.Let() as let, n.ExprStmt(condition))):
+                self._follow(let)
+        for left, right in comparisons(condition, "=="):
+            own, other = self._origin(self._printed(left)), self._origin(self._printed(right))
+            if own is None or own.read is not read or own.defaults or (other and other.read is read):
+                continue
+            is_whole_key = own.in_key and not own.steps and len(_key_type(read)) == 1
+            if is_whole_key and self._select(read, "key", right):
+                read.selector = self._printed(right)
+                return
+            if len(own.steps) == 1 and self._select(read, "field", right):
+                (step,) = own.steps
+                read.field, read.key_part = (step, None) if isinstance(step, str) else ("", step)
+                read.selector = self._printed(right)
+                present = comparisons(condition, "!=")
+                read.skips_null = any(x in (left, right) and y == n.Unit() for x, y in present)
                 return
 
     def _further_links(self, read: Read, test: n.Lambda) -> dict[str, Origin]:
@@ -369,7 +380,7 @@ class _BodyReads:
         """
         row, links = self._scopes.var(test), {}
         for equality in takewhile(_is_plain_equality, _operands(test.body, "&&")):
-            for left, right in _comparisons(equality, "=="):
+            for left, right in comparisons(equality, "=="):
                 if isinstance(left, n.Field) and self._scopes.var(left.target) is row:
                     origin = self._origin(right)
                     if origin and origin.steps and origin.read is read.parent:
@@ -386,6 +397,8 @@ class _BodyReads:
             machine = self._resolution.named_machine(owner, args) or sections(owner, n.Machine)[0]
             read = Read(owner, machine, node)
         elif effects is Effect.READ_SLOT and slot is not None:
+            if name == "get" and args and (selection := self._selection_at(slot[1], args[0])):
+                return self._reads.setdefault(id(node), selection)
             read = Read(*slot, node, uses=set() if name in ("get", "has") else None)
         elif name == "print" and args and literal_string(args[0]) == PASSED:
             return None
@@ -397,6 +410,13 @@ class _BodyReads:
             self._select(read, "key", args[0])
         return self._add(read)
 
+    def _selection_at(self, slot: n.Slot, key: n.Node) -> Read | None:
+        """Return the selection of a slot's keys whose current key a node is."""
+        origin = self._origin(key)
+        if origin and origin.read and origin == Origin(origin.read, in_key=True):
+            return origin.read if origin.read.member is slot and origin.read.rows != "key" else None
+        return None
+
     def _select(self, read: Read, rows: str, value: n.Node) -> bool:
         """Note which rows a read selects by a value, and return whether that is known."""
         is_tuple = rows == "key" and isinstance(read.member, n.Slot) and tuple_key(read.member)
@@ -406,7 +426,10 @@ class _BodyReads:
             read.rows = rows
         elif origin and origin.read and origin == Origin(origin.read, in_key=True):
             own, other = _key_type(origin.read), _key_type(read if rows == "key" else None)
-            read.rows = rows if own == other or {*own, *other} <= _PLAIN_KEYS else "any"
+            if origin.read.rows == "key" and (own == other or {*own, *other} <= _PLAIN_KEYS):
+                read.rows = rows
+            elif len(own) == len(other) == 1:  # such as a UUID
+                read.link = {0: origin}
         else:
             items = value.items if is_tuple and isinstance(value, n.ListLit) else ()
             parts = dict(enumerate(map(self._origin, items))) if is_tuple else {0: origin}
@@ -430,7 +453,14 @@ def _escapes(origin: Origin | None) -> None:
         origin.read.uses = None
 
 
-def _builtin(program: Program, body: Body, node: n.Node) -> tuple[str, tuple[n.Expr, ...]]:
+def printed(program: Program, body: Body, node: n.Node) -> n.Node:
+    """Return the `x` of `to_string(x)`, which selects the same rows, or else the node."""
+    name, args = builtin_of(program, body, node)
+    return args[0] if name == "to_string" and len(args) == 1 else node
+
+
+def builtin_of(program: Program, body: Body, node: n.Node) -> tuple[str, tuple[n.Expr, ...]]:
+    """Return the name and the arguments of a call of a builtin, or "" for another node."""
     if isinstance(node, n.Call) and resolve(program).builtin(body, node):
         return node.name, node.args
     return "", ()
@@ -440,7 +470,7 @@ def _is_bool(program: Program, body: Body, node: n.Node) -> bool:
     if isinstance(node, n.Binary | n.Unary):
         return node.op in (*COMPARISONS, "||", "!")
     is_lookup = isinstance(node, n.Method) and node.name == "has"
-    return is_lookup or _builtin(program, body, node)[0] in ("all", "any")
+    return is_lookup or builtin_of(program, body, node)[0] in ("all", "any")
 
 
 def _is_plain_equality(node: n.Node) -> bool:
@@ -467,7 +497,7 @@ def _decisive(condition: n.Node) -> Iterator[n.Node]:
         yield from _decisive(last) if first else [last]
 
 
-def _comparisons(condition: n.Node, op: str) -> Iterator[tuple[n.Node, n.Node]]:
+def comparisons(condition: n.Node, op: str) -> Iterator[tuple[n.Node, n.Node]]:
     """Yield the operands, in both orders, of each `op` that must hold for `condition` to hold."""
     for one in _operands(condition, "&&"):
         if isinstance(one, n.Binary) and one.op == op:

@@ -29,7 +29,8 @@ def shard_fields(cell: n.Cell, slot: n.Slot) -> list[str]:
 
 def shard_field(cell: n.Cell, rule: n.DataRule) -> ShardField | None:
     """Return what a rule says of a shard key. It has the form that `row_rules.py` gives it."""
-    if rule.of_changes or not (rule.enforced or "proved" in rule.annotations):
+    is_promised = rule.enforced or "proved" in rule.annotations
+    if rule.of_changes or "unchecked" in rule.annotations or not is_promised:
         return None
     match rule.value:
         case n.Call("all", (n.Field(n.Name() as source, "keys"), n.Lambda(key, n.Block() as body))):

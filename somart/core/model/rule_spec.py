@@ -19,7 +19,9 @@ class RuleRead(NamedTuple):
     `via`, an index, give the value or the `components` of a tuple key. Any id may read the keys in
     `defaults`. Only the fields in `uses` matter, or only deletions if it `needs_row`.
     If it `skips_null`, no row whose `field` is `()` matters. With `further_fields`, the
-    `components` are those of the tuple of `field` and these fields.
+    `components` are those of the tuple of `field` and these fields. With a `key_part`, that
+    component of a row's key takes the place of the field. A part's method `change` adds up the
+    `summed` items of the read: its "values", its "keys", or its "len".
 
     The second range of a rule has a `pair_method`. That is the method of its part with one more
     parameter, a List of `items` ("values" or "keys") that replaces the result of this read.
@@ -38,6 +40,8 @@ class RuleRead(NamedTuple):
     pair_method: str = ""
     items: str = ""
     further_fields: tuple[str, ...] = ()
+    key_part: int | None = None
+    summed: str = ""
 
 
 class RulePart(NamedTuple):
@@ -46,7 +50,10 @@ class RulePart(NamedTuple):
     If it is `over` the "values", "keys" or "list" of its first read, it takes a List of those.
     Over its `CHANGES`, it takes a List with the key of a changed row, and the old row.
     An invariant applies to the table `slot`, and is `sized` if it uses `_slot_len`.
-    The method `sides` returns the operands of a comparison by `op`.
+
+    Two more methods take a `Probe` after those parameters: `measure` reports its comparisons, and
+    `change` reports its equalities, with only the written rows in their sums. A part
+    `shares_aggregates` if different ids may need the same one.
     """
 
     method: str
@@ -54,12 +61,22 @@ class RulePart(NamedTuple):
     over: str = ""
     slot: str = ""
     sized: bool = False
-    sides: str = ""
-    op: str = ""
+    measure: str = ""
+    change: str = ""
+    shares_aggregates: bool = False
+
+    @property
+    def methods(self) -> list[str]:
+        """All the methods that a check may call."""
+        pairs = (read.pair_method for read in self.reads)
+        return list(filter(None, (self.method, self.measure, self.change, *pairs)))
 
 
 class RuleSpec(NamedTuple):
     """The conjunction of `parts`. An error violates it.
+
+    Each commit tests a `checked` rule. If it is `enforced`, requests may rely on the rejection, and
+    otherwise a violation is a bug.
 
     An invariant has the tables of its memory block as `slots`. A rule with a `shard_field` says
     that this field equals the first component of the key, in each row of its sharded slot.
@@ -74,6 +91,7 @@ class RuleSpec(NamedTuple):
     slots: tuple[str, ...] = ()
     sets_null: bool = False
     shard_field: str = ""
+    checked: bool = True
 
     @property
     def referring_path(self) -> list[str]:

@@ -61,7 +61,7 @@ class BackgroundWork:
         self.hook = hook or StartHook(app, log)
         self._log_failure = app.log_failure = log_failure
         self._app = app
-        self._log = log
+        self._log = app.call_metrics.log = log
         self._nursery = nursery
         self.deploy: Deploy
         """The result of the schema check."""

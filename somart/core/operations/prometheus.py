@@ -7,6 +7,7 @@ caller. The call counts come from `txn/outcomes/call_metrics.py`.
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -51,6 +52,7 @@ async def metrics(app: App, ready: bool, status: Mapping[str, Any]) -> list[Metr
         *_machinery(app),
         *_calls(tallies := _tallies(app)),
         *_contention(app, tallies),
+        *_rules(app),
         *call_age_metrics(app),
         *timer_metrics(app),
         *(stored or ()),
@@ -148,6 +150,23 @@ def _contention(app: App, names: Iterable[HandlerName]) -> Iterator[MetricFamily
     ]
     text = "Runs that conflicted with another transaction, by the slot of the conflict."
     yield MetricFamily("soma_conflicts", COUNTER, text, conflicts)
+
+
+def _rules(app: App) -> Iterator[MetricFamily]:
+    violations = []
+    for (name, rule), count in app.call_metrics.violations.items():
+        kind = "bug" if rule.is_bug else "enforced"
+        labels = {**name._asdict(), "rule": rule.title, "kind": kind}
+        violations.append(MetricSample(count, labels, "_total"))
+    text = "Calls that a rule has rolled back. That is a bug unless the rule is enforced."
+    yield MetricFamily("soma_rule_violations", COUNTER, text, violations)
+    rows: Counter[str] = Counter()  # two cells may have rules with the same title
+    if app.rules:
+        for constraint, status in app.rules.status.items():
+            rows[constraint.title] += status.violations
+    stored = [MetricSample(count, {"rule": title}) for title, count in rows.items() if count]
+    text = "Stored rows that violate a rule or another constraint."
+    yield MetricFamily("soma_rule_violating_rows", GAUGE, text, stored)
 
 
 def queue_metrics(queue: CallQueue) -> Iterator[MetricFamily]:

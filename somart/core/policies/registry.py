@@ -63,7 +63,7 @@ class Policies(LoopExtension):
             self._bypassing.update((cell.soma_path, one.name) for one in handlers)
             _grant(cell, SYSTEM, (one.method for one in handlers))
             parts = [part for rule in cell.soma_rules for part in rule.parts]
-            _grant(cell, CHECKER, (x for one in parts for x in (one.method, one.sides) if x))
+            _grant(cell, CHECKER, (method for part in parts for method in part.methods))
             _grant(cell, CHECKER, cell.soma_invariants)
             for name in (name for path, name in recursive if path == cell.soma_path):
                 setattr(cell, name, MethodType(without_cycles(getattr(cell, name).__func__), cell))

@@ -16,6 +16,7 @@ from ..txn.transaction import CURRENT, fetched
 from ..values import Value, equal, text
 from ..values.slot_keys import escaped, unescaped
 from .constraint import Check, Source
+from .probe import Probe, WrittenRows
 
 UNUSED_ID = "\0"
 """Stands for all ids that occur nowhere in the data, for which a rule has the same value."""
@@ -54,7 +55,7 @@ class Condition(Check):
         if read.rows == BY_KEY:
             return (key,) if source.table.log else unescaped(key)
         try:
-            return UNUSED_ID if entry is None else text(field_of(read, source, entry))
+            return UNUSED_ID if entry is None else text(field_of(read, source, key, entry))
         except FAILURES:
             return UNUSED_ID
 
@@ -73,7 +74,7 @@ class Condition(Check):
         is_constant = self.roots and all(read.rows != ANYWHERE for read in self.part.reads)
         if self.is_per_row or is_constant:
             return ""
-        if self.rule.enforced and not await fetched(self.has_stored_rows):
+        if self.rule.checked and not await fetched(self.has_stored_rows):
             return ""  # the first write has to satisfy it
         return await self.evaluate(UNUSED_ID)
 
@@ -100,17 +101,11 @@ class Condition(Check):
         old, new = (None if one is None else source.value(one) for one in (before, after))
         return "" if equal(old, new) else await self._outcome([source.key(key)], old)
 
-    async def excess(self, one: Id) -> Value:
-        """Return by how much a comparison of numbers is false, or None for another condition."""
-        if not self.part.sides:
-            return None
-        try:
-            left, right = await self._call(self.part.sides, await fetched(self._arguments, one))
-            difference = ops.sub(right, left) if ">" in self.part.op else ops.sub(left, right)
-        except FAILURES as error:
-            _message_of(error)
-            return None
-        return abs(difference) if self.part.op == "==" else difference
+    async def probe(self, method: str, sums: Mapping[int, WrittenRows], one: Id) -> Probe:
+        """Evaluate the part's `measure` or `change` for an id."""
+        arguments, probe = await fetched(self._arguments, one), Probe(sums)
+        probe.holds = not await self._outcome(*arguments, probe, method=method)
+        return probe
 
     def _arguments(self, one: Id) -> tuple[Value, ...]:
         if self.part.over:
@@ -142,8 +137,10 @@ class Condition(Check):
         return "" if holds else f"is {text(result)}"
 
 
-def field_of(read: RuleRead, source: Source, entry: TableEntry) -> Value:
+def field_of(read: RuleRead, source: Source, key: Key, entry: TableEntry) -> Value:
     """Return the value by which a read selects a row. Raises one of `FAILURES`."""
+    if read.key_part is not None:
+        return ops.index(source.key(key), read.key_part)
     row = source.value(entry)
     return ops.field(row, read.field) if read.field else row
 

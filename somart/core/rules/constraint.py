@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
@@ -11,6 +12,7 @@ from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.prefetch import batching
 from ..txn.slots.slot import Slot
+from ..txn.transaction import CURRENT
 from ..values import Lambda, Value
 from ..values.slot_keys import unescaped
 
@@ -56,9 +58,9 @@ class Check(Protocol):
 class Constraint:
     """Checks that are validated together. `digest` changes whenever their result may.
 
-    It `is_suspect` while stored rows may violate it. If its checks are the assumptions of the
-    proof of a rule, it `proves` the rule with that title. It is validated only after the
-    constraints that it `needs`.
+    An `enforced` constraint is checked by each commit. One `is_suspect` while stored rows may
+    violate it. If its checks are the assumptions of the proof of a rule, it `proves` the rule with
+    that title. It is validated only after the constraints that it `needs`.
     """
 
     title: str
@@ -78,6 +80,17 @@ class Constraint:
 
 class Undecidable(Exception):
     """A check cannot be evaluated on stored data. The argument says why."""
+
+
+@contextmanager
+def sharing_aggregates() -> Iterator[None]:
+    """Have one condition compute each aggregate once during a block, in which nothing is written."""
+    transaction = CURRENT.get()
+    transaction.aggregates = {}
+    try:
+        yield
+    finally:
+        transaction.aggregates = None
 
 
 async def for_all(function: Callable[[Any], Awaitable[Any]], items: Iterable[Any]) -> list[Any]:

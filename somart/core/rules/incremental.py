@@ -6,13 +6,14 @@ It reads through the transaction, so its reads are validated at commit like the 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import suppress
 from functools import partial
 from itertools import chain, compress
-from typing import Any
+from typing import Any, TypeVar
 
 from .. import ops
 from ..base import limits
-from ..errors import FAILURES, REQUIRE_FAILED, SomaError, invalid_value, require_failed
+from ..errors import FAILURES, REQUIRE_FAILED, BrokenRule, SomaError, invalid_value, require_failed
 from ..model.rule_spec import (
     ANYWHERE,
     BY_FIELD,
@@ -31,12 +32,15 @@ from ..storage.value_codec import encode
 from ..txn.transaction import CURRENT, drive, fetched
 from ..values import Value, text
 from .condition import UNUSED_ID, Condition, Id, field_of
-from .constraint import Source, for_all
+from .constraint import Source, for_all, sharing_aggregates
+from .probe import WrittenRows
 from .references import Referrers
 
 Changes = Mapping[TableHandle, Collection[Key]]
 Row = tuple[Key, TableEntry | None]
 Test = Callable[[Iterable[Id]], Awaitable[None]]
+Sums = dict[int, WrittenRows]
+T = TypeVar("T")
 
 
 class Violation(SomaError):
@@ -51,6 +55,7 @@ class Violation(SomaError):
         self.requirement = rejection.requirement
         self.title = title
         self.status = 409
+        self.broken_rule = BrokenRule(title)
         if rule_kind == RULE:  # the other titles name slots
             self.client_message = f"the request violates the {title}"
         elif rule_kind == FIXED_TENANT:
@@ -63,14 +68,20 @@ class IncrementalCheck:
     """One check of the `changes` of the current transaction. Its methods raise `Violation`.
 
     An id for which the condition was false before is excused, unless the changes add to that.
-    Where no row is to blame, that takes a constraint that `is_suspect`.
+    Where no row is to blame, that takes a constraint that `is_suspect`. If it `is_validated`,
+    the written rows alone can show that a sum no longer matches.
     """
 
-    def __init__(self, condition: Condition, changes: Changes, is_suspect: bool) -> None:
-        self._condition, self._changes, self._is_suspect = condition, changes, is_suspect
+    def __init__(
+        self, condition: Condition, changes: Changes, is_suspect: bool, is_validated: bool = False
+    ) -> None:
+        self._condition, self._changes = condition, changes
+        self._is_suspect, self._is_validated = is_suspect, is_validated
         self._reads = condition.part.reads
         self._transaction = CURRENT.get()
         self._tested: set[Id] = set()
+        self._old_aggregates: dict[object, list[Value]] = {}
+        self._sums: tuple[Sums, Sums] | None = None
 
     async def run(self) -> None:
         """Test the ids of the changed rows, and those of the rows that refer to them."""
@@ -85,6 +96,10 @@ class IncrementalCheck:
         if guard is not None and await fetched(guard.is_violated):
             # It is raised here, so that it cannot be told from a missing row.
             raise Violation(rule.kind, rule.title)
+        with sharing_aggregates():
+            await self._follow_changes()
+
+    async def _follow_changes(self) -> None:
         for at, sources in enumerate(self._condition.tables):
             for source in sources:
                 if keys := self._changes.get(source.table):
@@ -98,9 +113,65 @@ class IncrementalCheck:
         """Test some ids."""
         new = [one for one in dict.fromkeys(ids) if one not in self._tested]
         self._tested.update(new)
-        for one, problem in zip(new, await for_all(self._condition.evaluate, new), strict=True):
-            if problem and not await self._is_excused(one):
-                raise Violation(self._condition.rule.kind, self._condition.rule.title)
+        condition = self._condition
+        if new and condition.part.change:
+            self._sums = self._sums or await fetched(self._written_rows)
+            new = list(compress(new, await for_all(self._needs_full_sums, new)))
+        # In a batch, all ids would begin to compute an aggregate before the first has it.
+        batches = [[one] for one in new] if condition.part.shares_aggregates else [new]
+        for batch in batches:
+            for one in compress(batch, await for_all(condition.evaluate, batch)):
+                if not await self._is_excused(one):
+                    raise Violation(condition.rule.kind, condition.rule.title)
+
+    # --- sums and counts --------------------------------------------------------------------------
+
+    def _written_rows(self) -> tuple[Sums, Sums] | None:
+        """Return the old and the new written rows of each sum, or None if a log has changed."""
+        transaction, old_sums, new_sums = self._transaction, {}, {}
+        for at, read in enumerate(self._reads):
+            if not read.summed:
+                continue
+            source, *logs = self._condition.tables[at]
+            if any(log.table in transaction.writes for log in logs):
+                return None
+            pending = transaction.writes.get(source.table)
+            written = pending.data if pending else {}
+            stored = gather(partial(transaction.base.get, source.table, key) for key in written)
+            old_sums[at] = _grouped(read, source, zip(written, stored, strict=True))
+            new_sums[at] = _grouped(read, source, written.items())
+        return old_sums, new_sums
+
+    async def _needs_full_sums(self, one: Id) -> bool:
+        """Return False if the written rows show that an id holds, or is off by as much as before.
+
+        The other rows add the same to a sum before and after, as long as its inputs are the same.
+        """
+        if self._sums is None:
+            return True
+        condition, (old_sums, new_sums) = self._condition, self._sums
+        after = await condition.probe(condition.part.change, new_sums, one)
+        if not (after.holds and after.differences):
+            return not after.holds
+        before = await self._before(partial(condition.probe, condition.part.change, old_sums), one)
+        if before.inputs != after.inputs or before.differences.keys() != after.differences.keys():
+            return True
+        if float in map(type, (*before.differences.values(), *after.differences.values())):
+            return True  # their sum depends on the order
+        is_total = one == UNUSED_ID
+        if is_total and before.excesses() and not await fetched(self._had_rows):
+            return True  # the first write has to satisfy it
+        if before.differences == after.differences:
+            return False
+        # Validation does not cover the ids of a rule on `_id` that occur nowhere yet.
+        if self._is_validated and (condition.part.over or not condition.roots):
+            raise Violation(condition.rule.kind, condition.rule.title)
+        return True
+
+    def _had_rows(self) -> bool:
+        """Return whether the condition had any data. If possible, this reads no further row."""
+        old_sums = self._sums[0].values() if self._sums else ()
+        return any(rows.matching(None) for rows in old_sums) or self._condition.has_stored_rows()
 
     # --- affected ids -----------------------------------------------------------------------------
 
@@ -156,7 +227,7 @@ class IncrementalCheck:
         """Test the ids for which the read at a position may get one of these rows."""
         read = self._reads[at]
         if read.rows == BY_FIELD and (read.skips_null or self._condition.rule.target_field):
-            rows = [(key, row) for key, row in rows if row and not _is_null(read, source, row)]
+            rows = [(key, row) for key, row in rows if row and not _is_null(read, source, key, row)]
         if not rows:
             return
         if read.rows != ANYWHERE and read.parent is None:
@@ -194,25 +265,34 @@ class IncrementalCheck:
         is_suspect = self._is_suspect and await fetched(condition.has_stored_rows)
         if one == UNUSED_ID and not is_suspect:
             return False
-        if not await fetched(self._before, condition.evaluate, one):
+        if not await self._before(condition.evaluate, one):
             return False
-        if (
-            is_suspect
-            and (before := await fetched(self._before, condition.excess, one)) is not None
-        ):
-            after = await condition.excess(one)
-            return after is not None and bool(after <= before)
+        if condition.part.measure and (is_suspect or condition.rule.kind == RULE):
+            measure = partial(condition.probe, condition.part.measure, {})
+            before, after = await self._before(measure, one), await measure(one)
+            old, new = before.excesses(), after.excesses()
+            compared = new.keys() & before.differences.keys()
+            if not all(number in old and new[number] <= old[number] for number in compared):
+                return False
+            if after.holds and new and len(compared) == len(new):
+                return True
         return not await fetched(self._writes_row_of, one)
 
-    def _before(self, evaluate: Callable[[Id], Awaitable[Value]], one: Id) -> Value:
-        """Evaluate without the transaction's writes. Nothing may wait in the meantime."""
+    async def _before(self, evaluate: Callable[[Id], Awaitable[T]], one: Id) -> T:
+        """Evaluate without the transaction's writes."""
         transaction = self._transaction
-        saved = transaction.writes, transaction.no_wait
-        transaction.writes, transaction.no_wait = {}, True
-        try:
-            return drive(evaluate(one), "a rule")
-        finally:
-            transaction.writes, transaction.no_wait = saved
+
+        def attempt() -> T:  # nothing may wait while the writes are hidden
+            saved = transaction.writes, transaction.no_wait, transaction.aggregates
+            transaction.writes, transaction.no_wait = {}, True
+            transaction.aggregates = self._old_aggregates
+            try:
+                result: T = drive(evaluate(one), "a rule")
+                return result
+            finally:
+                transaction.writes, transaction.no_wait, transaction.aggregates = saved
+
+        return await fetched(attempt)
 
     def _writes_row_of(self, one: Id) -> bool:
         """Return whether a change adds a row to an id, or changes what is read of its own row."""
@@ -240,9 +320,21 @@ def _used(read: RuleRead, source: Source, entry: TableEntry | None) -> object:
     return [encode(row.get(name)) for name in read.uses]
 
 
-def _is_null(read: RuleRead, source: Source, entry: TableEntry) -> bool:
+def _grouped(read: RuleRead, source: Source, rows: Iterable[Row]) -> WrittenRows:
+    grouped = WrittenRows()
+    for key, entry in rows:
+        if entry is not None:
+            selector = None
+            with suppress(*FAILURES):  # the rule itself will fail for this row
+                selector = field_of(read, source, key, entry) if read.rows == BY_FIELD else None
+            item = source.value(entry) if read.summed == "values" else source.key(key)
+            grouped.add(selector, item)
+    return grouped
+
+
+def _is_null(read: RuleRead, source: Source, key: Key, entry: TableEntry) -> bool:
     try:
-        return field_of(read, source, entry) is None
+        return field_of(read, source, key, entry) is None
     except FAILURES:
         return False
 
@@ -253,7 +345,7 @@ def _target(read: RuleRead, source: Source, key: Key, entry: TableEntry | None) 
     if read.further_fields:
         row = source.value(entry)
         return [ops.field(row, name) for name in (read.field, *read.further_fields)]
-    return field_of(read, source, entry)
+    return field_of(read, source, key, entry)
 
 
 def _targets(read: RuleRead, source: Source, rows: list[Row]) -> list[Value] | None:

@@ -7,6 +7,7 @@ from functools import partial
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Protocol
 
+from ..errors import BrokenRule
 from ..model.rule_spec import (
     INVARIANT,
     ONCE,
@@ -109,8 +110,8 @@ class Rules(LoopExtension):
         read = (source for part in parts for own in part.tables for source in own)
         # A status names rows by the positions of their checks and sources.
         layout = [[source.table.name for source in part.sources] for part in parts]
-        constraint = self._add(rule.title, (rule.digest, rule.enforced, layout), parts, read)
-        constraint.enforced, self.declared[constraint] = rule.enforced, rule
+        constraint = self._add(rule.title, (rule.digest, rule.checked, layout), parts, read)
+        constraint.enforced, self.declared[constraint] = rule.checked, rule
         if rule.kind != INVARIANT:
             for name in (rule.name, qualified_title(cell.soma_name, rule.name)):
                 self._named.setdefault(name, []).append(constraint)
@@ -121,8 +122,11 @@ class Rules(LoopExtension):
             self.invariants.setdefault(source.table, []).extend(own)
             source.slot.excuses[rule.name] = partial(_excuses_write, own)
         if rule.kind != INVARIANT:
-            checked = self.at_commit if rule.enforced else self._unenforced
-            checked += [(constraint, part) for part in parts]
+            own = [(constraint, part) for part in parts]
+            if rule.checked:
+                self.at_commit += own
+            if not rule.enforced:
+                self._unenforced += own
         if rule.shard_field:
             fields = self._shard_fields.setdefault(constraint.tables[0].name, {})
             fields[rule.shard_field] = constraint
@@ -134,7 +138,7 @@ class Rules(LoopExtension):
         machines = [machine for cell in self._app.cells.values() for machine in cell.soma_bound]
         check = StateCheck(rule, machines)
         reads = tuple(RuleRead(source.table.name) for source in check.sources)
-        spec = RuleSpec(RULE, rule.name, "", (RulePart("", reads),), enforced=False)
+        spec = RuleSpec(RULE, rule.name, "", (RulePart("", reads),), enforced=False, checked=False)
         if rule.kind != ONCE:  # that is about changes, so stored entities cannot violate it
             constraint = self._add(spec.title, rule.name, [check], check.sources)
             constraint.enforced, self.declared[constraint] = False, spec
@@ -154,7 +158,7 @@ class Rules(LoopExtension):
                 self.types[self.add_type(decl.table, decl.declared.row, meaning)] = decl
 
     def _agree(self, table: TableHandle, other: TableHandle) -> bool:
-        """Return whether the stored rows of two tables satisfy the enforced rules about both."""
+        """Return whether the stored rows of two tables satisfy the checked rules about both."""
         suspects = (constraint for constraint, _ in self.at_commit if constraint.is_suspect)
         return not any(table in x.tables and other in x.tables for x in suspects)
 
@@ -210,28 +214,52 @@ class Rules(LoopExtension):
     # --- transactions -----------------------------------------------------------------------------
 
     async def before_commit(self, transaction: Transaction) -> None:
-        if transaction.writes and not transaction.unchecked:
-            await self.check(transaction)
+        if not transaction.writes or transaction.unchecked:
+            return
+        await self.check(transaction)
+        if transaction.only_enforced:
+            return
+        # These come second, because a request may rely on a rejection that keeps them too.
+        try:
+            await self._check(transaction, None, enforced=False)
+        except Violation as violation:
+            violation.broken_rule = BrokenRule(violation.title, is_bug=True)
+            raise
 
     async def check(self, transaction: Transaction, changes: Changes | None = None) -> None:
         """Raise SomaError with status 409 if the writes so far violate an enforced rule.
 
         `changes` limits the check to some of the written keys, in their stored form.
         """
+        await self._check(transaction, changes, enforced=True)
+
+    async def _check(
+        self, transaction: Transaction, changes: Changes | None, enforced: bool
+    ) -> None:
+        is_whole = changes is None and not transaction.only_enforced
         if changes is None:
             changes = {table: pending.data for table, pending in transaction.writes.items()}
         for constraint, condition in self.at_commit:
-            if not changes.keys().isdisjoint(constraint.tables):
-                await IncrementalCheck(condition, changes, constraint.is_suspect).run()
+            if condition.rule.enforced == enforced and changes.keys() & constraint.tables:
+                # An operator may be repairing what this node does not know to be broken yet.
+                status = self.status.get(constraint) if is_whole else None
+                is_validated = status is not None and status.is_valid
+                await IncrementalCheck(condition, changes, constraint.is_suspect, is_validated).run()
+
+    def check_only_enforced(self) -> None:
+        """Let commits violate the rules that are not `[enforced]`, as the verifier needs."""
+        self.at_commit = [pair for pair in self.at_commit if pair[1].rule.enforced]
 
     async def check_unenforced(
         self, transaction: Transaction, override: str, changes: Changes | None = None
     ) -> None:
-        """Check the other rules like `check`, for writes that no proof about the handlers covers.
+        """Check the other rules like `check`, for writes that are not the program's own.
 
-        The error names the option `override`, which skips this check.
+        The error names the option `override`, which skips this check. Without `changes`, the
+        transaction must write no more rows, because its commit does not repeat the check.
         """
         if changes is None:
+            transaction.only_enforced = True
             changes = {table: pending.data for table, pending in transaction.writes.items()}
         advice = f" (to override: {override})"
         for constraint, condition in self._unenforced:
@@ -245,9 +273,15 @@ class Rules(LoopExtension):
             if await check.rejects(changes):
                 raise Violation(RULE, title, advice)
 
-    def forget_unenforced(self, transaction: Transaction) -> None:
-        """Have what no commit checks validated again, after writes that bypass the handlers."""
+    def forget_unenforced(self, transaction: Transaction, skips_plain: bool = False) -> None:
+        """Have what the commit does not check validated again, after an outside writer.
+
+        If it `skips_plain`, the commit checks only the `[enforced]` rules.
+        """
         skipped = [one for one, _ in self.at_commit if transaction.unchecked]
+        if skips_plain:
+            transaction.only_enforced = True
+            skipped += (constraint for constraint, _ in self._unenforced)
         for constraint in (one for one in self.constraints if not one.enforced or one in skipped):
             transaction.write(self.table_of(constraint), constraint.digest, None)
             self.status.pop(constraint, None)

@@ -11,7 +11,7 @@ from ..storage.interface import KeyRange
 from ..storage.rows import Key
 from ..txn.transaction import CURRENT, fetched
 from ..values import text
-from .constraint import Check, Constraint, Source, Undecidable, for_all
+from .constraint import Check, Constraint, Source, Undecidable, for_all, sharing_aggregates
 
 Violator = Sequence[Any]
 """The position of a pass, and the key of a row in it."""
@@ -69,7 +69,8 @@ async def _validate_page(
         keys = [None] if await check.overall_problem() else []
     else:
         page = await fetched(CURRENT.get().scan, source.table, KeyRange(status.after, limit=size))
-        found = await for_all(lambda row: check.problem(source, *row), page)
+        with sharing_aggregates():
+            found = await for_all(lambda row: check.problem(source, *row), page)
         keys = [key for (key, _), problem in zip(page, found, strict=True) if problem]
     known = {key for at, key in status.listed if passes[at][1] == source}
     new = [[status.position, key] for key in keys if key not in known]
@@ -135,13 +136,13 @@ def summaries(known: Mapping[Constraint, Status]) -> list[dict[str, Any]]:
             basis = next((x for x in proof.needs if not known[x].is_valid), proof)
             outcome, reason = _summary(basis, known[basis])
             if outcome == "validated" and not known[basis].undecided:
-                state, words = "holds", "proved and enforced" if one.enforced else "proved"
+                state, words = "holds", "proved and checked" if one.enforced else "proved"
             else:
                 state = "holds" if one.enforced else outcome.replace("violated", "unproved")
                 reason = known[basis].undecided if outcome == "validated" else reason
                 words = f"assumptions of its proof: {reason}"
                 if one.enforced:
-                    words = f"enforced; {words}"
+                    words = f"checked; {words}"
         found.append({"title": one.title, "state": state, "text": words})
     return found
 
@@ -154,5 +155,5 @@ def _summary(constraint: Constraint, status: Status) -> tuple[str, str]:
     if not status.done:
         return "validating", f"{status.rows:,} stored rows checked so far"
     if constraint.enforced:
-        return "holds", "enforced"
+        return "holds", "checked at each commit"
     return "validated", "held for the stored rows; later writes are not checked"

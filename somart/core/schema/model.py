@@ -127,7 +127,7 @@ class Table(Frozen):
     * `calls`: the jobs that may wait, as the stored name of a handler and an argument count.
     * `constrained`: a slot's `type` with its constraints, if it has any.
     * `ttl`: a slot's lifetime in milliseconds. If it `expires_existing`, stored rows get it too.
-    * `constraints`: the title and digest of each enforced rule, invariant and `unique` on it.
+    * `constraints`: the title and digest of each checked rule, invariant and `unique` on it.
     * `workflow`: the workflow whose runs a slot holds.
     * `has_secrets`: the compiler protects its runs or jobs, because they may hold a secret.
     """
@@ -353,7 +353,7 @@ def _declarations(cell: type[Cell]) -> Iterator[tuple[str, Declaration]]:
 
 
 def _constraints(spec: ProgramSpec, cell: type[Cell]) -> Iterator[tuple[str, tuple[str, str]]]:
-    for rule in (one for one in cell.soma_rules if one.enforced):
+    for rule in (one for one in cell.soma_rules if one.checked):
         read = (one.table for part in rule.parts for one in part.reads)
         yield from ((name, (rule.title, rule.digest)) for name in rule.slots or read)
     for slot in cell.soma_slots.values():

@@ -250,7 +250,9 @@ class Transaction(Overlay[TableHandle]):
     * `loops`: its running loops whose later iterations are rehearsed (see `rehearsal.py`).
       It has an `allowance` if it is such a rehearsal itself.
     * `session`: under `SESSION`, the session that the response starts, or None for a sign-out.
-    * `trial`: it is a dry run, and will be rolled back. `unchecked`: enforced rules do not apply.
+    * `trial`: it is a dry run, and will be rolled back. `unchecked`: no rules apply.
+    * `only_enforced`: it is an operator's, and its commit checks only the `[enforced]` rules.
+    * `aggregates`: what the running check of a rule has computed (see `enforced_rules.py`).
     * `final`: it has done something irrevocable.
     * `retryable`: it may be retried, so it can let others run while it waits.
     * `preemptible`: it is restarted if it computes for long (see `executor/time_slicer.py`).
@@ -267,6 +269,7 @@ class Transaction(Overlay[TableHandle]):
     """
 
     __slots__ = (
+        "aggregates",
         "allowance",
         "app",
         "batches",
@@ -292,6 +295,7 @@ class Transaction(Overlay[TableHandle]):
         "loops",
         "marked",
         "no_wait",
+        "only_enforced",
         "policy_notes",
         "preemptible",
         "printed",
@@ -334,6 +338,8 @@ class Transaction(Overlay[TableHandle]):
         self.session: TableWrites | None = None
         self.inline = self.no_wait = self.has_fetched = self.unchecked = False
         self.trial = self.final = self.retryable = self.preemptible = False
+        self.only_enforced = False
+        self.aggregates: dict[object, list[Any]] | None = None
         self.entity: str | None = None
         self.snapshot: Any = None
         self.is_fetched = self.has_exact_result = False
@@ -549,7 +555,7 @@ class Transaction(Overlay[TableHandle]):
     def restart(self) -> None:
         """Discard all effects but keep what was read, so that the body can run again."""
         self.writes, self.journal, self.events = {}, [], []
-        self.journaling = self.marked = False
+        self.journaling = self.marked = self.only_enforced = False
         self.loops.clear()
         self.cursors = self.session = self.policy_notes = self.caught = None
         self.error_values = ()

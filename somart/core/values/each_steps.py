@@ -82,6 +82,7 @@ class Steps:
                 failure.client_message = f"{where}: {reason}" if reason else where
             failure.stored = stored
             failure.failed_check = cause.failed_check
+            failure.broken_rule = cause.broken_rule
             if cause.kind == TYPE:
                 failure.status = cause.status
         failure.partial = cause.partial or begun or stored > 0

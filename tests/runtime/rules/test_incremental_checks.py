@@ -22,6 +22,7 @@ cell Shop {
     rule "r" [enforced] CONDITION
     on whole(_id: String) { CONDITION }
     on _known(row: Row) { let key = row.to  b.has(key) }
+    on _total(to: String) { b.values |> filter(y => y.to == to) |> sum_by("n") }
     on _depth(key: String, left: Int) { left > 0 && (!b.has(key) || _depth(b[key].to, left - 1)) }
 }"""
 CONDITIONS = [
@@ -54,6 +55,27 @@ CONDITIONS = [
     "a.values |> all(x => b.values |> any(y => y.to == x.to && y.n == x.n))",
     "a.values |> all(x => !(b.values |> any(y => y.other == x.other && y.n == x.n)))",
     "a.values |> all(x => !(b.values |> any(y => y.n == x.n && y.other == x.other)))",
+    "a.keys |> all(k => !(b.keys |> any(j => { let y = b[j]  y.to == a[k].to && j != k })))",
+    "a.values |> all(x => !(b.keys |> any(j => { let y = b[j]  x.other == j && y.n > x.n })))",
+    "a.values |> all(x => !(b.keys |> any(j => { let y = b[j]  y.n == x.n && a.has(j) })))",
+    "a.values |> all(x => (pairs.keys |> count(k => k[1] == x.n)) < 2)",
+    'a.values |> all(x => (a.values |> filter(y => y.to == x.to) |> sum_by("n")) <= 2)',
+    "a.values |> all(x => { let g = b.values |> filter(y => y.n == x.n)  len(g) + len(g) < 3 })",
+    "a.values |> all(x => _total(x.to) <= 2)",
+]
+SUMS = [
+    'a.values |> all(x => x.n == (b.values |> filter(y => y.to == x.to) |> sum_by("n")))',
+    "a.keys |> all(k => a[k].n == (pairs.keys |> count(j => j[0] == k)))",
+    "a.values |> all(x => x.n == (pairs.keys |> count(j => j[1] == x.n)))",
+    "a.keys |> all(k => a[k].n == (a.values |> count(y => y.other == k)))",
+    "a.values |> all(x => x.n == _total(x.to))",
+    "a.values |> all(x => x.other == () || x.n + _total(x.to) == _total(x.other))",
+    "a.values |> all(x => x.n < 2 && x.n == _total(x.to))",
+    "a.values |> all(x => x.n == _total(x.to) && _total(x.to) < 2)",
+    "a.values |> all(x => { let t = b.values |> count(y => y.to == x.to && y.n > x.n)  t == x.n })",
+    "(a[_id]?.n ?? 0) == sum(b.values |> filter(y => y.to == _id) |> map(y => y.n))",
+    'sum_by(a.values, "n") == sum_by(b.values, y => y.n)',
+    "a.len == b.len",
 ]
 KEYS = ["1", "2", "x", "null"]
 
@@ -78,17 +100,19 @@ def succeeds(function, *args):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("steps", [120, soak_count(10_000)])
-@pytest.mark.parametrize("condition", CONDITIONS)
+@pytest.mark.parametrize("condition", CONDITIONS + SUMS)
 def test_the_check_of_changes_agrees_with_full_evaluation(condition, steps):
     app, chance = App(compiled(PROGRAM.replace("CONDITION", condition))), random.Random(steps)
-    outcomes = set()
+    outcomes, (constraint,) = set(), app.rules.constraints
     for step in range(steps):
+        app.rules.status[constraint] = Status(done=chance.random() < 0.5)
         with app.transaction() as transaction:
             for _ in range(chance.randint(1, 3)):
                 write(app.Shop, chance)
             holds = all(succeeds(app.Shop.whole, one) for one in [*KEYS, "unused"])
             assert succeeds(app.rules.check, transaction) == holds, step
-            assert drive(advance(app.rules.constraints[0], Status(), 99)).is_valid == holds, step
+            if condition != "a.len == b.len" or constraint.checks[0].has_stored_rows():
+                assert drive(advance(constraint, Status(), 99)).is_valid == holds, step
             outcomes.add(holds)
             if not holds:
                 transaction.restart()

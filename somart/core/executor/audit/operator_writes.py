@@ -25,7 +25,7 @@ async def finish_operator_write(
     skips_rules: bool = False,
     override: str = "soma eval --write --skip-rules",
 ) -> None:
-    """Check the rules that only proofs about handlers cover, and record the changes.
+    """Check the rules that are not `[enforced]`, and record the changes.
 
     Raises SomaError, whose message names `override` as the way to skip that check.
     """
@@ -33,5 +33,5 @@ async def finish_operator_write(
     if app.rules is not None:
         if not skips_rules:
             await app.rules.check_unenforced(transaction, override)
-        app.rules.forget_unenforced(transaction)
+        app.rules.forget_unenforced(transaction, skips_rules)
     await app.edit_log.record(author)

@@ -67,7 +67,7 @@ def state_of(
     actions = _readable(app.operator_actions.actions(hints)) if stored else []
     updates = _readable(app.node_events.steps(hints)) if stored else []
     migrations = [*app.migrations.status.values()] if app.migrations else []
-    rules = app.rules.summaries() if app.rules else []
+    rules = [_with_rejections(app, rule) for rule in app.rules.summaries()] if app.rules else []
     attention = [
         *_lagging_nodes(members, received, now),
         *map(_failing_loop, app.loops.failing()),
@@ -158,6 +158,17 @@ def _node_delays(reports: Mapping[str, NodeReport]) -> Iterator[Json]:
 
 def _failed_migration(status: Json) -> Json:
     return {"kind": "migration", "level": BAD, "since": None, "count": 1, "message": status["text"]}
+
+
+def _with_rejections(app: App, rule: Json) -> Json:
+    """Return the summary of a rule with the calls that it has rejected on this node."""
+    text = rule["text"]
+    for (name, broken), count in app.call_metrics.violations.items():
+        if broken.title == rule["title"]:
+            calls = f"{count:,} calls" if count > 1 else "1 call"
+            verb = "bug: it has rolled back" if broken.is_bug else "it has rejected"
+            text += f"; {verb} {calls} of {name.cell}.{name.handler}"
+    return {**rule, "text": text}
 
 
 def _violated_rule(rule: Json) -> Json:

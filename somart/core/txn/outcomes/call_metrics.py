@@ -26,13 +26,16 @@ from ...errors import (
     FINAL,
     REQUIRE_FAILED,
     TOO_LARGE,
+    BrokenRule,
     SomaError,
     without_database,
 )
 from ...model.error_location import callers, locate, variables
 from ...model.program_spec import SourceMap
+from ...model.step_labels import labelled
 from ...storage.rows import slot_of
 from ...values.masking import secrets_in
+from .failure_reports import report_failure
 
 BOUNDS = (
     *(0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05),
@@ -186,6 +189,10 @@ class CallMetrics:
         self.reruns: Counter[HandlerName] = Counter()
         self.conflicts: Counter[tuple[HandlerName, str]] = Counter()
         """The number of conflicts by handler and table. The table is empty if it is unknown."""
+        self.violations: Counter[tuple[HandlerName, BrokenRule]] = Counter()
+        """The number of calls that each rule has rejected."""
+        self.log: Callable[[str], None] | None = None
+        """Receives a line for each violation that is a bug."""
         self._shedding: ErrorGroup | None = None
         self._marks: deque[_MetricsSnapshot] = deque([_MetricsSnapshot(perf_counter(), {})])
         self._next_mark = self._marks[0].at + limits.MARK_SECONDS
@@ -265,6 +272,8 @@ class CallMetrics:
         if (attempt := ATTEMPT.get()) is not None and attempt.endpoint_failed:
             rejection = True
             tally.ill = False
+        bug = self._count_violation(name, error)
+        rejection = rejection and not bug
         if rejection:
             tally.refused += 1
         else:
@@ -282,9 +291,23 @@ class CallMetrics:
         # Without source text, which may hold secrets and would enlarge every node's report.
         chain = () if rejection else callers(error, self._source_map)
         group.callers = tuple(line.partition(": ")[0] for line in chain)
-        message = without_database(error.required_reason) or error.public_message
+        message = bug or without_database(error.required_reason) or error.public_message
         message = mask_text(message, error.secrets)
         group.message = printable(without_url_paths(message))[: limits.ERROR_SHOWN]
+
+    def _count_violation(self, name: HandlerName, error: SomaError) -> str:
+        """Count a rejection by a rule. If that is a bug, report it and return its description."""
+        if (rule := error.broken_rule) is None:
+            return ""
+        self.violations[name, rule] += 1
+        if not rule.is_bug:
+            return ""
+        subject = f"{name.cell}.{name.handler}"
+        bug = f"bug: it would have violated {rule.title}, and was rolled back"
+        if self.log is not None:
+            self.log(printable(f"error: {labelled(subject)}: {bug}"))
+        report_failure(error, self._source_map, subject, rule=rule.title)
+        return bug
 
     def mark(self) -> None:
         """Take a snapshot for `recent`, if one is due. Call this periodically, even when idle."""

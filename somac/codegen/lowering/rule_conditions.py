@@ -1,0 +1,95 @@
+"""Lowers the forms of a rule's condition with which a commit avoids work, or tolerates old data.
+
+    q.taken == (holds.values |> filter(h => h.quota == q.id) |> sum_by("seats"))
+
+With a probe, the comparison reports its operands. With the written rows, the sum has only those:
+
+    _soma_probe.compares(0, q["taken"], "==", sum_by(filter(_soma_probe.rows(1, (q, "id")), …), …))
+
+See `somart/core/rules/probe.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from ...frontend import nodes as n
+from ...plan.pipelines import Instance
+from ...resolve.data_flow.rule_aggregates import Balances, Input, RequiredTest, Sum
+from ...resolve.data_flow.rule_reads import RuleReads
+from ..analysis import type_inference as k
+from ..naming.routines import Routine
+from ..naming.variable_names import RULE_PARAMETERS
+from ..python.code_writer import CodeWriter
+from ..python.literals import literal, string
+from ..python.py_expr import AND, OR, PyExpr
+from .context import ModuleContext
+from .routine import RoutineLowering
+
+PROBE = RULE_PARAMETERS[-1]
+Aggregates = Mapping[int, Sequence[Input]]
+"""The inputs of some aggregates, by the ids of their nodes."""
+
+
+class ConditionLowering(RoutineLowering):
+    """Lowers a rule, an invariant, or a helper that adds up rows for a rule."""
+
+    def __init__(
+        self, module: ModuleContext, routine: Routine, writer: CodeWriter, instance: Instance
+    ) -> None:
+        super().__init__(module, routine, writer, instance)
+        self.aggregates: Aggregates = {}
+        self._probed: list[int] = []
+        self._sums: dict[int, tuple[int, Sum]] = {}
+        self._helpers: Mapping[int, str] = {}
+
+    def probe(self, tests: Iterable[RequiredTest]) -> None:
+        """Have some comparisons report their operands to the probe."""
+        self._probed = [id(test.node) for test in tests]
+
+    def use_written_rows(self, part: RuleReads, sums: Balances, helpers: Mapping[int, str]) -> None:
+        """Have the sums take their rows from the probe. `helpers` has the methods that do so."""
+        self._sums = {id(x.read.node): (part.reads.index(x.read), x) for x in sums.sums}
+        self._helpers = helpers
+
+    def expr(self, node: n.Node) -> PyExpr:
+        if id(node) in self._sums:
+            return self._written_rows(*self._sums[id(node)])
+        if id(node) in self.aggregates:
+            return self._computed_once(node)
+        return super().expr(node)
+
+    def compare(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary) -> PyExpr:
+        if id(node) not in self._probed:
+            return super().compare(op, left, right, node)
+        left, right = self.spill(left, node.left), self.spill(right, node.right)
+        number = self._probed.index(id(node))
+        probed = f"{PROBE}.compares({number}, {left.text}, {string(op)}, {right.text})"
+        if self._sums:  # a part of a sum decides nothing by itself
+            return PyExpr(f"bool({probed})", k.BOOL)
+        otherwise = super().compare(op, left, right, node)
+        return PyExpr(f"bool({probed}) or {otherwise.at(AND)}", k.BOOL, OR)
+
+    def method_call(self, callee: Routine, method: str, listed: str, kind: str = k.ANY) -> PyExpr:
+        if name := self._helpers.get(id(callee.source.root)):
+            method, listed = name, ", ".join(filter(None, (PROBE, listed)))
+        return super().method_call(callee, method, listed, kind)
+
+    def _written_rows(self, position: int, total: Sum) -> PyExpr:
+        selector = self._input(total.selector) if total.selector else "(None, None)"
+        others = (given for given in total.inputs if given != total.selector)
+        args = [str(position), selector, *map(self._input, others)]
+        rows = f"{PROBE}.rows({', '.join(args)})"
+        return PyExpr(f"len({rows})", k.NAT) if total.read.operation == "len" else PyExpr(rows)
+
+    def _computed_once(self, node: n.Node) -> PyExpr:
+        args = [str([*self.aggregates].index(id(node))), *map(self._input, self.aggregates[id(node)])]
+        known = self.temp("known")
+        self.out.add(f"{known} = {self.use('enforced_rules')}.aggregate({', '.join(args)})")
+        with self.out.suite(f"if not {known}:"):
+            value = super().expr(node)
+            self.out.add(f"{known}.append({value.text})")
+        return PyExpr(f"{known}[0]", value.kind, pure=True)
+
+    def _input(self, given: Input) -> str:
+        return f"({self.name(given.variable).text}, {literal(given.step)})"

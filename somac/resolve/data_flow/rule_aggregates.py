@@ -1,0 +1,308 @@
+"""Finds the comparisons and aggregates of a rule that a commit can check without a full read.
+
+    for q in quotas { q.taken == (holds.values |> filter(h => h.quota == q.id) |> sum_by("seats")) }
+
+Here the rows of `holds` that a transaction leaves alone add the same to the sum before and after
+it. The rule therefore still holds if the written rows change both sides alike (design/schemas.md).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from ...frontend import nodes as n
+from ...frontend.ast_walk import children, walk
+from ...frontend.catalogue.builtins import Effect
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
+from ...frontend.program import Program
+from ..code.bodies import Body
+from ..code.call_syntax import literal_string
+from ..code.effects import effects_of
+from ..code.name_resolution import resolve
+from .rule_reads import Read, RuleReads, builtin_of, comparisons, is_range, printed
+
+_MEASURED = ("<", "<=", ">", ">=", "==")
+_TOTALS = ("sum", "sum_by", "count", "len")
+_ROW_BY_ROW = ("filter", "map", "pluck")
+
+
+class Input(NamedTuple):
+    """A variable that an aggregate takes from outside, or only its field or component `step`."""
+
+    variable: n.Name
+    step: str | int | None = None
+
+
+class RequiredTest(NamedTuple):
+    """A comparison that must hold for its rule to hold, unless it is under a guard that fails."""
+
+    node: n.Binary
+    is_guarded: bool
+
+
+class Sum(NamedTuple):
+    """A sum or count at `node` of `body`. It has the rows of `read` that match the `selector`."""
+
+    body: Body
+    node: n.Node
+    read: Read
+    selector: Input | None
+    inputs: tuple[Input, ...]
+
+
+@dataclass(eq=False, repr=False)
+class Balances:
+    """The `equalities` of a part whose sides add up all its `sums`, some of them in `helpers`."""
+
+    equalities: list[RequiredTest] = field(default_factory=list)
+    sums: list[Sum] = field(default_factory=list)
+    helpers: dict[int, Body] = field(default_factory=dict)  # by the id of their call
+
+
+def required_tests(part: RuleReads) -> list[RequiredTest]:
+    """Return the comparisons that tell by how much a part of a rule is violated."""
+    if part.over == n.CHANGES:
+        return []
+    return list(_required(part.condition if part.over else part.node, False))
+
+
+def _required(node: n.Node | None, is_guarded: bool) -> Iterator[RequiredTest]:
+    match node:
+        case n.Block((*_, last)) | n.ExprStmt(last):
+            yield from _required(last, is_guarded)
+        case n.If(condition, then, otherwise):
+            for branch in (then, otherwise):
+                yield from _required(branch, is_guarded or condition != n.Bool(True))
+        case n.Binary("&&", left, right):
+            yield from _required(left, is_guarded)
+            yield from _required(right, is_guarded)
+        case n.Binary("||", left, right):
+            yield from _required(right, is_guarded or not _tests_absence(left))
+        case n.Binary(op) if op in _MEASURED:
+            yield RequiredTest(node, is_guarded)
+
+
+def _tests_absence(node: n.Node) -> bool:
+    match node:
+        case n.Binary("==", n.Name() | n.Method(), n.Unit()) | n.Unary("!", n.Method(_, "has")):
+            return True
+    return False
+
+
+# --- sums and counts ------------------------------------------------------------------------------
+
+
+def balances(program: Program, body: Body, part: RuleReads) -> Balances | None:
+    """Return the equalities of a part, if all the ranges that it reads are added up in those."""
+    if not any(read.operation == "len" or is_range(read.operation) for read in part.reads):
+        return None
+    found = Balances()
+    finder = _SumFinder(program, part, found)
+    for test in (test for test in required_tests(part) if test.node.op == "=="):
+        known = len(found.sums)
+        finder.add_terms(body, test.node.left)
+        finder.add_terms(body, test.node.right)
+        if len(found.sums) > known:
+            found.equalities.append(test)
+    summed = {id(one.read.node) for one in found.sums}
+    ranges = (read for read in part.reads[bool(part.over) :] if is_range(read.operation))
+    if not summed or any(id(read.node) not in summed for read in ranges):
+        return None
+    # A helper that is also called outside the equalities would see only the written rows there.
+    helpers = {id(helper.root) for helper in found.helpers.values()}
+    for owner, root in ((body, part.node), *((x, x.root) for x in found.helpers.values())):
+        for call in (node for node in walk(root) if id(node) not in found.helpers):
+            callee = resolve(program).callee(owner, call) if isinstance(call, n.Call) else None
+            if callee and (id(callee.root) in helpers or _reads_range(program, callee)):
+                return None
+    return found
+
+
+class _SumFinder:
+    """Collects the sums among the terms of an equality."""
+
+    def __init__(self, program: Program, part: RuleReads, found: Balances) -> None:
+        self._program, self._found = program, found
+        self._resolution, self._effects = resolve(program), effects_of(program)
+        self._reads = {id(read.node): read for read in part.reads}
+
+    def add_terms(self, body: Body, node: n.Node) -> None:
+        """Add the sums that contribute to a number as they are, or with the opposite sign."""
+        match node:
+            case n.Binary("+" | "-", left, right):
+                self.add_terms(body, left)
+                self.add_terms(body, right)
+            case n.Unary("-", value) | n.Binary("??", value, n.Int()):
+                self.add_terms(body, value)
+            case n.Block((n.ExprStmt(value) | n.Return(value),)):
+                self.add_terms(body, value)
+            case n.Name() if let := _definition(self._program, body, node):
+                if (var := self._resolution.scopes(body).var(node)) and var.reads == 1:
+                    self.add_terms(body, let.value)
+            case n.Call() if callee := self._resolution.callee(body, node):
+                is_new = id(node) not in self._found.helpers
+                if is_new and callee.cell is body.cell and _reads_range(self._program, callee):
+                    self._found.helpers[id(node)] = callee
+                    self.add_terms(callee, callee.root)
+            case _:
+                self._found.sums += filter(None, [self._sum(body, node)])
+
+    def _sum(self, body: Body, node: n.Node) -> Sum | None:
+        read = self._reads.get(id(node))
+        if read is not None:
+            is_count = read.operation == "len" and _is_map(read)
+            return Sum(body, node, read, None, ()) if is_count else None
+        name, rows = _stage(self._program, body, node)
+        if name not in _TOTALS:
+            return None
+        while (stage := _stage(self._program, body, rows))[0] in _ROW_BY_ROW:
+            rows = stage[1]
+        read = self._reads.get(id(rows))
+        if read is None or read.operation not in ("values", "keys") or not _is_map(read):
+            return None
+        operations = self._effects.within(body, walk(node))
+        if any(one.effects & Effect.IMPURE and one.node is not rows for one in operations):
+            return None
+        inputs = inputs_of(self._program, body, node)
+        selector = read.selector and _input(read.selector)
+        if inputs is None or (read.selector and (selector not in inputs or read.field is None)):
+            return None
+        return Sum(body, node, read, selector or None, inputs)
+
+
+def has_only_links(program: Program, total: Sum) -> bool:
+    """Return whether a sum uses its inputs only to select rows with `==`, so that they seldom vary.
+
+    Any other input, such as a rate in the parent, changes what each row adds.
+    """
+    tests = (node.body for node in walk(total.node) if isinstance(node, n.Lambda))
+    operands = (right for test in tests for _, right in comparisons(test, "=="))
+    links = [_input(printed(program, total.body, operand)) for operand in operands]
+    return all(one in links for one in total.inputs) and bool(total.selector or not total.inputs)
+
+
+def may_add_floats(program: Program, total: Sum) -> bool:
+    """Return whether a sum is declared to use a Float, so that its result depends on the order."""
+    assert isinstance(total.read.member, n.Slot)
+    if _stage(program, total.body, total.node)[0] not in ("sum", "sum_by"):
+        return False
+    row = total.read.member.type.args[-1:]
+    record = program.records.get(row[0].name) if row else None
+    floats = {one.name for one in record.fields if one.type.name == "Float"} if record else set()
+    return any(one.name == "Float" for one in row) or any(
+        isinstance(node, n.Float)
+        or (isinstance(node, n.Field) and node.name in floats)
+        or (isinstance(node, n.Str) and literal_string(node) in floats)
+        for node in walk(total.node)
+    )
+
+
+def _is_map(read: Read) -> bool:
+    return isinstance(read.member, n.Slot) and read.member.type.name == "Map"
+
+
+# --- other aggregates -----------------------------------------------------------------------------
+
+
+def shared_aggregates(
+    program: Program, body: Body, part: RuleReads
+) -> dict[int, tuple[Input, ...]]:
+    """Return the inputs of each aggregate that several rows of a part may need, by its node's id.
+
+    An aggregate is a pipeline over a slot, or a call of a helper that has one.
+    """
+    has_ids = any(read.rows != "any" for read in part.reads)
+    if not has_ids or not any(x.rows == "any" and is_range(x.operation) for x in part.reads):
+        return {}
+    found: dict[int, tuple[Input, ...]] = {}
+    pairs = {id(read.quantifier) for read in part.reads}
+    pending: list[n.Node] = [one.body for one in part.lambdas] if part.over else [part.node]
+    for node in pending:  # grows during iteration
+        if id(node) in pairs or isinstance(node, n.Lambda | n.Assign):
+            continue
+        if isinstance(node, n.Let) and _is_assigned(program, body, node):
+            continue  # its List may be changed in place
+        if isinstance(node, n.Name) or not _is_aggregate(program, body, node):
+            pending += children(node)
+        elif (inputs := inputs_of(program, body, node)) is not None:
+            found[id(node)] = inputs
+    return found
+
+
+def _is_aggregate(program: Program, body: Body, node: n.Node) -> bool:
+    if operation := effects_of(program).at(body, node):
+        return operation.slot is not None and is_range(operation.name)
+    if isinstance(node, n.Name):
+        let = _definition(program, body, node)
+        return let is not None and _is_aggregate(program, body, let.value)
+    if isinstance(node, n.Call) and (callee := resolve(program).callee(body, node)):
+        return _reads_range(program, callee)
+    name, rows = _stage(program, body, node)
+    return bool(name) and _is_aggregate(program, body, rows)
+
+
+def inputs_of(program: Program, body: Body, node: n.Node) -> tuple[Input, ...] | None:
+    """Return the variables on which an expression depends, or None if it assigns or calls any."""
+    scopes = resolve(program).scopes(body)
+    if any(isinstance(x, n.Assign | n.Call) and scopes.var(x) for x in walk(node)):
+        return None
+    own = {None, *(scopes.var(x) for x in walk(node) if not isinstance(x, n.Name))}
+    functions = [scopes.functions.get(id(x)) for x in walk(node) if isinstance(x, n.Lambda)]
+    found: list[Input] = []
+    pending = [node]
+    for one in pending:  # grows during iteration
+        if (given := _input(one)) is None:
+            pending += children(one)
+        elif (var := scopes.var(given.variable)) in own or (var and var.function in functions):
+            continue
+        elif _is_aggregate(program, body, given.variable):  # it may be a query that has not run
+            let = _definition(program, body, given.variable)
+            if let is None or (more := inputs_of(program, body, let.value)) is None:
+                return None
+            found += more
+        else:
+            found.append(given)
+    return tuple(found)
+
+
+def _input(node: n.Node) -> Input | None:
+    match node:
+        case n.Name():
+            return Input(node)
+        case n.Field(n.Name() as variable, name) if name not in HIDDEN_FIELDS:
+            return Input(variable, name)
+        case n.Method(n.Name() as variable, n.INDEX, (n.Int(position),)):
+            return Input(variable, position)
+    return None
+
+
+def _stage(program: Program, body: Body, node: n.Node) -> tuple[str, n.Node]:
+    """Return the name of a builtin and its first argument, or "" and the node."""
+    name, args = builtin_of(program, body, node)
+    if args:
+        return name, args[0]
+    if isinstance(node, n.Field | n.Method) and node.name == "len":
+        return "len", node.target
+    return "", node
+
+
+def _definition(program: Program, body: Body, name: n.Name) -> n.Let | None:
+    """Return the `let` of a variable that is never assigned."""
+    scopes = resolve(program).scopes(body)
+    var = scopes.var(name)
+    if var is None or var.origin != "let" or var.writes != 1:
+        return None
+    lets = (node for node in resolve(program).nodes(body) if isinstance(node, n.Let))
+    return next((let for let in lets if scopes.var(let) is var), None)
+
+
+def _is_assigned(program: Program, body: Body, let: n.Let) -> bool:
+    var = resolve(program).scopes(body).var(let)
+    return var is not None and var.writes > 1
+
+
+def _reads_range(program: Program, body: Body) -> bool:
+    reads = effects_of(program).reached(body, Effect.READ_SLOT)
+    return any(is_range(operation.name) for operation, _ in reads)
