@@ -394,8 +394,9 @@ class Workflow:
         """
         if handler not in self._notes(run).blameless and not self._is_starting(run):
             self._registry.admit_late_starts()
-            if self._app.rules is not None:
-                drive(self._app.rules.before_commit(CURRENT.get()), "a rule")
+            # Any other violation is a bug, which the commit reports. The step is then retried.
+            if self._app.rules is not None and not CURRENT.get().unchecked:
+                drive(self._app.rules.check(CURRENT.get()), "a rule")
         return result
 
     def _is_starting(self, run: Value) -> bool:

@@ -12,7 +12,7 @@ ON_CALL = """cell Ward {
     }
     rule "someone is on call" [enforced]
         !teams.has(_id) || !absent.has(teams.get(_id).first) || !absent.has(teams.get(_id).second)
-    rule "a pager is not shared" [enforced] (teams.values |> count(t => t.pager == _id)) <= 1
+    rule "a pager is not shared" [enforced, scan] (teams.values |> count(t => t.pager == _id)) <= 1
     on form(id: String, pager: String) {
         teams.set(id, map("first", "{id}-1", "second", "{id}-2", "pager", pager))
     }

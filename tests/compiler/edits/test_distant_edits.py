@@ -55,8 +55,8 @@ OF_USED_PARTS = """
     ResponseAnalysis.__init__ ResponseAnalysis._propagate Routines.__init__ Routines.first_recursion
     Routines.looping TypeInference._solve _Analysis _cascades_by_parent _closed_policies
     _contested_names _costs_by_plans _has_converging_cell _resolver
-    backfills_of batched_reads call_graph effects_of enforced_parts job_calls open_repetitions
-    pipelines_of policies_of resolve stored_names tenant_of _parts_by_slot
+    backfills_of batched_reads call_graph effects_of checked_parts job_calls open_repetitions
+    pipelines_of policies_of resolve stored_names tenant_of _parts_by_slot _commit_checks
 """
 """What these say of some code depends only on the declarations, and on the parts that it needs."""
 

@@ -41,7 +41,7 @@ cell Projects [user] {
     }
     policy "all see the owners" [read] for o in owners { true }
     policy "owners decide" [write] for (key, o) in owners { owners.has((key[0], caller.user)) }
-    rule "r" for (name, p) in projects { owners.keys |> any(k => k[0] == name) }
+    rule "r" [scan] for (name, p) in projects { owners.keys |> any(k => k[0] == name) }
     on start(req: Request) [POST "/projects", bypass_policies] {
         let name = "project-{next_id()}"
         projects.set(name, true)

@@ -3,11 +3,13 @@
 import pytest
 import trio
 
-from somac.check.contracts.enforced_rules import enforcement_errors
+from somac.check.context import CheckContext
+from somac.check.contracts.rule_checks import check_rules
 from somac.formatter import format_text
 from somac.frontend import nodes as n
 from somac.frontend.program import sections
 from somac.load import load_text
+from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.core.executor.operator_actions import manual_transition
 from somart.core.txn.transaction import drive
@@ -33,8 +35,12 @@ SHOP = """cell Shop {
 BALANCED = "_debit(_id) == (credit.get(_id) ?? 0)"
 
 
+def enforcement_errors(program):
+    return check_rules(CheckContext(program, Manifest()))
+
+
 def shop(condition):
-    return SHOP.replace("RULE", f'rule "r" [enforced] {condition}')
+    return SHOP.replace("RULE", f'rule "r" [enforced, scan] {condition}')
 
 
 def app_of(source, **options):
@@ -161,7 +167,7 @@ def test_an_unenforceable_rule_is_rejected(soma_on, old, new, code):
     assert [found.code for found in enforcement_errors(load_text(source).program)] == [code]
     done = soma_on(source, "run", "booked")
     assert done.code == 1
-    assert 'rule "r" cannot be enforced' in done.output
+    assert 'rule "r" cannot be checked at commit' in done.output
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,7 @@ cell A {
         invariant docs.len < 4
     }
     state flow [rows(docs)] { initial: draft  draft -> sent }
-    rule "small" [enforced] (docs.values |> sum_by("size")) < 100
+    rule "small" [enforced, scan] (docs.values |> sum_by("size")) < 100
     policy "team" for d in docs { members[caller.user] == d.team }
     policy "grows" [update] for old -> new in docs { new.size >= old.size }
     policy "own" for n in notes { n.owner == caller.user || caller.claims.audit == true }

@@ -22,6 +22,7 @@ from tests.system.model.history_recorder import (
     INDEFINITE,
     OK,
     UNAVAILABLE,
+    violated,
 )
 from tests.system.model.postgres_cluster import PostgresCluster, record_on_postgres
 
@@ -64,6 +65,8 @@ class ForwardingCluster(PostgresCluster):
     async def invoke(self, request, app):
         target = f"/{request.handler}/{request.number}/{request.k}/{request.v}"
         response = await self._sites[app].respond(Request("POST", target), True)
+        if response.status == 409 and b"violates the rule" in response.body:
+            return violated(request)
         return STATUSES.get(response.status, ERROR), json.loads(response.body)
 
     async def inject(self, fault):

@@ -21,6 +21,8 @@ CLIENT_TIMEOUT_SECONDS = 8
 OK = "ok"
 ABORTED = "aborted"
 """The handler rolled itself back. The result is its record."""
+VIOLATED = "violated"
+"""A rule rejected the commit. The result is its record without any results."""
 UNAVAILABLE = "unavailable"
 CONFLICTED = "conflict"
 INDEFINITE = "indefinite"
@@ -125,12 +127,19 @@ async def play(scenario, program, cluster):
     return history
 
 
+def violated(request):
+    """Return the status and the result of a call that a rule has rejected."""
+    return VIOLATED, [request.handler, request.number, request.k, request.v, 0, []]
+
+
 async def _invoke(request, app):
     try:
         result = await app.invoke(CELL, request.handler, [request.number, request.k, request.v])
     except SomaError as error:
         if error.value is not None:
             return ABORTED, error.value
+        if error.broken_rule:
+            return violated(request)
         if error.definite is None:
             return ERROR, str(error)
         if error.definite:

@@ -19,6 +19,7 @@ from tests.system.model.history_recorder import (
     OK,
     PENDING,
     UNAVAILABLE,
+    VIOLATED,
 )
 from tests.system.model.program_generator import FAILED
 
@@ -66,6 +67,15 @@ class Model:
     def commit(self, record):
         wrong = self.differences(record)
         expect(not wrong, f"{'local ' if self.local else ''}result: in {record}, {wrong}")
+        for feature in self.features.values():
+            expect(not (rule := feature.broken_rule()), f'rule: {record} has violated "{rule}"')
+
+    def rejection(self, record):
+        """Return why no rule may reject a transaction in this state, or "" if one must."""
+        features = deepcopy(self.features)
+        for step in self.program.transactions[record.name].steps:
+            step.operation.model(features[step.feature], Arguments(*record[1:5]))
+        return "" if any(one.broken_rule() for one in features.values()) else "all rules hold"
 
     def dry_run(self, record, duration):
         """Return the differences for a transaction that commits nothing to this state.
@@ -138,7 +148,7 @@ def _check_status(program, call, faults):
         expect(writes, f"conflict in a handler that only reads: {call}")
         if transaction.sleeps:  # other nodes can overtake it every time
             return
-    expect(faults or call.status in (OK, ABORTED), f"failure without a fault: {call}")
+    expect(faults or call.status in (OK, ABORTED, VIOLATED), f"failure without a fault: {call}")
 
 
 def _check_outcomes(program, calls, journal, local_journals):
@@ -226,7 +236,7 @@ class RealTimeOrder:
         self._attempts = {}
 
     def _read_replicated_memory(self, call):
-        if call.status not in (OK, ABORTED):
+        if call.status not in (OK, ABORTED, VIOLATED):
             return False
         return not all(step.local for step in self._program.transactions[call.result[0]].steps)
 
@@ -242,7 +252,10 @@ class RealTimeOrder:
             record = Record(*call.result)
             # An `[outside]` handler runs in no transaction, and may read an older state.
             if call.began < first_end or self._program.transactions[record.name].outside:
-                self._attempts[number] = model.dry_run(record, call.duration)
+                if call.status == VIOLATED:
+                    self._attempts[number] = model.rejection(record)
+                else:
+                    self._attempts[number] = model.dry_run(record, call.duration)
                 if not self._attempts[number]:
                     del self._unplaced[number]
                     first_end = self._first_end()

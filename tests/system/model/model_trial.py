@@ -77,9 +77,9 @@ def _cpu_limit(seconds, report):
 
 
 class Trial:
-    def __init__(self, backend, seed, bursts=BURSTS, crowd=1):
+    def __init__(self, backend, seed, bursts=BURSTS, crowd=1, kinds=()):
         self.backend, self.seed, self.bursts, self.crowd = backend, seed, bursts, crowd
-        self.program = Program(seed, backend)
+        self.program = Program(seed, backend, kinds)
         self.scenario = generate_scenario(seed, self.program.handlers, backend, bursts, crowd)
         self.history = None
 

@@ -54,16 +54,15 @@ class Transaction:
 
 
 class Program:
-    """A random program: its features in their initial state, its transactions and its source."""
+    """A random program: its features in their initial state, its transactions and its source.
 
-    def __init__(self, seed, backend):
+    The `kinds` of its features are drawn, unless they are given.
+    """
+
+    def __init__(self, seed, backend, kinds=()):
         self._rng, self._backend = Random(f"program/{seed}"), backend
         self._omits_persistent, self._returns_status = seed % 2 == 1, seed % 3 == 0
-        kinds = self._draw(FEATURES, self._rng.randint(2, 4))
-        if seed % 4 == 1:
-            kinds = (self._draw(TYPED_FEATURES, 2) + kinds)[:4]
-        if seed % 16 == 6:
-            kinds = (self._draw(CONSTANT_FEATURES, 1) + kinds)[:4]
+        kinds = kinds or self._draw_kinds(seed)
         named = ((f"{kind.__name__.lower()}{n}", kind) for n, kind in enumerate(kinds))
         self.features = {name: kind(name, self._rng, backend) for name, kind in named}
         self._steps = [
@@ -79,6 +78,14 @@ class Program:
             self._add_feature(feature)
         self._add_handlers()
         self.contents = Transaction("contents", self._named("contents"))
+
+    def _draw_kinds(self, seed):
+        kinds = self._draw(FEATURES, self._rng.randint(2, 4))
+        if seed % 4 == 1:
+            kinds = (self._draw(TYPED_FEATURES, 2) + kinds)[:4]
+        if seed % 16 == 6:
+            kinds = (self._draw(CONSTANT_FEATURES, 1) + kinds)[:4]
+        return kinds
 
     def _draw(self, features, count):
         kinds = list(filter(self._backend.supports, features))

@@ -94,6 +94,10 @@ class Feature:
     def other_cells(self):
         return ""
 
+    def broken_rule(self):
+        """Return the name of a rule that a transaction ending in this state violates, or ""."""
+        return ""
+
     def check_end(self, now, tables):
         """Raise Mismatch if work is overdue, or the values in `inspected_tables` are wrong."""
 

@@ -1,0 +1,145 @@
+"""A commit checks every rule: what that reads, whom it tells, and what old violations it accepts."""
+
+import pytest
+import trio
+
+from somart import App, SomaError
+from somart.core.operations.prometheus import _rules as rule_metrics
+from somart.core.txn.transaction import drive
+from tests.runtime.rules.rule_backends import BACKENDS
+from tests.runtime.schema.schema_programs import compiled
+
+SHOP = """cell type Hold { quota: Int, seats: Int }
+cell type Quota { id: Int, taken: Int, left: Int }
+cell Shop {
+    memory {
+        quotas: Map<Int, Quota> [persistent]
+        holds: Map<Int, Hold> [persistent]
+    }
+    SCALE(quotas, holds)
+    RULES
+    on sell(id: Int, seats: Int, counted: Int) {
+        holds.set(next_id(), { quota: id, seats })
+        let old = quotas[id] ?? { id, taken: 0, left: 0 }
+        quotas.set(id, { ...old, taken: old.taken + counted })
+    }
+    on restock(id: Int, left: Int) { quotas.set(id, { id, taken: quotas[id]?.taken ?? 0, left }) }
+    on sell_in_batches() { each 1 counted in [1, 0] { sell(1, 1, counted) } }
+}"""
+SUM = 'holds.values |> filter(h => h.quota == q.id) |> sum_by("seats")'
+RULES = f"""rule "sum" for q in quotas {{ q.taken == ({SUM}) }}
+    rule "left" for q in quotas {{ q.left >= 0 && q.left <= 100 }}"""
+
+
+def local(rules):
+    return App(compiled(SHOP.replace("SCALE(quotas, holds)", "").replace("RULES", rules)))
+
+
+@pytest.mark.parametrize("backend", BACKENDS, indirect=True)
+@pytest.mark.slow
+def test_old_violations_block_only_writes_that_make_them_worse(backend):
+    calls = [
+        (True, "sell", 1, 2, 2),
+        (False, "sell", 1, 1, 2),
+        (True, "sell", 1, 1, 0),  # the counter is now off by 2 instead of 3
+        (True, "restock", 2, -3),
+        (False, "restock", 2, -4),
+        (False, "restock", 2, 101),
+        (False, "restock", 1, -1),
+        (False, "sell", 3, 1, 0),
+    ]
+
+    async def test():
+        async with backend.deploy(SHOP.replace("RULES", "")) as shop:
+            await shop("sell", 1, 1, 4)
+            await shop("restock", 2, -5)
+        async with backend.deploy(SHOP.replace("RULES", RULES)) as shop:
+            assert [(await shop.accepts(*call), *call) for _, *call in calls] == calls
+            await shop.validate()
+            assert """warning: rule "sum" does not hold for 1 stored row: quotas '1'""" in shop.log
+            assert await shop.accepts("sell", 1, 2, 0)
+            assert not await shop.accepts("sell", 1, 2, 0)
+
+    trio.run(test)
+
+
+@pytest.mark.parametrize(
+    ("annotation", "kind"), [("", "bug"), ("[proved]", "bug"), ("[enforced]", "enforced")]
+)
+def test_a_violation_is_a_bug_unless_the_rule_is_enforced(annotation, kind):
+    app, lines = local(RULES.replace('"sum"', f'"sum" {annotation}')), []
+    app.call_metrics.log = lines.append
+    for handler, args in (("sell", [1, 1, 0]), ("sell_in_batches", [])):
+        with pytest.raises(SomaError, match='rule "sum" violated') as caught:
+            trio.run(app.invoke, "Shop", handler, args)
+        assert caught.value.status == 409 or handler != "sell"
+    bug = 'bug: it would have violated rule "sum", and was rolled back'
+    expected = [f"error: Shop.{name}: {bug}" for name in ("sell", "sell_in_batches")]
+    assert lines == (expected if kind == "bug" else [])
+    samples = next(rule_metrics(app)).samples
+    assert [(x.labels["rule"], x.labels["kind"], x.value) for x in samples] == [
+        ('rule "sum"', kind, 1)
+    ] * 2
+    assert app.call_metrics.handlers["Shop", "sell"].failed == (kind == "bug")
+
+
+@pytest.mark.parametrize("annotation", ["[unchecked]", "[proved]"])
+def test_a_costly_check_can_be_skipped(annotation):
+    app = local(f'rule "r" {annotation} for q in quotas {{ ({SUM}) <= 1 }}')
+    app.call("Shop", "sell", [1, 2, 2])
+    assert not app.rules.at_commit
+
+
+def rows_read_by_check(rule, size):
+    """Return what the check of one more hold reads, beside `size` holds of its quota."""
+    app = local(f'rule "r" {rule}')
+    with app.transaction():
+        drive(app.Shop.restock(1, 0))
+        for _ in range(size):
+            drive(app.Shop.sell(1, 1, 1))
+    with app.transaction() as transaction:
+        drive(app.Shop.sell(1, 1, 1))
+        before = transaction.rows_read
+        drive(app.rules.before_commit(transaction))
+        return transaction.rows_read - before
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        f"for q in quotas {{ q.taken == ({SUM}) }}",
+        f"for q in quotas {{ let held = {SUM}  q.left >= 0 && held - q.taken == 0 }}",
+        "for (id, q) in quotas { q.taken == (holds.values |> count(h => h.quota == id)) }",
+        "for q in quotas { _held(q) == q.taken }  on _held(q: Quota) { " + SUM + " }",
+        'sum_by(holds.values, "seats") == sum_by(quotas.values, "taken")',
+        "for h in holds, (id, q) in quotas where q.left > 0 && h.quota == id { h.seats > 0 }",
+    ],
+)
+def test_the_check_does_not_read_the_other_children(rule):
+    assert rows_read_by_check(rule, 50) == rows_read_by_check(rule, 5)
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        '(holds.values |> filter(o => o.quota == h.quota) |> sum_by("seats")) < 999',
+        'let group = holds.values |> filter(o => o.quota == h.quota)  sum_by(group, "seats") < 999',
+        "_held(h.quota) < 999 }  on _held(id: Int) { " + SUM.replace("q.id", "id"),
+    ],
+)
+def test_an_aggregate_is_computed_once_for_all_rows_of_its_group(condition):
+    assert rows_read_by_check(f"[scan] for h in holds {{ {condition} }}", 50) < 5 * 50
+
+
+def test_a_pair_with_named_keys_reads_only_its_group():
+    app = local(
+        'rule "r" [scan] for (i, a) in holds, (j, b) in holds where i != j && a.quota == b.quota'
+        " { a.seats != b.seats }"
+    )
+    with app.transaction():
+        for quota in range(1000):
+            drive(app.Shop.holds.set(quota, {"quota": quota, "seats": 1}))
+    with app.transaction() as transaction:
+        drive(app.Shop.holds.set(-1, {"quota": 7, "seats": 2}))
+        drive(app.rules.before_commit(transaction))
+        assert transaction.rows_read < 250
