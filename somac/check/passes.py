@@ -11,13 +11,13 @@ from ..manifest import Manifest
 from ..resolve.access.policies import policies_of
 from ..typecheck.precision.lost_types import lost_types
 from .context import CheckContext
-from .contracts.rule_checks import check_rules
 from .contracts.face_contracts import check_faces, check_interior
 from .contracts.identity_handlers import check_identity_handlers
 from .contracts.operator_role import check_operator_role
 from .contracts.policies import check_policies
 from .contracts.promise_checks import check_promises
 from .contracts.route_access import check_route_access
+from .contracts.rule_checks import check_rules
 from .contracts.settings import check_settings
 from .contracts.tenants import check_tenant, without_tenant_handlers
 from .contracts.user_names import check_user_names

@@ -442,7 +442,8 @@ class _CallCost:
         if is_checked_by_change(program, body, part):
             lookups = Bound.of(4 * len(part.reads))  # for two parents, before and after the write
             text = f'if rule "{body.name}" holds, and a new parent has few children'
-            cost = Cost(lookups, lookups) + _unbounded(Growth.BOUNDED, text, write.node)
+            assumed = Cause(Growth.BOUNDED, text, write.node.span, is_accepted=True)
+            cost = Cost(lookups, lookups) + Cost(causes=(assumed,))
             found = balances(program, body, part)
             summed = {id(total.read.node) for total in found.sums} if found else set()
             reads = [read for read in reads if id(read.node) not in summed]

@@ -27,6 +27,7 @@ class Cause(NamedTuple):
     It `warns` if it scans a persistent slot, and no handler on the way to it has `[scan]`.
     It `is_hidden` if the work grows although the handler's queries return few rows.
     `advice` is the change that would remove it, if the query suggests one.
+    An assumption that `is_accepted` does not keep a handler from being `[bounded]`.
     """
 
     growth: Growth
@@ -35,6 +36,7 @@ class Cause(NamedTuple):
     warns: bool = False
     is_hidden: bool = False
     advice: str = ""
+    is_accepted: bool = False
 
     def __str__(self) -> str:
         return f"{self.text} ({self.span.source.path.rsplit('/', 1)[-1]}:{self.span.line})"

@@ -44,7 +44,9 @@ def check_rules(context: CheckContext) -> Iterator[Diagnostic]:
         for rule in sections(cell, n.DataRule):
             if UNCHECKED in rule.annotations:
                 yield from _contradictions(rule)
-            elif commit_check(program, rule) is not CommitCheck.BY_PROOF or SCAN in rule.annotations:
+            elif (
+                commit_check(program, rule) is not CommitCheck.BY_PROOF or SCAN in rule.annotations
+            ):
                 yield from _errors(program, cell, rule)
 
 

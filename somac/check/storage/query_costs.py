@@ -114,7 +114,7 @@ def _remedy(cause: Cause) -> str:
 
 
 def _unbounded(program: Program, body: Body) -> Iterator[Diagnostic]:
-    causes = costs_of(program).of(body).causes
+    causes = [cause for cause in costs_of(program).of(body).causes if not cause.is_accepted]
     if not causes:
         return
     cause = max(causes, key=lambda x: (not x.is_hidden, x.growth))

@@ -252,14 +252,14 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     """Return what the proofs of a program's rules assume about stored data."""
     from ...frontend.nodes import DataRule
     from ...frontend.program import sections
-    from ...resolve.data_flow.rule_checks import CommitCheck, commit_check
+    from ...resolve.data_flow.rule_checks import PROVED, is_checked
     from ...verify.data_rules import has_manifest_properties, has_properties
     from ..pipeline.certificate_cache import cached_verdicts, store_verdicts
     from ..pipeline.result_cache import model_cache
 
     program, manifest = unit.program, unit.manifest
     rules = (rule for cell in program.all_cells for rule in sections(cell, DataRule))
-    needs_proof = any(commit_check(program, rule) is CommitCheck.BY_PROOF for rule in rules)
+    needs_proof = any(PROVED in x.annotations and not is_checked(program, x) for x in rules)
     if not needs_proof and not has_manifest_properties(program, manifest):
         return {}  # no guarantee rests on a proof
     if (known := cached_verdicts(str(unit.path), program, manifest, _ASSUMPTIONS)) is not None:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import reduce
 from typing import NamedTuple
 
 from .. import nodes as n
@@ -85,7 +86,8 @@ def expanded(program: Program, cell: n.Cell, rule: n.DataRule) -> n.DataRule | D
     key = _looked_up(program, rows, *slots) if slots[1:] else None
     if slots[1:] and key is None:
         broken: n.Expr = n.Unary("!", test)
-        broken = n.Binary("&&", rows.guard, broken) if rows.guard else broken
+        guard = rows.guard and _links_first(rows, rows.guard, slots)
+        broken = n.Binary("&&", guard, broken) if guard else broken
         test = n.Unary("!", _quantified(program, "any", rows.ranges[1], slots[1], broken))
     else:
         test = n.Binary("||", n.Unary("!", rows.guard), test) if rows.guard else test
@@ -180,6 +182,37 @@ def _unless_unit(name: n.Name, result: bool, test: n.Expr) -> n.Expr:
 
 def _may_hold_unit(slot: n.Slot) -> bool:
     return all(row.optional or row.name == "Any" for row in slot.type.args[-1:])
+
+
+def _links_first(rows: n.ForRows, guard: n.Expr, slots: list[n.Slot]) -> n.Expr:
+    """Turn `i != j && a.room == b.room` into `a.room == b.room && i != j`.
+
+    With a named key, the planner uses an index only for the tests at the start of the guard.
+    """
+    first, second = rows.ranges
+    if not second.key or first.old or any(map(_may_hold_unit, slots)):
+        return guard
+
+    def is_link(test: n.Expr) -> bool:
+        match test:
+            case n.Binary("==", n.Field(left) | left, n.Field(right) | right):
+                pairs = ((left, right), (right, left))
+                return any(x == second.row and y in (first.row, first.key) for x, y in pairs)
+        return False
+
+    tests = [*_conjuncts(guard)]
+    ordered = sorted(tests, key=lambda test: not is_link(test))
+    if ordered == tests:
+        return guard
+    return reduce(lambda left, right: n.Binary("&&", left, right, span=guard.span), ordered)
+
+
+def _conjuncts(test: n.Expr) -> Iterator[n.Expr]:
+    if isinstance(test, n.Binary) and test.op == "&&":
+        yield from _conjuncts(test.left)
+        yield from _conjuncts(test.right)
+    else:
+        yield test
 
 
 def _looked_up(program: Program, rows: n.ForRows, outer: n.Slot, inner: n.Slot) -> n.Let | None:

@@ -11,8 +11,8 @@ from ...frontend.declarations.foreign_keys import REFERENCES
 from ...frontend.program import Program, per_program, sections
 from ..annotations.scale_settings import consistency_of, is_replicated, scale_of
 from ..annotations.slot_annotations import slot_annotations
-from ..code.bodies import Body, rule_body
 from ..annotations.unique_fields import unique_fields
+from ..code.bodies import Body, rule_body
 from .rule_aggregates import Balances, balances, has_only_links, may_add_floats
 from .rule_reads import Read, RuleReads, is_range, rule_parts
 

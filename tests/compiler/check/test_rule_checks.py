@@ -27,7 +27,7 @@ cell Shop {
 HELD = "holds.values |> filter(h => h.quota == q.id)"
 SUM = f'({HELD} |> sum_by("seats"))'
 COSTLY = f"for q in quotas {{ {SUM} <= 9 }}"
-IMPOSSIBLE = "for q in quotas { q.taken < now() }"
+IMPOSSIBLE = "for q in quotas { q.taken < now_ms() }"
 
 
 def outcome(rule, source=SHOP):

@@ -166,7 +166,7 @@ cell Shop {
         accounts: Map<String, Account> [persistent]
         totals: Map<String, Int> [persistent]
     }
-    rule "positive" (totals[_id] ?? 0) >= 0
+    rule "positive" [proved, unchecked] (totals[_id] ?? 0) >= 0
     on put(id: String, n: Int) { accounts.set(id, { n, seen: false }) }
     on copy(id: String) { later _total(id, accounts[id] ?? fail(404, "none")) [in 1d] }
     on _total(id: String, account: Account) { totals.set(id, account.n) }

@@ -30,7 +30,7 @@ cell Shop {
     SCALE(orders)
     state order { initial: new  new -> open -> shipped }
     rule "refunds" for o in orders { o.refunded <= o.paid }
-    rule "total" sum_by(orders.values, "paid") <= 100
+    rule "total" [scan] sum_by(orders.values, "paid") <= 100
     rule "fees" for fee in fees { fee > 0 }
     rule "shipped" get_status(_id) != "shipped" || orders.has(_id)
     rule "keys" for (id, o) in orders { len(id) == 1 }
@@ -100,8 +100,12 @@ def test_eval_suggests_only_declared_slots(backend):
     trio.run(main)
 
 
+def unchecked(source):
+    return source.replace('rule "refunds"', 'rule "refunds" [unchecked]')
+
+
 async def fill(backend, refunded=4):
-    async with backend.deploy(SHOP) as shop:
+    async with backend.deploy(unchecked(SHOP)) as shop:
         await shop("save", "a", 10, refunded)
         await shop("begin", "x")
 
@@ -152,7 +156,7 @@ def test_a_migration_is_not_blamed_for_fields_that_it_keeps(backend):
 def test_a_violation_found_after_the_start_stops_the_migration_until_repaired(backend):
     async def main():
         await fill(backend, 0)
-        async with backend.deploy(migrating(CENTS)) as shop:
+        async with backend.deploy(unchecked(migrating(CENTS))) as shop:
             await shop("save", "b", 1, 2)
             with pytest.raises(SomaError, match="1 stored row: orders 'b'"):
                 await run_pending(shop.app, print)

@@ -25,7 +25,7 @@ cell Shop {
             let left = c.limit - bill.amount
             left >= 0
         }
-    rule "one open bill" [enforced]
+    rule "one open bill" [enforced, scan]
         for a in bills, b in bills where a.customer == b.customer && a.id != b.id {
             a.paid || b.paid
         }

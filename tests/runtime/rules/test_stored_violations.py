@@ -50,7 +50,7 @@ def invariant(condition):
     return {" ] }": f" ] invariant {condition} }}"}
 
 
-GROUPED = rule("(orders.values |> count(o => o.seat == _id)) <= 1")
+GROUPED = rule("(orders.values |> count(o => o.seat == _id)) <= 1", "[enforced, scan]")
 POSITIVE = "orders.values |> all(o => o.n >= 0)"
 TOTAL = "(orders.values |> map(o => o.n) |> sum()) >= 0"
 EVERYTHING = {
@@ -148,7 +148,7 @@ BANK = """cell Shop {
         balances: Map<String, Int> [persistent]
         deposits: Map<String, Any> [persistent]
     }
-    rule "no overdraft" (balances[_id] ?? 0) >= 0
+    rule "no overdraft" [proved, unchecked] (balances[_id] ?? 0) >= 0
     on announce(id: String, amount: Int) { require amount >= 0 else no  deposits.set(id, amount) }
     on settle(id: String) { balances.set(id, (balances[id] ?? 0) + (deposits[id] ?? 0)) }
 }"""
