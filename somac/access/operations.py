@@ -137,10 +137,10 @@ class Operations:
         if setting := setting_read(node):
             return v.apply(f"setting {setting} {self._program.settings[setting].field.default!r}")
         has_lambda = any(isinstance(arg, n.Lambda) for arg in node.args[1:])
-        if builtin and has_lambda and not (builtin.effects or node.sugar or node.name == "with"):
+        if builtin and has_lambda and not (builtin.effects or isinstance(node, n.RecordBuilder)):
             return self._with_lambdas(builtin, node)
         args = [self._code.value(arg) for arg in node.args]
-        if built := _of_maps(node.name, args):
+        if built := _of_maps(node, args):
             return built
         if (use := self._effects.at(body, node)) and builtin:
             return self._with_effects(builtin, use, args)
@@ -329,16 +329,16 @@ def _is_unchecked_scan(rows: Value) -> bool:
     return any(row.is_unchecked for row in scanned)
 
 
-def _of_maps(name: str, args: list[Value]) -> Value | None:
+def _of_maps(node: n.Call, args: list[Value]) -> Value | None:
     """Return the result of a builtin that builds a Map with known keys, as a literal does."""
-    match name, args:
-        case "map", _ if (fields := _entries(args)) is not None:
+    match node, args:
+        case n.MapLit(), _ if (fields := _entries(args)) is not None:
             return v.record(fields)
-        case "with", [base, *pairs] if (fields := _entries(pairs)) is not None:
+        case n.Update(), [base, *pairs] if (fields := _entries(pairs)) is not None:
             return v.record(fields, base)
-        case "merge", [a, b]:
+        case n.Merge(), [a, b]:
             return v.merged(a, b)
-        case "without", [base, *keys] if base.fields and all(key.literal for key in keys):
+        case n.Call("without"), [base, *keys] if base.fields and all(key.literal for key in keys):
             gone = {key.literal for key in keys}
             return v.record({x: part for x, part in base.fields.items() if x not in gone})
     return None

@@ -166,12 +166,56 @@ class Call(Node):
 
     @property
     def sugar(self) -> bool:
-        """Whether this was written as a record literal.
-
-        `{ a: 1, ...u, b }` is `merge(map("a", 1), with(u, "b", b))`. Handlers and variables never
-        shadow these builtins.
-        """
+        """Whether this was written in braces, as a `RecordBuilder` or a `Merge` may be."""
         return not self.piped and self.span.source.text.startswith("{", self.span.start)
+
+
+class RecordBuilder(Call):
+    """An expression that builds a Map or a record from entries.
+
+    `{ a: 1, ...u, b }` is `Merge(MapLit("a", 1), Update(u, "b", b))`. To a pass that does not look
+    inside records, each of these is a pure operation on its `args`. Nothing can shadow it.
+    """
+
+    @property
+    def base(self) -> Expr | None:
+        """The value whose other entries the result keeps."""
+        return None
+
+    @property
+    def entries(self) -> list[tuple[Expr, Expr]]:
+        """The keys and their values."""
+        written = self.args if self.base is None else self.args[1:]
+        return list(zip(written[::2], written[1::2], strict=True))
+
+
+MAP_LITERAL = "map literal"  # no program can write this name
+
+
+class MapLit(RecordBuilder):
+    """`{ a: 1 }`, or its older spelling `map("a", 1)`."""
+
+    name: str = field(default=MAP_LITERAL, kw_only=True)
+
+    @property
+    def spelling(self) -> str:
+        return "map"
+
+
+class Update(RecordBuilder):
+    """`{ ...row, a: 1 }`, or `with(row, key, 1)`."""
+
+    name: str = field(default="with", kw_only=True)
+
+    @property
+    def base(self) -> Expr:
+        return self.args[0]
+
+
+class Merge(Call):
+    """A spread after other entries, `{ a: 1, ...row }`, or `merge(a, b)`."""
+
+    name: str = field(default="merge", kw_only=True)
 
 
 class NamedArgument(Node):
@@ -538,6 +582,10 @@ class Require(Node):
     constraint: Constraint
     otherwise: str  # the name or string after `else`, never evaluated
     refusal: Refusal | None = None  # set instead if `else` has a status
+
+
+class Fail(Require):
+    """`fail(404, "no order")`, or a `require` whose constraint is `false`. It never goes on."""
 
 
 class Emit(Node):

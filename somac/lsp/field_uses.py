@@ -15,7 +15,7 @@ from itertools import product
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtin_signatures import FIELD_NAME, Parameter
-from ..frontend.catalogue.builtins import BUILTINS, has_trait
+from ..frontend.catalogue.builtins import builtin_named, has_trait
 from ..frontend.declarations.foreign_keys import foreign_keys
 from ..frontend.expansion.form_records import NEW_FORM
 from ..frontend.program import Program, slots_of
@@ -170,7 +170,7 @@ class FieldUses:
                 self._scan_access(body, node)
             for node in calls(nodes):
                 if self._resolution.builtin(body, node):
-                    self._scan_builtin(node.name, node.args, self._types.of(node))
+                    self._scan_builtin(node)
 
     def _scan_written(self, node: n.Node) -> None:
         """Locate the keys that have no node of their own, and the shorthands `{ name }`."""
@@ -272,7 +272,8 @@ class FieldUses:
         else:
             self._scan_path(node.args[0].span, kind)
 
-    def _scan_builtin(self, name: str, args: Sequence[n.Expr], result: Type) -> None:
+    def _scan_builtin(self, call: n.Call) -> None:
+        name, args, result = call.name, call.args, self._types.of(call)
         kinds = [self._types.of(one) for one in args]
         if has_trait(name, "copies-fields") and not name.endswith("_join"):
             for kind in kinds[: 2 if name in ("merge", "concat") else 1]:
@@ -283,7 +284,7 @@ class FieldUses:
             self._link(kinds[-1], result.element)
         if (result.item or result).dynamic and not result.is_response:
             self._escaping.update(*map(self._within, kinds))
-        subject = result if name in ("map", "with") or not kinds else kinds[0]
+        subject = result if isinstance(call, n.RecordBuilder) or not kinds else kinds[0]
         subject = subject.element if subject.kind == "List" else subject
         subjects = [subject]
         if name.endswith("_join"):  # its key names a field of both Lists
@@ -311,7 +312,7 @@ class FieldUses:
 
 def _field_positions(name: str, count: int) -> list[int]:
     """Return the positions at which a call of a builtin with `count` arguments may name a field."""
-    builtin = BUILTINS.get(name)
+    builtin = builtin_named(name)
     positions = set()
     if builtin is not None:
         for signature, position in product(builtin.signatures, range(count)):

@@ -167,7 +167,7 @@ class _Finder:
         literal = self._literal(collection)
         if isinstance(literal, n.ListLit):
             return _either(map(self.choices, literal.items))
-        if of_maps and isinstance(literal, n.Call) and literal.sugar and literal.name == "map":
+        if of_maps and isinstance(literal, n.MapLit):
             return _either(map(self.choices, literal.args[1::2]))
         return _UNKNOWN
 

@@ -16,7 +16,7 @@ from ..frontend.syntax.printer import expr_text
 from ..resolve.access.policies import bypasses, restricting
 from ..resolve.access.rights import rights_of
 from ..resolve.code.bodies import Body
-from ..resolve.code.call_syntax import literal_string
+from ..resolve.code.call_syntax import written_entries
 from ..resolve.code.effects import Operation, effects_of
 from ..resolve.code.name_resolution import BuiltinCall, FoundSlot, HandlerCall, Target
 from ..resolve.code.scopes import Var
@@ -147,10 +147,10 @@ class Code:
 
     def _spreads(self, body: Body) -> Iterator[tuple[str, str]]:
         for node in self.resolution.nodes(body):
-            match self.builtin(body, node):
-                case "with", (base, *pairs):
-                    names = [literal_string(key) or "" for key in pairs[::2]]
-                case "merge", (base, update):
+            match node:
+                case n.Update(base=base):
+                    names = [name or "" for name, _ in written_entries(node)]
+                case n.Merge((base, update)):
                     names = list(self.types.declarations.fields(self.types.of(update)) or ())
                 case _:
                     continue
@@ -189,14 +189,12 @@ class Code:
 
     def _resolved(self, operation: Operation) -> Effect:
         """Return the effects of an operation, with those of a known lambda for its call."""
-        body, node, effects, name, args, _ = operation
+        body, node, effects, _, args, _ = operation
         if effects is Effect.BACKFILL:
             _, method = slot_operation(node) or ("", "")
             return Effect.WRITE_SLOT if method in WRITES else Effect.READ_SLOT
         if effects is not Effect.INDIRECT_CALL:
             return effects
-        if name == "map" and isinstance(args[0], n.Str):  # a record literal
-            return Effect.NONE
         called = node if self.resolution.scopes(body).var(node) else args[-1]
         function = self.function(body, called)
         return effects if function is None else self.effects_in(body, function)

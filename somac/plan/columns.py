@@ -26,7 +26,7 @@ from ..frontend.program import sections
 from ..resolve.annotations.scale_settings import consistency_of, shards_of
 from ..resolve.annotations.slot_annotations import written_annotations
 from ..resolve.code.bodies import Body
-from ..resolve.code.call_syntax import is_plain, literal_string
+from ..resolve.code.call_syntax import is_plain, literal_string, written_entries
 from ..resolve.code.name_resolution import FoundSlot, LocalCall
 from ..resolve.code.scopes import Var
 from ..typecheck import model as t
@@ -146,12 +146,11 @@ class ColumnFinder:
             if self.code.types.conversion(inner.node) is not None:
                 return {}, None
             record, inner = inner, self.inlined(inner)
-        name, args = self.code.builtin(record.body, record.node)
-        base, args = (record.at(args[0]), args[1:]) if name == "with" and args else (None, args)
-        names = [literal_string(one) or "" for one in args[::2]]
-        if name not in ("map", "with") or len(args) % 2 or not all(names):
+        node, entries = record.node, written_entries(record.node)
+        if not (isinstance(node, n.RecordBuilder) and all(name for name, _ in entries)):
             return {}, None
-        return dict(zip(names, map(record.at, args[1::2]), strict=True)), base
+        base = record.at(node.base) if node.base else None
+        return {str(name): record.at(value) for name, value in entries}, base
 
     def member(self, item: Path | Term | None, name: str | None) -> Path | Term | None:
         """Return a field of a row, or of what a `map` has made of it."""

@@ -310,8 +310,8 @@ class _Demands:
         """Return whether a repeated use selects rows by an index, in a lambda that runs at once."""
         code, body, parent = self._code, self._body, self.flow.parent(use)
         for node in self.flow.repeaters(var, use):
-            name, args = code.builtin(body, self.flow.parent(node) or node)
-            is_applied = name in (*TESTS, "map") and not isinstance(args[0], n.Str)
+            name, _ = code.builtin(body, self.flow.parent(node) or node)
+            is_applied = name in (*TESTS, "map")
             if isinstance(node, n.Lambda) and not is_applied:
                 return False
         rows = code.definition(body, var)

@@ -46,17 +46,19 @@ class Collections:
 
     def call(self, node: n.Node, name: str, args: Sequence[Symbol]) -> Symbol:
         """Trace any builtin, or a method of a query, and the lambdas that it applies."""
-        if (record := self._record(name, args)) is not None:
+        if (record := self._record(node, args)) is not None:
             return record
         if name == "list" or not args:
             return Listed(tuple(args)) if name == "list" else self._build.unknown(node)
         return self._build.each_branch(args[0], lambda x: self._on_list(node, name, x, args[1:]))
 
-    def _record(self, name: str, args: Sequence[Symbol]) -> Record | None:
-        if name == "merge":
+    def _record(self, node: n.Node, args: Sequence[Symbol]) -> Record | None:
+        if isinstance(node, n.Merge):
             return Record({}, tuple(args))
-        rest, pairs = (args[:1], args[1:]) if name == "with" else ((), args)
-        names = [self._string(key) for key in pairs[::2]] if name in ("map", "with") else [""]
+        if not isinstance(node, n.RecordBuilder):
+            return None
+        rest, pairs = (args[:1], args[1:]) if node.base else ((), args)
+        names = [self._string(key) for key in pairs[::2]]
         fields = dict(zip(names, pairs[1::2], strict=False))
         return Record(fields, tuple(rest)) if all(names) else None
 

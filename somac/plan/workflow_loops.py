@@ -46,7 +46,7 @@ def always_leaves(program: Program, node: n.Node | None) -> bool:
             return not _has_jump(body, n.Break)
         case n.For(body=body) if _is_nonempty(written_items(program, node)):
             return is_single_round(program, node) and not _has_jump(body, n.Break)
-        case n.Require(n.Bool(False)):
+        case n.Fail():
             return True
     return isinstance(node, n.Return | n.Break)
 

@@ -145,10 +145,7 @@ class BatchedReads:
         for body in self.graph.bodies:
             nodes = self.resolution.nodes(body)
             direct = {
-                id(arg)
-                for call in calls(nodes)
-                if call.name in HIGHER_ORDER and call.args and not isinstance(call.args[0], n.Str)
-                for arg in call.args
+                id(arg) for call in calls(nodes) if call.name in HIGHER_ORDER for arg in call.args
             }
             direct.update(id(c) for x in nodes if isinstance(x, n.Each) for c in children(x))
             stored += ((body, x) for x in nodes if isinstance(x, n.Lambda) and id(x) not in direct)
@@ -183,9 +180,7 @@ class BatchedReads:
 
 
 def calls_stored_lambda(operation: Operation) -> bool:
-    if operation.effects is not Effect.INDIRECT_CALL:
-        return False
-    return not (operation.name == "map" and isinstance(operation.args[0], n.Str))  # builds a Map
+    return operation.effects is Effect.INDIRECT_CALL
 
 
 def _leaves_no_trace(operation: Operation) -> bool:

@@ -360,7 +360,7 @@ class BodyChecker:
             self.infer(node.refusal.value)
             self.context.send(node.refusal.value)
             self.flow.undo(mark)
-        if node.constraint == n.Bool(False):
+        if isinstance(node, n.Fail):
             return self._leave()
         self.narrowing.assume(node.constraint, True)
         return t.UNIT

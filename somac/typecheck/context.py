@@ -10,7 +10,7 @@ from ..frontend.catalogue.builtins import Effect
 from ..frontend.declarations.migrations import result_label
 from ..frontend.text_edits import Edit
 from ..resolve.code.bodies import Body
-from ..resolve.code.call_syntax import literal_string
+from ..resolve.code.call_syntax import written_fields
 from ..resolve.code.effects import effects_of
 from . import model as t
 from .conversions import Action, Conversion, action_for
@@ -278,11 +278,8 @@ class BodyContext:
         """Return the fields of a record literal, if converting them converts the record."""
         if found.fields is None or how.wanted.kind != "Record":
             return []
-        values: dict[str, n.Expr] = {}
-        if isinstance(node, n.Record):
-            values = dict(node.fields)
-        elif isinstance(node, n.Call) and node.sugar and node.name == "map":
-            values = dict(zip(found.fields, node.args[1::2], strict=True))
+        is_literal = isinstance(node, n.Record) or (isinstance(node, n.MapLit) and node.sugar)
+        values = written_fields(node) if is_literal else {}
         fields = self.declarations.fields(how.wanted) or {}
         if not self.declarations.completed(how.wanted.name) <= values.keys() <= fields.keys():
             return []
@@ -333,10 +330,10 @@ class BodyContext:
 
     def _as_written(self, node: n.Node, found: Type) -> Type:
         """Return the type of `{ ...row, price: 1 }`, whose price is an Int until it is read."""
-        if not (isinstance(node, n.Call) and node.name == "with" and found.fields):
+        if not (isinstance(node, n.Update) and found.fields):
             return found
         fields = dict(found.fields)
-        written = dict(zip(map(literal_string, node.args[1::2]), node.args[2::2], strict=False))
+        written = written_fields(node)
         for name, field in found.fields.items():
             if field.inexact and name in written and self.type(written[name]).kind == "Int":
                 fields[name] = self.type(written[name])._replace(owner=field.owner)

@@ -20,7 +20,7 @@ from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import SETTING
 from ..frontend.program import Program
 from ..resolve.code.bodies import Body
-from ..resolve.code.call_syntax import literal_string
+from ..resolve.code.call_syntax import written_fields
 from ..resolve.code.callgraph import call_graph
 from ..resolve.code.jobs import job_calls
 from ..resolve.code.scopes import Var
@@ -98,17 +98,6 @@ def named_quantity(name: str) -> Quantity | None:
     periods = [word for word in words if word in _COUNTED]
     is_qualifier = _QUALIFIER.search(name.lower())
     return Quantity(Unit.COUNT, period=periods[0]) if periods and not is_qualifier else None
-
-
-def written_fields(node: n.Node) -> Iterator[tuple[str, n.Expr]]:
-    """Yield the names and values of the fields that a record literal writes."""
-    if isinstance(node, n.Record):
-        yield from node.fields
-    elif isinstance(node, n.Call) and node.name in ("map", "with"):
-        pairs = node.args[1:] if node.name == "with" else node.args
-        for key, value in zip(pairs[::2], pairs[1::2], strict=False):
-            if name := literal_string(key):
-                yield name, value
 
 
 class _Write(NamedTuple):
@@ -312,10 +301,10 @@ class Units:
         writes: defaultdict[Hashable, list[_Write]] = defaultdict(list)
         for body in self._graph.bodies:
             for node in self._resolution.nodes(body):
-                if type(node) is n.Call or type(node) is n.Record:
-                    written = list(written_fields(node))
-                    names = frozenset(name for name, _ in written)
-                    for name, value in written:
+                if isinstance(node, n.RecordBuilder | n.Record):
+                    written = written_fields(node)
+                    names = frozenset(written)
+                    for name, value in written.items():
                         writes[name].append(_Write(body, value, fields=names))
                 elif type(node) is n.Method and node.name == "set" and node.args:
                     slot = self._resolution.slot(body, node.target)

@@ -46,7 +46,7 @@ def leaves(node: n.Node | None, at_steps: bool = False) -> bool:
             return leaves(then, at_steps) and leaves(otherwise, at_steps)
         case n.Step() | n.Undo():
             return at_steps
-        case n.Require(n.Bool(False)):
+        case n.Fail():
             return True
     return isinstance(node, n.End | n.Break | n.Continue)
 

@@ -113,6 +113,6 @@ def _otherwise(step: n.Step) -> list[n.Stmt]:
     if (block := step.otherwise) is None:
         return []
     if error := step.error:
-        declaration = n.Let(error.name, n.Call("map", (), span=error.span), MAP, span=error.span)
+        declaration = n.Let(error.name, n.MapLit((), span=error.span), MAP, span=error.span)
         block = replace(block, statements=(declaration, *block.statements))
     return [n.If(n.Bool(True, span=block.span), block, None, span=block.span)]

@@ -94,7 +94,7 @@ def pair(first: Operand, second: Operand) -> n.ListLit:
 
 
 def map_of(entries: Mapping[str, Operand]) -> n.Call:
-    return call("map", *(part for key, value in entries.items() for part in (text(key), value)))
+    return n.MapLit(tuple(x for key, value in entries.items() for x in (text(key), expr(value))))
 
 
 def record(name: str, fields: Mapping[str, Operand]) -> n.Record:
@@ -173,4 +173,4 @@ def require(condition: n.Expr, status: int, message: n.Expr) -> n.Require:
 
 
 def reject(status: int, message: n.Expr) -> n.Require:
-    return require(n.Bool(False), status, message)
+    return n.Fail(n.Bool(False), "", n.Refusal(status, message))

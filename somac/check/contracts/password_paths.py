@@ -93,7 +93,7 @@ class _PathWalker:
         if node is self._naming and paths:
             return frozenset({True})
         is_builtin = self._graph.resolution.builtin(self._body, node) is not None
-        if is_builtin and isinstance(node, n.Call) and node.name in (*PASSWORD_BUILTINS, "fail"):
+        if is_builtin and isinstance(node, n.Call) and node.name in PASSWORD_BUILTINS:
             return _NONE
         for edge in self._graph.edges_at(self._body, node):
             callee = _PathWalker(self._graph, edge.callee, self._naming, self._known)

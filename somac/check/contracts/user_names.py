@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
@@ -11,7 +11,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...manifest import ProviderSection
 from ...resolve.access.rights import client_handlers
 from ...resolve.code.bodies import Body, handler_body
-from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.call_syntax import literal_string, written_entries
 from ...resolve.code.effects import Operation
 from ..context import CheckContext, diagnose
 from .password_paths import PASSWORD_BUILTINS, may_skip_password
@@ -91,18 +91,8 @@ def _user_fields(context: CheckContext, entry: Body) -> Iterator[n.Node]:
     """Yield the values of `user` in the records that a handler and its helpers build."""
     for body in context.effects.graph.reachable([entry]):
         for node in context.resolution.nodes(body):
-            values = (value for name, value in _fields(node) if name == "user")
+            values = (value for name, value in written_entries(node) if name == "user")
             yield from (_definition(context, body, value) for value in values)
-
-
-def _fields(node: n.Node) -> Iterable[tuple[str | None, n.Node]]:
-    match node:
-        case n.Record(_, fields):
-            return fields
-        case n.Call("map" | "with", args):
-            pairs = args[node.name == "with" :]
-            return zip(map(literal_string, pairs[::2]), pairs[1::2], strict=False)
-    return ()
 
 
 def _definition(context: CheckContext, body: Body, value: n.Node) -> n.Node:

@@ -90,7 +90,7 @@ def _lost_pairs(nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
         if not (isinstance(node, n.Assign) and node.op == "=" and isinstance(node.value, n.Call)):
             continue
         call = node.value
-        is_update = call.piped and call.name == "with" and call.args[0] == n.Name(node.name)
+        is_update = call.piped and isinstance(call, n.Update) and call.base == n.Name(node.name)
         if is_update and len(call.args) > 3:
             yield diagnose(
                 "A310",

@@ -63,7 +63,7 @@ def _calls(body: Body, resolution: Resolution) -> Iterator[tuple[int, str]]:
             isinstance(target, HandlerCall) and target.body.cell is body.cell and target.body.native
         )
         if not native:
-            yield id(node), f"calls non-native function '{node.name}'"
+            yield id(node), f"calls non-native function '{node.spelling}'"
 
 
 _REJECTED: dict[type, str] = {
@@ -72,7 +72,7 @@ _REJECTED: dict[type, str] = {
     n.Try: "uses try expression (not allowed in native handlers)",
     n.Record: "uses record literal (not allowed in native handlers)",
     n.Propagate: "uses '?' (not allowed in native handlers)",
-    n.Require: "uses 'require' (not allowed in native handlers)",
+    **dict.fromkeys((n.Require, n.Fail), "uses 'require' (not allowed in native handlers)"),
     n.Each: "uses 'each' (not allowed in native handlers)",
     n.Later: "uses 'later' (not allowed in native handlers)",
     n.PythonCall: "is written in Python",

@@ -21,7 +21,7 @@ from ...frontend.expansion.wire_notes import NOT_SECRET
 from ...frontend.program import Program
 from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
-from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.call_syntax import written_entries
 from ..context import CheckContext, diagnose
 from .form_fields import unshown_fields
 
@@ -129,7 +129,7 @@ class _Flow:
         if node.otherwise is not None:
             parts = {**parts, **self.follow(node.otherwise)}
         match node.then.statements[-1:]:
-            case (n.Return() | n.Require(n.Bool(False)) | n.ExprStmt(n.Call("fail")),):
+            case (n.Return() | n.Fail(),):
                 pass  # what follows runs only if the condition is false
             case _:
                 self._safe = before
@@ -164,13 +164,11 @@ class _Flow:
 
     def _call(self, call: n.Call) -> Parts:
         callee = self._context.resolution.callee(self._body, call)
-        if callee is None and call.name in ("map", "with") and call.args:
-            start = 1 if call.name == "with" else 0
-            keys = (literal_string(key) or "" for key in call.args[start::2])
-            fields = dict(zip(keys, call.args[start + 1 :: 2], strict=False))
+        if isinstance(call, n.RecordBuilder) and call.args:
+            fields = {name or "": value for name, value in written_entries(call)}
             return self._with_fields(self.follow(call.args[0]), fields)
         given = [self.follow(argument) for argument in call.args]
-        if callee is None and call.name == "merge":
+        if isinstance(call, n.Merge):
             return {at: field for parts in given for at, field in parts.items()}
         if callee is None or not (self._depth and any(given)):
             return {}

@@ -50,7 +50,7 @@ def _uncounted_failures(context: CheckContext, body: Body) -> Iterator[Diagnosti
     reached = context.effects.graph.reachable([body])
     nodes = [node for callee in reached for node in context.resolution.nodes(callee)]
     names = {call.name for call in calls(nodes)}
-    may_fail = {"fail", "response"} & names or any(isinstance(node, n.Require) for node in nodes)
+    may_fail = "response" in names or any(isinstance(node, n.Require) for node in nodes)
     if "check_password" in names and not may_fail:
         message = f"rate limit of '{body.name}': a wrong password would not count as a failure"
         fix = "give it a status of 400 or more, as with `response(401, page)`"

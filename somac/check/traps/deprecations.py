@@ -193,7 +193,7 @@ def _renamed(use: BuiltinUse) -> Edit | None:
 
 
 def _record(use: BuiltinUse) -> Edit | None:
-    first, texts = int(use.name == "with"), _arguments(use)
+    first, texts = int(isinstance(use.node, n.Update)), _arguments(use)
     may_apply = len(texts) == 2 and not _is(use.type(0), *SCALARS)
     if len(texts) % 2 != first or may_apply:
         raise _NoEquivalent
@@ -335,6 +335,7 @@ def _format_date(use: BuiltinUse) -> Edit | None:
 
 
 _BUILTINS: dict[str, tuple[str, Callable[[BuiltinUse], Edit | None]]] = {
+    n.MAP_LITERAL: ("{ a: 1 }", _record),
     "map": ("{ a: 1 }", _record),
     "with": ("{ ...m, a: 1 }", _record),
     "merge": ("{ ...a, ...b }", _merge),

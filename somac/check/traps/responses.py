@@ -61,12 +61,7 @@ def _unexamined(context: CheckContext, body: Body) -> Iterator[n.Node]:
     nodes, scopes = context.resolution.nodes(body), context.resolution.scopes(body)
     dropped = {id(value) for value in discarded(body, nodes)}
     # These uses put a value into a result without looking at it.
-    wrapped = {
-        id(value)
-        for node in nodes
-        if isinstance(node, n.Call) and node.sugar and node.name == "map"
-        for value in node.args
-    }
+    wrapped = {id(value) for node in nodes if isinstance(node, n.MapLit) for value in node.args}
     for let in (node for node in nodes if isinstance(node, n.Let) and node.name[0] != "_"):
         uses = (use for use in nodes if scopes.var(use) is scopes.var(let) and use is not let)
         if all(id(use) in wrapped for use in uses):

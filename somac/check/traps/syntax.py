@@ -66,7 +66,7 @@ def _continued(node: n.Call | n.Return) -> Iterator[Diagnostic]:
     if _BROKEN_AFTER_WORD.match(node.span.source.text, node.span.start, node.span.end):
         message = "this `return` returns the value on the next line"
         if isinstance(node, n.Call):
-            message = f"the `(` on the next line calls `{node.name}`"
+            message = f"the `(` on the next line calls `{node.spelling}`"
         yield trap("A431", message, node, "join the lines if they are one statement")
 
 
@@ -146,7 +146,7 @@ def _timer(node: n.Every | n.After) -> Iterator[Diagnostic]:
 
 _RULES: dict[type[n.Node], Callable[..., Iterator[Diagnostic]]] = {
     n.Binary: _binary,
-    n.Call: _continued,
+    **dict.fromkeys((n.Call, n.MapLit, n.Update, n.Merge), _continued),
     n.Return: _continued,
     n.Block: _block,
     n.Lambda: _name_in_braces,

@@ -274,7 +274,7 @@ class _Flow:
         after = path
         for child in children(node):
             after = self._visit(child, after)
-        if after is None or self._is_failure(node):
+        if after is None:
             return None
         if isinstance(node, n.Propagate):
             self._found.append(_Result(node, *after))
@@ -284,10 +284,6 @@ class _Flow:
     def _with_possible(self, path: _Path, nodes: Iterable[n.Node]) -> _Path:
         """Return a path on which these nodes may have run."""
         return path._replace(possible=path.possible | (self._writing & set(map(id, nodes))))
-
-    def _is_failure(self, node: n.Node) -> bool:
-        is_named = isinstance(node, n.Call) and node.name == "fail"
-        return is_named and self._context.resolution.callee(self._body, node) is None
 
     def _write_at(self, node: n.Node) -> Operation | None:
         """Return a write that a node certainly makes. One whose outcome is used may do nothing."""

@@ -13,7 +13,7 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.code.bodies import Body
-from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.call_syntax import written_fields
 from ...resolve.code.effects import Operation
 from ...resolve.code.jobs import job_calls
 from ...resolve.web.served_handlers import is_served
@@ -107,7 +107,7 @@ class _UrlFlow:
     def has_option(self, request: Operation) -> bool:
         """Return whether the options of a request may state `untrusted`, with either value."""
         options = (_Source(request.body, arg, _OPTION) for arg in request.args[2:])
-        return any(_OPTION in _written_fields(origin.node) for origin in self._origins(options))
+        return any(_OPTION in written_fields(origin.node) for origin in self._origins(options))
 
     def _origins(self, starts: Iterable[_Source]) -> Iterator[_Source]:
         pending = list(starts)
@@ -130,7 +130,7 @@ class _UrlFlow:
             return [_Source(*value, field) for value in self._values(body, node.name)]
         if edges := list(self._context.effects.graph.edges_at(body, node)):
             return [result for edge in edges for result in self._results(edge.callee, field)]
-        written = _written_fields(node)
+        written = written_fields(node)
         if field is not None and field in written:
             return [_Source(body, written[field])]
         if isinstance(node, n.Call) and node.name == "from_json":
@@ -143,9 +143,9 @@ class _UrlFlow:
         match node:
             case n.Call("map" | "flat_map", (_, n.Lambda(_, result))):
                 return [result]
-            case n.Call("map", args):  # a Map literal
+            case n.MapLit(args):
                 return args[1::2]
-            case n.Call("with", args):
+            case n.Update(args):
                 return args[::2]
             case n.Call(name, args) if not self._hosts.joined_parts(body, node):
                 is_string = self._context.types.of(node).kind == "String"
@@ -184,14 +184,3 @@ class _UrlFlow:
         for node in self._context.resolution.nodes(callee):
             if isinstance(node, n.Return):
                 yield _Source(callee, node.value, field)
-
-
-def _written_fields(node: n.Node) -> dict[str, n.Expr]:
-    """Return the fields that a literal sets by name, also after a spread."""
-    match node:
-        case n.Record(_, fields):
-            return dict(fields)
-        case n.Call("map", (*entries,)) | n.Call("with", (_, *entries)):
-            pairs = zip(entries[::2], entries[1::2], strict=False)
-            return {name: value for key, value in pairs if (name := literal_string(key))}
-    return {}

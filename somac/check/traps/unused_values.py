@@ -10,10 +10,9 @@ from ...frontend.catalogue.builtins import Effect, has_trait
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.code.bodies import Body
-from ...resolve.code.call_syntax import calls, literal_string
+from ...resolve.code.call_syntax import calls, literal_string, written_fields
 from ...resolve.code.effects import combined
 from ...resolve.code.scopes import Scopes, Var
-from ...typecheck.units import written_fields
 from ..context import CheckContext
 from .findings import trap
 from .propagation import origins
@@ -37,9 +36,9 @@ def check_unused_values(context: CheckContext, body: Body) -> Iterator[Diagnosti
                 if context.types.of(node.value).kind == "Bool":
                     fix = f'write `require {node.name} else 403 "…"`, or else use `{node.name}`'
                 yield trap("A512", f"the value of `{node.name}` is never used", node, fix)
-        elif type(node) is n.Call and node.name == "merge" and len(node.args) == 2:
+        elif type(node) is n.Merge:
             yield from _overwritten_fields(context, *node.args)
-        elif type(node) is n.Call and node.name == "with":
+        elif type(node) is n.Update:
             yield from _unstored_copy(context, body, node)
     for value in discarded(body, nodes):
         if _is_futile(context, body, value):
@@ -80,7 +79,7 @@ def _is_futile(context: CheckContext, body: Body, value: n.Node) -> bool:
     results = [node for node, _ in origins(context, body, value)]
     if kind == "Bool":
         return any(result != n.Bool(True) for result in results)
-    return all(isinstance(result, n.Call) and result.name == "with" for result in results)
+    return all(isinstance(result, n.Update) for result in results)
 
 
 def _may_reject(context: CheckContext, body: Body, nodes: list[n.Node]) -> bool:
@@ -108,23 +107,23 @@ def _overwritten_fields(context: CheckContext, first: n.Expr, last: n.Expr) -> I
     source = f"`{spread.span.text}`"
     parts = [first]
     for part in parts:  # grows during iteration
-        if isinstance(part, n.Call) and part.name == "merge":
+        if isinstance(part, n.Merge):
             parts += part.args
             continue
-        for name, value in written_fields(part):
+        for name, value in written_fields(part).items():
             if name in replacing and value != n.Field(spread, name):
                 message = f"{source} always has '{name}', which overwrites this value"
                 fix = f"write the field after `...{spread.span.text}`, with `??` if it is a default"
                 yield trap("A514", message, value, fix)
         earlier = _spread(part)
         fields = context.types.declarations.fields(context.types.of(earlier))
-        if fields and fields.keys() <= replacing and not any(written_fields(earlier)):
+        if fields and fields.keys() <= replacing and not written_fields(earlier):
             message = f"{source} overwrites every field of this value"
             yield trap("A514", message, earlier, f"write it after `...{spread.span.text}`")
 
 
 def _spread(part: n.Expr) -> n.Expr:
-    return part.args[0] if isinstance(part, n.Call) and part.name == "with" and part.args else part
+    return part.base if isinstance(part, n.Update) else part
 
 
 def _certain_fields(context: CheckContext, value: n.Node) -> set[str]:
@@ -137,7 +136,7 @@ def _unstored_copy(context: CheckContext, body: Body, copy: n.Call) -> Iterator[
     """Report a route that changes its copy of a row, and writes nothing afterwards."""
     methods = {route.method for route in body.handler.routes} if body.handler else set()
     parent = context.parents(body).get(id(copy))
-    values = [value for _, value in written_fields(copy)]
+    values = list(written_fields(copy).values())
     if not methods - {"GET"} or all(map(_is_mask, values)):
         return
     is_assigned = isinstance(parent, n.Assign) and copy.args[0] == n.Name(parent.name)
@@ -147,7 +146,7 @@ def _unstored_copy(context: CheckContext, body: Body, copy: n.Call) -> Iterator[
     ):
         return
     fields = _certain_fields(context, row)
-    if not all(name in fields for name, _ in written_fields(copy)):
+    if not all(name in fields for name in written_fields(copy)):
         return  # a view of the row
     loops = [loop for loop in context.ancestors(body, copy) if isinstance(loop, n.For | n.While)]
     start = (loops[-1] if loops else copy).span.start

@@ -15,7 +15,7 @@ from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.annotations.routes import route_of
 from ...resolve.code.bodies import Body
-from ...resolve.code.call_syntax import calls, literal_string
+from ...resolve.code.call_syntax import calls, written_entries
 from ..context import CheckContext
 from .findings import trap
 
@@ -93,11 +93,10 @@ class _Inputs:
         match value := self._resolved(value):
             case n.Record(_, fields):
                 return dict(fields)
-            case n.Call("map" | "with" as name, args) if args:
-                base, pairs = (self._fields(args[0]), args[1:]) if name == "with" else ({}, args)
-                keys = (literal_string(key) or "" for key in pairs[::2])
-                return base | dict(zip(keys, pairs[1::2], strict=False))
-            case n.Call("merge", (left, right)):
+            case n.RecordBuilder(base=base):
+                written = {name or "": part for name, part in written_entries(value)}
+                return (self._fields(base) if base else {}) | written
+            case n.Merge((left, right)):
                 later = self._fields(right)  # an unknown spread may replace any field
                 return self._fields(left) | later if later else {}
         names = self._field_types(self._input_type(value))

@@ -12,7 +12,7 @@ from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
-from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.call_syntax import written_entries
 from ...resolve.code.scopes import Var
 from ...typecheck.model import ANY, Type
 from ..context import CheckContext
@@ -29,9 +29,8 @@ def check_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
             yield from _shadowing_let(variables, node)
         elif type(node) is n.Field and node.name in HIDDEN_FIELDS:
             yield from _property_or_entry(context, body, variables, node)
-        elif type(node) is n.Call and node.name in ("map", "with"):
-            first = 1 if node.name == "with" else 0
-            for key, value in zip(node.args[first::2], node.args[first + 1 :: 2], strict=False):
+        elif isinstance(node, n.RecordBuilder):
+            for key, value in node.entries:
                 is_bare = isinstance(key, n.Str) and key.span.text == key.value
                 if is_bare and key.span.text in names and value != n.Name(key.span.text):
                     yield from _literal_key(context, variables, node, key, value)
@@ -115,18 +114,22 @@ def _keeps_start(variables: _Variables, let: n.Let, outer: Var) -> bool:
     declarations = (x for x in walk(variables.root) if isinstance(x, n.Let))
     start = next((x.value for x in declarations if variables.scopes.var(x) is outer), None)
     is_literal = isinstance(start, n.Int | n.Float | n.Bool | n.Str | n.ListLit)
-    is_empty_map = isinstance(start, n.Call) and start.name == "map" and not start.args
+    is_empty_map = isinstance(start, n.MapLit) and not start.args
     if outer.writes != 1 or not (is_literal or is_empty_map):
         return False
     return any(read.span.start >= let.span.end for read in variables.reads(outer, variables.root))
 
 
 def _literal_key(
-    context: CheckContext, variables: _Variables, literal: n.Call, key: n.Expr, value: n.Expr
+    context: CheckContext,
+    variables: _Variables,
+    literal: n.RecordBuilder,
+    key: n.Expr,
+    value: n.Expr,
 ) -> Iterator[Diagnostic]:
     """Report `{ ...counts, word: 1 }`, unless `word` is likely to be the name of a field."""
     name, types = key.span.text, context.types
-    spread = literal.args[0] if literal.name == "with" else None
+    spread = literal.base
     expected = types.facts.expected.get(id(literal), ANY)
     entries = types.of(spread) if spread else expected
     if any(option.name for option in (*entries.options, *expected.options)):
@@ -181,8 +184,8 @@ def _gets_computed_key(variables: _Variables, entries: n.Node) -> bool:
         return False
     for node in walk(variables.root):
         match node:
-            case n.Assign(value=n.Call("with", args)) if variables.scopes.var(node) is var:
-                if None in map(literal_string, args[1::2]):
+            case n.Assign(value=n.Update() as update) if variables.scopes.var(node) is var:
+                if any(name is None for name, _ in written_entries(update)):
                     return True
     return False
 

@@ -13,7 +13,7 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import Program
 from ...resolve.code.bodies import Body
-from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.call_syntax import written_entries
 from ...typecheck import model as t
 from ...typecheck.declarations import Declarations, Misfit
 from ...typecheck.model import Kind, Type
@@ -62,11 +62,10 @@ def literal_fields(value: n.Node, program: Program) -> Sequence[tuple[str, n.Nod
     """Return the fields of a Map literal (`Order { id: 1 }` or `map("id", 1)`), or None."""
     if isinstance(value, n.Record):
         return None if value.name in program.variants else value.fields
-    if not isinstance(value, n.Call) or value.name != "map" or value.piped or len(value.args) % 2:
+    if not isinstance(value, n.MapLit):
         return None
-    keys = [literal_string(key) for key in value.args[::2]]
-    found = [(key, v) for key, v in zip(keys, value.args[1::2], strict=True) if key is not None]
-    return found if len(found) == len(keys) else None
+    found = [(name, part) for name, part in written_entries(value) if name is not None]
+    return found if len(found) == len(value.entries) else None
 
 
 def check_values(context: CheckContext) -> Iterator[Diagnostic]:

@@ -20,7 +20,7 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import slots_of
 from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
-from ...resolve.code.call_syntax import is_plain, options
+from ...resolve.code.call_syntax import is_plain, options, written_fields
 from ...typecheck.units import (
     IN_MILLISECONDS,
     IN_SECONDS,
@@ -32,7 +32,6 @@ from ...typecheck.units import (
     Units,
     looks_like_milliseconds,
     named_quantity,
-    written_fields,
 )
 from ..context import CheckContext, diagnose
 from ..storage.slot_properties import TIMES as TIME_PROPERTIES
@@ -127,7 +126,7 @@ class _Uses:
             yield from self._operator(node)
         elif type(node) is n.Call:
             yield from self._call(node)
-        elif type(node) is n.Record:
+        elif isinstance(node, n.Record | n.RecordBuilder):
             yield from self._fields(node)
         elif type(node) is n.Str and not is_plain(node):
             yield from self._text(node)
@@ -282,7 +281,6 @@ class _Uses:
                 if not SECONDS_BY_CONVENTION.fullmatch(param.name):  # that is for the wire
                     yield from self._needs_count(argument, param.name)
         elif call.args and resolution.builtin(self._body, call):
-            yield from self._fields(call)
             yield from self._builtin(call)
 
     def _builtin(self, call: n.Call) -> Iterator[Diagnostic]:
@@ -338,7 +336,7 @@ class _Uses:
             yield from self._needs_duration(option.value, "a delay is in")
 
     def _fields(self, literal: n.Node) -> Iterator[Diagnostic]:
-        for name, value in written_fields(literal):
+        for name, value in written_fields(literal).items():
             yield from self._needs_count(value, name)
 
     def _result(self) -> Iterator[Diagnostic]:

@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from ...frontend import nodes as n
-from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.call_syntax import written_entries
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
 from ...typecheck.model import Type
 from ..naming.routines import Routine, Routines
@@ -95,21 +95,19 @@ class ResultProofs:
             return None if value is None else self._form(routine, value)
         if not isinstance(node, n.Call):
             return None
+        if isinstance(node, n.RecordBuilder):
+            return self._record(routine, node)
         target = self._routines.call(routine, node)
         if isinstance(target, HandlerCall):
             return self._result(self._routines.of(target.body.root))
         match node.name if isinstance(target, BuiltinCall) else "", node.args:
             case "map", (items, n.Lambda() as function) if self._types.of(items).kind == "List":
                 return _List(self._form(routine, function.body))
-            case "map", pairs:
-                return self._record(routine, {}, pairs)
-            case "with", (base, *rest):
-                return self._record(routine, self._form(routine, base), tuple(rest))
         return None
 
-    def _record(self, routine: Routine, base: _Form, pairs: tuple[n.Expr, ...]) -> _Form:
-        names = [literal_string(key) for key in pairs[::2]]
-        if not isinstance(base, dict) or len(pairs) % 2 or not all(names):
+    def _record(self, routine: Routine, node: n.RecordBuilder) -> _Form:
+        base = self._form(routine, node.base) if node.base else {}
+        entries = written_entries(node)
+        if not isinstance(base, dict) or not all(name for name, _ in entries):
             return None
-        values = (self._form(routine, value) for value in pairs[1::2])
-        return base | dict(zip(map(str, names), values, strict=True))
+        return base | {str(name): self._form(routine, value) for name, value in entries}

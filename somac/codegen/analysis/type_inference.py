@@ -23,6 +23,7 @@ from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import (
     BUILTINS,
     HIGHER_ORDER,
+    MAP_LITERAL,
     Items,
     has_trait,
     items_of,
@@ -377,6 +378,8 @@ class TypeInference:
     ) -> str:
         """Return the result type of a builtin, refined by its argument types where possible."""
         kinds = [self.expr(routine, a) for a in args]
+        if target.builtin is MAP_LITERAL:
+            return map_shape(args, kinds)
         if has_trait(name, "natural"):
             return NAT
         if name in _SHAPED or items_of(name, len(args)) is Items.SOME:
@@ -474,7 +477,7 @@ _RULES: dict[type[n.Node], Callable[..., str]] = {
     n.Unary: TypeInference._unary,
     n.If: TypeInference._if,
     n.Match: TypeInference._match,
-    n.Call: TypeInference._call,
+    **dict.fromkeys((n.Call, n.MapLit, n.Update, n.Merge), TypeInference._call),
     n.Field: TypeInference._member,
     n.Method: TypeInference._member,
 }

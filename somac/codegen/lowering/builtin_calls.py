@@ -10,7 +10,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ...frontend.catalogue.builtins import BACKFILL_SLOT, HIGHER_ORDER, SETTING, Effect, std_name
+from ...frontend.catalogue.builtins import (
+    BACKFILL_SLOT,
+    HIGHER_ORDER,
+    MAP_LITERAL,
+    SETTING,
+    Effect,
+    std_name,
+)
 from ...frontend.expansion.typed_literals import is_inline_list
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.name_resolution import BuiltinCall
@@ -53,7 +60,7 @@ def builtin_call(
         return PyExpr(f"self.soma_running_backfill().draw({listed})", static="Value")
     if name == "list":
         return _list(lowering, args)
-    if name == "map" and not _may_map(lowering, args):
+    if target.builtin is MAP_LITERAL or (name == "map" and not _may_map(lowering, args)):
         return _map_display(lowering, args)
     if name in HIGHER_ORDER:
         return higher_order_call(lowering, target, name, args, piped)

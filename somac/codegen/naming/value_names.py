@@ -43,6 +43,8 @@ def _description(node: n.Node) -> str:
             return _description(rows)
         case n.Call(name, (rows, *_)) if items_of(name, len(node.args)) is Items.ONE:
             return _singular(_description(rows))
+        case n.MapLit():
+            return "map"
         case n.Name(name) | n.Record(name) | n.Call(name) | n.Field(_, name) | n.Method(_, name):
             return name.rpartition(".")[2]
         case n.Match(_, (n.Arm(body=n.Unit()), present), sugar=True):  # `x?.name`

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from dataclasses import replace
 from enum import Enum, Flag
 from functools import cache
 from typing import Any, get_args
@@ -16,6 +17,7 @@ from typing import Any, get_args
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.values.scalars import FORMATS
 
+from .. import nodes as n
 from .builtin_signatures import Signature, parse_signature
 from .builtin_table import (
     FURTHER_FORM_ROWS,
@@ -278,6 +280,16 @@ _FURTHER_FUNCTIONS = {
     "to_int": "to_int_in_base",
 }
 
+MAP_LITERAL = replace(
+    BUILTINS["map"],
+    name=n.MAP_LITERAL,
+    min_args=0,
+    returns="Map",
+    signatures=BUILTINS["map"].signatures[1:],
+    items=Items.NONE,
+)
+"""The operation of a `MapLit`, which never applies a lambda."""
+
 SETTING = Builtin("a setting", 2, Effect.ENVIRONMENT)  # no program can write this name
 """Reads a setting, given its name and its type. With a third argument, a test assigns it."""
 
@@ -320,6 +332,11 @@ HIGHER_ORDER: frozenset[str] = frozenset(
 )
 
 
+def builtin_named(name: str) -> Builtin | None:
+    """Return the builtin that a call with this name may resolve to, or that of a literal."""
+    return MAP_LITERAL if name == n.MAP_LITERAL else BUILTINS.get(name)
+
+
 def further_form(name: str, count: int) -> Builtin | None:
     """Return the form of a builtin that a call with `count` arguments selects, if it has one."""
     if name == "round" and count > 1:
@@ -343,7 +360,7 @@ def builtins_with(effects: Effect) -> frozenset[str]:
 
 def has_trait(name: str, trait: Trait) -> bool:
     """Return whether `name` is that of a builtin with a trait."""
-    builtin = BUILTINS.get(name) or IN_TESTS.get(name)
+    builtin = builtin_named(name) or IN_TESTS.get(name)
     return builtin is not None and trait in builtin.traits
 
 
@@ -401,4 +418,6 @@ def std_name(builtin: Builtin) -> str:
         return "round_places"
     if builtin is FURTHER_FORMS.get(builtin.name):
         return _FURTHER_FUNCTIONS[builtin.name]
+    if builtin is MAP_LITERAL:
+        return "map"
     return "with_" if builtin.name == "with" else builtin.name

@@ -36,8 +36,8 @@ def is_literal(default: n.Node, program: Program) -> bool:
 
     def is_plain(node: n.Node) -> bool:
         match node:
-            case n.Call("map", args):
-                return len(args) % 2 == 0 and all(isinstance(key, n.Str) for key in args[::2])
+            case n.MapLit(entries=entries):
+                return all(isinstance(key, n.Str) for key, _ in entries)
             case n.Call("decimal", (n.Int() | n.Float() | n.Str(),)):
                 return True
             case n.Name(name):

@@ -24,7 +24,7 @@ from somart.core.values.scalars import FORMATS
 from .. import nodes as n
 from ..ast_walk import children, rewrite, walk
 from ..base import limits
-from ..catalogue.builtins import BUILTINS, Builtin, further_form, std_name
+from ..catalogue.builtins import Builtin, builtin_named, further_form, std_name
 from ..constant_types import ConstantTypes, NotConstant
 from ..program import Program
 from ..syntax.shorthands import spread_binding
@@ -58,7 +58,7 @@ def _is_type_free(node: n.Node, program: Program) -> bool:
     """Return whether a node needs no static types, provided that no node inside it does."""
     match node:
         case n.Call(name):
-            return name in ("map", "decimal") or name in program.variants
+            return isinstance(node, n.MapLit) or name == "decimal" or name in program.variants
         case n.Unary(op) | n.Binary(op):
             return op in ("+", "-", "*")
     return isinstance(node, n.Literal | n.Unit | n.Hole | n.ListLit | n.Name | n.Record)
@@ -189,7 +189,7 @@ class _Evaluator:
     def _call(self, call: n.Call) -> Value:
         name, args = call.name, call.args
         match name, args:  # `check` should not load the library for a literal
-            case "map", _ if len(args) % 2 == 0 and all(type(key) is n.Str for key in args[::2]):
+            case _ if isinstance(call, n.MapLit) and all(type(key) is n.Str for key in args[::2]):
                 return dict(zip(self._values(args[::2]), self._values(args[1::2]), strict=True))
             case "decimal", (n.Int(number),):
                 return Decimal(number)
@@ -212,12 +212,13 @@ class _Evaluator:
             return self._types.call(call, std_name(builtin), values)
         from somart.core import std
 
-        return getattr(std, name)(*values)
+        return getattr(std, std_name(builtin))(*values)
 
     def _builtin(self, call: n.Call) -> Builtin:
         if problem := constant_problem(call, self._program):
             raise NotConstant(f"it {problem}")
-        builtin, name = BUILTINS[call.name], call.name
+        builtin, name = builtin_named(call.name), call.name
+        assert builtin is not None
         if not builtin.runs_in_compiler:
             raise NotConstant(f"`{name}` runs only in a handler")
         if len(call.args) < max(builtin.min_args, 2 if name == "range" else 0):

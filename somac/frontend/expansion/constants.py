@@ -8,7 +8,7 @@ from dataclasses import replace
 from .. import nodes as n
 from ..ast_walk import bound_names, rewrite, walk
 from ..base import limits
-from ..catalogue.builtins import BUILTINS
+from ..catalogue.builtins import builtin_named
 from ..diagnostics import Diagnostic, Severity
 from ..program import Program, sections
 from ..syntax.pipes import pipe_as_call
@@ -180,7 +180,7 @@ def constant_problem(node: n.Node, program: Program) -> str | None:
         return None
     if isinstance(node, n.Name):
         return f"uses '{node.name}', which is not a constant"
-    builtin = BUILTINS.get(node.name)
+    builtin = builtin_named(node.name)
     if builtin is None or builtin.effects:
         return f"calls '{node.name}', which is not a pure builtin"
     if node.spelling in program.handlers and not hides_handlers(program, node.spelling):

@@ -52,7 +52,7 @@ def _origins(program: Program, owner: n.Handler, value: n.Node, seen: set[int]) 
                     yield from _origins(program, owner, node.value, seen)
         case n.Return(result) | n.ExprStmt(result) | n.Block((*_, result)):
             yield from _origins(program, owner, result, seen)
-        case n.Call("with" | "merge", (base, *_)):
+        case n.Update(base=base) | n.Merge((base, _)):
             yield from _origins(program, owner, base, seen)
         case n.Call(name):
             for _, handler in program.handlers.get(name.rpartition(".")[2], ()):
@@ -65,10 +65,10 @@ def _is_request(program: Program, origin: n.Node, rival: n.TypeRef) -> bool:
     match origin:
         case n.TypeRef(name):
             return name == REQUEST or (name == "Map" and not takes_map)
-        case n.Call("map", (n.Str(), *_) | () as entries):
+        case n.MapLit(entries=entries):
             record = program.records.get(rival.name)
             if record and any(field.name == "user" for field in record.fields):
                 return False
-            keys = [key.value for key in entries[::2] if isinstance(key, n.Str)]
+            keys = [key.value for key, _ in entries if isinstance(key, n.Str)]
             return "user" in keys or not takes_map
     return False

@@ -46,10 +46,10 @@ def with_typed_literals(
         case n.Record(name, fields) if name in program.records:
             owner = n.TypeRef(name)
             return replace(node, fields=tuple((key, entry(key, x, owner)) for key, x in fields))
-        case n.Call("map", args) if len(args) % 2 == 0:
+        case n.MapLit(entries=entries):
             pairs = (
                 (key, entry(key.value if isinstance(key, n.Str) else "", value, declared))
-                for key, value in zip(args[::2], args[1::2], strict=True)
+                for key, value in entries
             )
             return replace(node, args=tuple(part for pair in pairs for part in pair))
     return change(node, declared)

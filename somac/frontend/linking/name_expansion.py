@@ -258,6 +258,8 @@ class _CellRewriter:
                 node = replace(node, statements=tuple(shorthands.without_patterns(statements)))
             case n.Field() | n.Method():
                 return shorthands.optional_chain(node)
+            case n.Require(n.Bool(False) as never, otherwise, refusal):
+                return n.Fail(never, otherwise, refusal, span=node.span)
             case n.ListLit():
                 return shorthands.list_with_spread(node)
             case n.Record(name, fields) if n.SHARED in dict(fields):
@@ -277,8 +279,7 @@ class _CellRewriter:
         name, args, piped = call.name, list(call.args), call.span in self.piped
         second, handler = 1 - piped, self._handler(call.spelling)
         if name in HIGHER_ORDER and len(args) + piped == 2 + (name == "reduce"):
-            if piped or not isinstance(args[0], n.Str):
-                args[-1] = self._function(args[-1], 1 + (name == "reduce"))
+            args[-1] = self._function(args[-1], 1 + (name == "reduce"))
         elif handler is not None:
             for at, param in enumerate(handler.params[piped:][: len(args)]):
                 is_data = param.type.name in _VALUE_TYPES or param.type.name in self.program.records

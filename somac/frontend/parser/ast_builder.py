@@ -14,7 +14,8 @@ from ..base import limits
 from ..catalogue.operators import PRECEDENCE
 from ..source import Source, Span
 from ..syntax.lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
-from ..syntax.shorthands import lambda_of, map_literal, type_value, whole_name
+from ..syntax.records import as_record_operation, map_literal
+from ..syntax.shorthands import lambda_of, type_value, whole_name
 from . import braces, workflows
 from .expected_tokens import STATEMENT, expectation
 from .grammar import plain_transition_pattern
@@ -1013,7 +1014,8 @@ class AstBuilder:
     def visit_call(self, tree: ParseTree) -> n.Name | n.Call:
         name, *arguments = tree.kids
         if arguments:
-            return n.Call(word(name), self.build(arguments[0]), span=self.span(tree))
+            call = n.Call(word(name), self.build(arguments[0]), span=self.span(tree))
+            return as_record_operation(call)
         return n.Name(word(name), span=self.span(tree))
 
     visit_call_or_name = visit_variant = visit_call
@@ -1049,7 +1051,6 @@ class AstBuilder:
         return value
 
     def visit_map_literal(self, tree: ParseTree) -> n.Expr:
-        """Build the builtin calls that a record literal stands for (see `Call.sugar`)."""
         entries: list[tuple[n.Str | None, n.Expr]] = []
         seen: set[str] = set()
         for entry in tree.kids:

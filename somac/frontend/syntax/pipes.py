@@ -10,14 +10,18 @@ from __future__ import annotations
 from dataclasses import replace
 
 from .. import nodes as n
+from .records import as_record_operation
 
 
 def pipe_as_call(node: n.Node) -> n.Node:
     """Return the call that `node` makes if it is a pipe into a function, or else `node`."""
     match node:
         case n.Pipe(value, n.Call(piped=False) as stage):
+            if isinstance(stage, n.RecordBuilder | n.Merge):  # the value shifts its arguments
+                stage = n.Call(stage.spelling, stage.args, span=stage.span)
             args = (value, *stage.args)
-            return replace(stage, args=args, piped=True, stage=stage.span, span=node.span)
+            call = replace(stage, args=args, piped=True, stage=stage.span, span=node.span)
+            return as_record_operation(call)
         case n.Pipe(value, n.Name(name) as stage):
             return n.Call(name, (value,), piped=True, bare=True, stage=stage.span, span=node.span)
     return node

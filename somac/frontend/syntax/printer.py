@@ -191,16 +191,15 @@ class ExpressionPrinter:
 
     def _entries(self, call: n.Call) -> list[str]:
         """Print the entries of a record literal."""
-        if call.name == "merge":
+        if not isinstance(call, n.RecordBuilder):
             return [
                 text
                 for part in call.args
                 if isinstance(part, n.Call)
                 for text in self._entries(part)
             ]
-        first = int(call.name == "with")
-        texts = [f"...{self.expr(spread)}" for spread in call.args[:first]]
-        for key, value in zip(call.args[first::2], call.args[first + 1 :: 2], strict=True):
+        texts = [f"...{self.expr(call.base)}"] if call.base else []
+        for key, value in call.entries:
             plain = isinstance(key, n.Str) and not key.triple and is_name(key.value)
             name, text = self.expr(key).strip('"') if plain else self.expr(key), self.expr(value)
             short = key.span == value.span and text == name and len(call.args) > 2

@@ -15,6 +15,7 @@ from ..ast_walk import walk
 from ..catalogue.slot_operations import HIDDEN_FIELDS
 from ..source import Span
 from .printer import type_text
+from .records import as_record_operation, map_literal
 
 _VALUE = "the value"
 
@@ -58,22 +59,7 @@ def _item(whole: str, index: int, count: int, span: Span) -> n.Method:
 def function_value(name: str, count: int, span: Span) -> n.Lambda:
     """Return a lambda that passes `count` arguments to the function `name`."""
     params = tuple(n.Name(f"argument {at + 1}", span=span) for at in range(count))
-    return lambda_of(params, n.Call(name, params, span=span), span, span)
-
-
-def map_literal(entries: Sequence[tuple[n.Str | None, n.Expr]], span: Span) -> n.Call:
-    """Return the calls that a record literal stands for. A spread has no key."""
-    parts: list[tuple[str, list[n.Expr]]] = []
-    for key, value in entries:
-        if key is None:
-            parts.append(("with", [value]))
-        else:
-            parts = parts or [("map", [])]
-            parts[-1][1].extend((key, value))
-    result, *more = (n.Call(f, tuple(args), span=span) for f, args in parts or [("map", [])])
-    for part in more:
-        result = n.Call("merge", (result, part), span=span)
-    return result
+    return lambda_of(params, as_record_operation(n.Call(name, params, span=span)), span, span)
 
 
 def list_with_spread(node: n.Node) -> n.Node:
@@ -180,7 +166,7 @@ def _parts(pattern: n.Pattern, whole: str) -> Iterator[tuple[n.Pattern, n.Expr]]
 def _rest(whole: str, count: int, span: Span) -> n.Match:
     """Return the items after the first `count`, without `drop`, which a handler may shadow."""
     skipped = tuple(n.Wildcard(span=span) for _ in range(count))
-    failure = n.Require(n.Bool(False, span=span), "the pattern needs a List", span=span)
+    failure = n.Fail(n.Bool(False, span=span), "the pattern needs a List", span=span)
     return _match(
         n.Name(whole, span=span),
         span,
@@ -223,12 +209,12 @@ def optional_chain(node: n.Node) -> n.Node:
 
 
 def with_failures(node: n.Node) -> n.Node:
-    """Expand `fail` to `require`, in the plainest form that its context allows."""
+    """Expand `fail(…)` to a statement, in the plainest form that its context allows."""
     span = node.span
     match node:
         case n.Call("fail", (n.Int(status), value)):
             refusal = n.Refusal(status, value, span=span)
-            always = n.Require(n.Bool(False, span=span), "", refusal, span=span)
+            always = n.Fail(n.Bool(False, span=span), "", refusal, span=span)
             return _match(n.Unit(span=span), span, (n.Wildcard(), _block(span, always)))
         case n.ExprStmt(value) if failure := _failure(value):
             return failure
@@ -243,9 +229,9 @@ def with_failures(node: n.Node) -> n.Node:
     return node
 
 
-def _failure(node: n.Node) -> n.Require | None:
+def _failure(node: n.Node) -> n.Fail | None:
     match node:
-        case n.Match(_, (n.Arm(body=n.Block((n.Require() as failure,))),), sugar=True):
+        case n.Match(_, (n.Arm(body=n.Block((n.Fail() as failure,))),), sugar=True):
             return failure
     return None
 
@@ -253,7 +239,7 @@ def _failure(node: n.Node) -> n.Require | None:
 def _unless_present(name: str, failure: n.Require) -> n.Require:
     at = Span(failure.span.source, failure.span.start, failure.span.start)
     test = n.Binary("!=", n.Name(name, span=at), n.Unit(span=at), span=failure.span)
-    return replace(failure, constraint=test)
+    return n.Require(test, failure.otherwise, failure.refusal, span=failure.span)
 
 
 def _let_and_require(statement: n.Stmt) -> tuple[n.Stmt, ...]:

@@ -123,7 +123,7 @@ class _Execution(Execution):
     def fail(self, condition: Term = TRUE) -> None:
         kinds = [type(evaluation.node) for evaluation in self.evaluations]
         # A loop passes on the failures of its body.
-        is_check = bool(kinds) and kinds[-1] in (n.Require, n.Ensure, n.For)
+        is_check = bool(kinds) and kinds[-1] in (n.Require, n.Fail, n.Ensure, n.For)
         is_in_query = len(self.bound) > kinds.count(n.For)
         is_caught = self.is_in_policy or is_in_query or n.Try in kinds
         super().fail(t.and_(condition, TRUE if is_check or is_caught else t.not_(_REVEALS_ANY)))

@@ -57,7 +57,8 @@ class Builtins:
             return self._of_cell(builtin, args, written, node)
         if builtin.convention == "run":  # only `FallibleInterpreter` needs more
             return self._run.unknown(builtin.result_types or v.ANY)
-        if name == "map" and not (args[1:] and args[0].may_be(LIST) and args[1].may_be(v.OTHER)):
+        may_apply = args[1:] and args[0].may_be(LIST) and args[1].may_be(v.OTHER)
+        if isinstance(node, n.MapLit) or (name == "map" and not may_apply):
             return self._with(v.of_map({}, t.ZERO), args, node)
         if name == "map" and args[0].may_be(*(kind for kind in v.ANY if kind != LIST)):
             return self._map_or_entry(args, node)

@@ -562,7 +562,7 @@ def _text(node: n.Node, name: str, args: list[Flow]) -> str:
 def _withholds(node: n.Node) -> bool:
     """Return whether a statement returns an empty result, instead of the data that follows."""
     match node:
-        case n.Return(None | n.Unit() | n.ListLit(()) | n.Str("") | n.Call("map", ())):
+        case n.Return(None | n.Unit() | n.ListLit(()) | n.Str("") | n.MapLit(())):
             return True
     return False
 

@@ -35,10 +35,18 @@ def listed_keys(args: Iterable[n.Expr]) -> list[n.Expr]:
     return keys
 
 
-def options(args: tuple[n.Node, ...]) -> dict[str, n.Node]:
-    """Return the entries with literal keys of a final `map("key", value, …)` argument."""
-    last = args[-1] if args else None
-    if not isinstance(last, n.Call) or last.name != "map" or last.piped:
-        return {}
-    pairs = zip(last.args[::2], last.args[1::2], strict=False)
-    return {key: value for k, value in pairs if (key := literal_string(k)) is not None}
+def written_entries(node: n.Node) -> list[tuple[str | None, n.Expr]]:
+    """Return the entries that a literal or an update writes. A computed key has no name."""
+    if isinstance(node, n.RecordBuilder):
+        return [(literal_string(key), value) for key, value in node.entries]
+    return list(node.fields) if isinstance(node, n.Record) else []
+
+
+def written_fields(node: n.Node) -> dict[str, n.Expr]:
+    """Return the values that a literal or an update gives to fields by their names."""
+    return {name: value for name, value in written_entries(node) if name is not None}
+
+
+def options(args: tuple[n.Node, ...]) -> dict[str, n.Expr]:
+    """Return the entries with literal keys of a final `{ key: value }` argument."""
+    return written_fields(args[-1]) if args and isinstance(args[-1], n.MapLit) else {}

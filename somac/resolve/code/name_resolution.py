@@ -24,6 +24,7 @@ from ...frontend.catalogue.builtins import (
     RUN_OPERATIONS,
     SETTING,
     Builtin,
+    builtin_named,
     further_form,
 )
 from ...frontend.expansion.builtin_names import yields_to_handlers
@@ -270,7 +271,7 @@ class Resolution:
             return BACKFILL_SLOT
         if name in RUN_OPERATIONS:
             return RUN_OPERATIONS[name]
-        builtin = BUILTINS.get(name)
+        builtin = builtin_named(name)
         if builtin is None or len(args) < builtin.min_args:
             return None
         if builtin.lambda_only and not any(isinstance(arg, n.Lambda) for arg in args):
@@ -303,7 +304,7 @@ class Resolution:
         if name == "append" and (piped or self.handler(body.cell, name) is not None):
             return None
         sets_one = len(args) == 3 or (len(args) > 3 and piped)  # a piped `with` ignores the others
-        if name in ("push", "list", "append") or (name == "with" and sets_one):
+        if name in ("push", "list", "append") or (isinstance(node.value, n.Update) and sets_one):
             return name, args[1:]
         return None
 

@@ -14,7 +14,7 @@ from ...frontend.ast_walk import bound_names, walk
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.program import Program
 from ..code.bodies import Body
-from ..code.call_syntax import literal_string
+from ..code.call_syntax import written_entries, written_fields
 from ..code.callgraph import call_graph
 from ..code.effects import effects_of
 
@@ -120,13 +120,13 @@ class _FreshKeys:
             return self._call(edge.callee, args) if shares_transaction else _NO
         if args and call.name in _CONVERSIONS:
             return args[0] & _YES
-        if args and call.name == "merge":  # a spread may replace the fields before it
+        if isinstance(call, n.Merge):  # a spread may replace the fields before it
             return args[-1] | (args[0] if self._lacks(body, call.args[1:], args[0]) else _NO)
-        if not args or call.name not in ("map", "with"):
+        if not isinstance(call, n.RecordBuilder):
             return _NO
-        found, first = (args[0], 1) if call.name == "with" else (_NO, 0)
-        for key, value in zip(call.args[first::2], args[first + 1 :: 2], strict=False):
-            if not (name := literal_string(key)):
+        found, values = (args[0], args[2::2]) if call.base else (_NO, args[1::2])
+        for (name, _), value in zip(written_entries(call), values, strict=True):
+            if not name:
                 return _NO
             found = found | {name} if "" in value else found - {name}
         return found
@@ -134,8 +134,8 @@ class _FreshKeys:
     def _lacks(self, body: Body, spread: Sequence[n.Node], fields: Fresh) -> bool:
         """Return whether `spread` is a parameter whose record type has none of some fields."""
         source = spread[0] if len(spread) == 1 else None
-        while isinstance(source, n.Call) and source.name == "with" and source.sugar:
-            source = None if fields & {*map(literal_string, source.args[1::2])} else source.args[0]
+        while isinstance(source, n.Update):
+            source = None if fields & written_fields(source).keys() else source.base
         params = body.handler.params if body.handler else ()
         types = [one.type.name for one in params if n.Name(one.name) == source and one.type]
         records = filter(None, map(self._graph.program.records.get, types))

@@ -18,7 +18,7 @@ from ...frontend.declarations.backfills import slot_operation
 from ...frontend.program import Program, per_program, sections
 from ..annotations.routes import START_HOOKS
 from ..code.bodies import Body
-from ..code.call_syntax import literal_string
+from ..code.call_syntax import written_fields
 from ..code.callgraph import call_graph
 from ..code.effects import effects_of
 from ..code.name_resolution import FoundSlot
@@ -149,18 +149,16 @@ class _IdFlow:
                 return self._parts(body, inner)
             case n.Field(record, name) if name in self._parts(body, record):
                 return {ITSELF}
-            case n.Binary("??", left, right) | n.Call("merge", (left, right)):
+            case n.Binary("??", left, right) | n.Merge((left, right)):
                 return self._parts(body, left) | self._parts(body, right)
             case n.ListLit(items):
                 return self._id_fields(body, [(str(at), item) for at, item in enumerate(items)])
             case n.Record(_, fields):
                 return self._id_fields(body, fields)
-            case n.Call("map" | "with" as name, args) if args:  # a record literal
-                spread, entries = (args[:1], args[1:]) if name == "with" else ((), args)
-                given = dict(zip(map(literal_string, entries[::2]), entries[1::2], strict=False))
-                inherited = {part for record in spread for part in self._parts(body, record)}
-                own = self._id_fields(body, [(key, given[key]) for key in given if key])
-                return own | (inherited - given.keys())
+            case n.RecordBuilder(base=base):
+                given = written_fields(value)
+                inherited = self._parts(body, base) - given.keys() if base else set()
+                return self._id_fields(body, list(given.items())) | inherited
         results = (id(edge.callee.root) for edge in self._graph.edges_at(body, value))
         return {part for root in results for part in self._id_parts[root, _RESULT]}
 

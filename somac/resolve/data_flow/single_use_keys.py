@@ -74,7 +74,7 @@ class _Origins:
             return bool(results) and all(
                 self._is_stored_row(edge.callee, result, slot, depth + 1) for result in results
             )
-        is_copy = bool(value.args) and value.name in ("merge", "with")
+        is_copy = isinstance(value, n.Update | n.Merge)
         return is_copy and self._is_stored_row(body, value.args[0], slot, depth + 1)
 
     def _results(self, body: Body) -> list[n.Node]:

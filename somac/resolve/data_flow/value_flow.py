@@ -91,9 +91,7 @@ class ValueFlow:
             return [variable_of(body, call.name), *args]
         if isinstance(target, BuiltinCall) and has_trait(call.name, "one-way"):
             return ()
-        if call.name == "fail":
-            self._link(args, error_of(body))
-        if call.name in ("map", "with"):  # which a Map literal consists of
+        if isinstance(call, n.RecordBuilder):
             pairs = zip(call.args, args[1:], strict=False)
             self._headers.update(x for key, x in pairs if literal_string(key) == "headers")
         given = [arg for arg in args if arg not in self._headers]  # which no `on_event` sees

@@ -11,7 +11,7 @@ from ...frontend.ast_walk import bound_names, walk
 from ...frontend.declarations.migrations import steps_of
 from ...frontend.program import Program, slots_of
 from ..code.bodies import handler_body
-from ..code.call_syntax import literal_string
+from ..code.call_syntax import literal_string, written_entries
 from ..code.name_resolution import resolve
 
 Path = tuple[str, ...]
@@ -52,21 +52,14 @@ def copied_fields(program: Program, cell: n.Cell, handler: n.Handler) -> Copies:
             return {} if origin is None else {(): origin}
         if isinstance(node, n.Record) and node.name in program.records:
             return written(list(node.fields), {})
-        if not (isinstance(node, n.Call) and resolution.builtin(body, node)):
-            return {}
-        name, args = node.name, node.args
-        if name == "with" and args:
-            return written(_pairs(args[1:]), copied(args[0]))
-        if name == "without" and args:
-            return written([(literal_string(key), key) for key in args[1:]], copied(args[0]))
-        return written(_pairs(args), {}) if name == "map" else {}
+        if isinstance(node, n.RecordBuilder):
+            return written(written_entries(node), copied(node.base) if node.base else {})
+        match node:
+            case n.Call("without", (base, *keys)) if resolution.builtin(body, node):
+                return written([(literal_string(key), key) for key in keys], copied(base))
+        return {}
 
     return by_field(copied(statements[-1].value))
-
-
-def _pairs(args: tuple[n.Expr, ...]) -> list[tuple[str | None, n.Expr]]:
-    keys = [literal_string(key) for key in args[::2]]
-    return list(zip(keys, args[1::2], strict=True)) if len(args) % 2 == 0 else [(None, args[0])]
 
 
 def irreversible_slots(program: Program, cell: n.Cell, migration: n.Migration) -> list[str]:

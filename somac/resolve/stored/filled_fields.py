@@ -15,7 +15,7 @@ from ...frontend.ast_walk import walk
 from ...frontend.declarations.backfills import WRITES, slot_operation
 from ...frontend.program import Program, stored_name
 from ..code.bodies import Body
-from ..code.call_syntax import literal_string
+from ..code.call_syntax import written_entries
 from ..code.callgraph import call_graph
 from .backfills import backfill_bodies
 
@@ -60,14 +60,11 @@ def _changed_fields(
     seen.add(id(row))
     inputs: list[n.Node] = []
     match row:
-        case n.Call("with", (base, *entries)):
-            yield from map(literal_string, entries[::2])
+        case n.Update(base=base):
+            yield from (name for name, _ in written_entries(row))
             inputs = [base]
-        case n.Call("map", pairs):
-            written = zip(map(literal_string, pairs[::2]), pairs[1::2], strict=False)
-            yield from (name for name, value in written if not _copies(value, name))
-        case n.Record(_, fields):
-            yield from (name for name, value in fields if not _copies(value, name))
+        case n.MapLit() | n.Record():
+            yield from (name for name, value in written_entries(row) if not _copies(value, name))
         case n.Name(variable):
             bindings = (node for node in walk(body.root) if isinstance(node, n.Let | n.Assign))
             inputs = [binding.value for binding in bindings if binding.name == variable]
@@ -96,7 +93,7 @@ def _fields_computed_with(body: Body, row_type: str) -> Iterator[str]:
     harmless: set[int] = set()
     for node in walk(body.root):  # a parent comes before its operands
         match node:
-            case n.Call("with" | "map", args):
+            case n.RecordBuilder(args=args):
                 harmless.update(map(id, args))
             case n.Record(_, fields):
                 harmless.update(id(value) for _, value in fields)

@@ -117,6 +117,8 @@ class NormalForm:
             case n.TypeRef():
                 is_declared = node.name in self._program.records or node.name in self._program.sums
                 return "" if is_declared else node.name, self._of(node.args)
+            case n.Fail():  # Stored digests name it as they name any `require`.
+                return "Require", self._members(node)
             case n.Node():
                 is_operand = isinstance(node, n.If) and node.is_operand
                 return "IfExpr" if is_operand else type(node).__name__, self._members(node)
@@ -144,8 +146,8 @@ class NormalForm:
         if isinstance(target, LocalCall) or name in self._program.variants:
             return "value", self._name(name), self._of(args)
         found = [self._of(one) for one in args]
-        if name in ("map", "with"):
-            for at in range(name == "with", len(args), 2):
+        if isinstance(node, n.RecordBuilder):
+            for at in range(1 if node.base else 0, len(args), 2):
                 if (key := literal_string(args[at])) is not None:
                     found[at] = self._key(key)
         return node.spelling, found

@@ -15,7 +15,6 @@ from ..code.bodies import Body
 from ..code.effects import ProgramEffects, effects_of
 
 _DOWNLOADS = ("send_file", *ROW_STREAMS)
-_ADD_HEADERS = ("with", "merge")
 
 
 @per_program
@@ -47,7 +46,7 @@ def _result(body: Body) -> n.Node | None:
 def _is_download(effects: ProgramEffects, body: Body, node: n.Node | None) -> bool:
     if not (isinstance(node, n.Call) and effects.resolution.builtin(body, node)):
         return False
-    if node.name in _ADD_HEADERS:
+    if isinstance(node, n.Update | n.Merge):  # it may add headers
         return any(_is_download(effects, body, argument) for argument in node.args)
     return node.name in _DOWNLOADS
 
@@ -80,5 +79,4 @@ def _may_reject(effects: ProgramEffects, body: Body, code: n.Node) -> bool:
 
 
 def _is_rejection(node: n.Node) -> bool:
-    is_failure = isinstance(node, n.Call) and node.name == "fail"
-    return is_failure or isinstance(node, n.Require | n.Ensure | n.Propagate)
+    return isinstance(node, n.Require | n.Ensure | n.Propagate)

@@ -77,11 +77,7 @@ def _is_runtime_wording(program: Program, text: str) -> bool:
     if not _RUNTIME_WORDING.search(text):
         return False
     nodes = (node for body in call_graph(program).bodies for node in resolve(program).nodes(body))
-    rejections = (
-        node
-        for node in nodes
-        if isinstance(node, n.Require) or (isinstance(node, n.Call) and node.name == "fail")
-    )
+    rejections = (node for node in nodes if isinstance(node, n.Require))
     return not any(text in rejection.span.text for rejection in rejections)
 
 

@@ -23,7 +23,7 @@ def nodes_with_rules(nodes: Iterable[n.Node]) -> list[n.Node]:
         node
         for node in nodes
         if type(node) in (n.If, n.Match, n.ListLit, n.Method, n.Propagate)
-        or (type(node) is n.Call and node.name in _BUILTINS)
+        or (isinstance(node, n.Call) and node.name in _BUILTINS)
         or (type(node) is n.Field and node.name == "values")
         or (type(node) is n.Binary and node.op == "??")
     ]
@@ -190,7 +190,8 @@ def _list(call: Call) -> Type | None:
 
 _BUILTINS: dict[str, Callable[[Call], Type | None]] = {
     "with": _with,
-    "map": lambda call: _large_record(call) or _map(call),
+    n.MAP_LITERAL: lambda call: _large_record(call) or _map(call),
+    "map": _map,
     "merge": _merge,
     "without": lambda call: t.map_of(_values(call.context, [call.type(0)])),
     "pluck": lambda call: t.list_of(_any_field(call.context, call.item) or t.ANY),

@@ -90,7 +90,7 @@ class CompiledUses:
                 return [user]
             case n.ExprStmt() | n.Arm() | n.ListLit() | n.Record() | n.Binary("??"):
                 return [user]
-            case n.Call("map") if user.sugar:
+            case n.MapLit(sugar=True):
                 return [user]
             case n.Let() | n.Assign(op="=" | "+=" | "-=") if number:
                 var = compiled.scopes.var(user)

@@ -389,7 +389,7 @@ class Search:
                 exact = exact_type(context, node)
                 if exact is not None and t.fingerprint(exact) != t.fingerprint(kind):
                     return True
-                may_accumulate |= exact is not None and type(node) is n.Call
+                may_accumulate |= exact is not None and isinstance(node, n.Call)
         # An accumulator's type is already lost when its last pass types the operands.
         return may_accumulate and any(map(_is_loop, nodes))
 

@@ -18,7 +18,7 @@ from ..model import Type
 from .exact_rules import owned_fields
 
 _COMBINING = (n.If, n.Match, n.ListLit, n.Call)
-_UPDATES = ("map", "with", "without", "merge")
+_UPDATES = (n.MAP_LITERAL, "map", "with", "without", "merge")
 _JOINS = ("inner_join", "left_join", "join")
 _BUILTINS = frozenset({*_UPDATES, *_JOINS, "push", "concat"})
 
@@ -34,7 +34,7 @@ def mixes_types(context: BodyContext, types: Mapping[int, Type]) -> bool:
             assigned.add(node.name)
         elif type(node) is n.Assign and t.has_untyped_part(types.get(id(node.value), t.NEVER)):
             untyped.add(node.name)
-        elif type(node) in _COMBINING or (type(node) is n.Binary and node.op in ("??", "+")):
+        elif isinstance(node, _COMBINING) or (type(node) is n.Binary and node.op in ("??", "+")):
             kind = types.get(id(node), t.NEVER)
             may_mix = kind.kind not in t.SCALARS and t.has_untyped_part(kind)
             if may_mix and typed_part(context, types, node) is not kind:
@@ -53,7 +53,7 @@ def typed_part(context: BodyContext, types: Mapping[int, Type], node: n.Node) ->
     """Return the type that a node would have without its untyped operands and computed keys."""
     kind, known = types[id(node)], t.NEVER
     is_untyped = kind.kind in ("Any", "List") and kind.element.kind == "Any"
-    if type(node) is n.Call and node.name in _BUILTINS and node.args[1:]:
+    if isinstance(node, n.Call) and node.name in _BUILTINS and node.args[1:]:
         is_vague = is_untyped or "Map" in (kind.kind, kind.element.kind)
         if is_vague and not kind.key and context.resolution.builtin(context.body, node):
             known = _builtin_result(context, node, [types.get(id(x), t.ANY) for x in node.args])
@@ -79,7 +79,7 @@ def _builtin_result(context: BodyContext, call: n.Call, given: list[Type]) -> Ty
     if call.name == "without":
         removed = list(map(literal_string, listed_keys(call.args[1:])))
         return t.shape({name: kind for name, kind in fields.items() if name not in removed})
-    start = 1 if call.name == "with" else 0
+    start = 1 if isinstance(call, n.Update) else 0
     entries = zip(names[start::2], given[start + 1 :: 2], strict=False)
     return t.shape(fields | {name: kind for name, kind in entries if name is not None})
 

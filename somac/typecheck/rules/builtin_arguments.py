@@ -164,7 +164,7 @@ def _needs_value(parameter: Parameter) -> bool:
 
 def _label(builtin: Builtin, position: int, argument: n.Expr) -> str:
     is_spread = argument.span.source.text.endswith("...", 0, argument.span.start)
-    if is_spread and builtin.name == "with":
+    if is_spread:
         return "the value after `...`"
     return f"argument {position + 1} of `{builtin.name}`"
 

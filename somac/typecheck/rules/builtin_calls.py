@@ -50,7 +50,7 @@ _RESULTS: dict[str, Type] = {
     **{kind.kind: kind for kind in (t.INT, t.FLOAT, t.DECIMAL, t.STRING, t.BOOL, t.LIST, t.MAP)},
     "Unit": t.UNIT,
 }
-_SPREAD_COUNTS = {"map": 0, "with": 1, "without": 1, "merge": 2}
+_SPREAD_COUNTS = {n.MAP_LITERAL: 0, "map": 0, "with": 1, "without": 1, "merge": 2}
 """For each builtin that builds a Map, how many leading arguments supply their entries."""
 _STRINGS = t.list_of(t.STRING)
 _FIXED = {
@@ -130,9 +130,6 @@ def builtin_call(
             context.infer(argument)
         if builtin.name in ("to_string", "concat"):
             check_formatted(context, argument)
-    if builtin.name == "map" and applies and literal_string(args[0]) is not None:
-        applies = False
-        context.infer(args[1])
     if builtin.name in HIGHER_ORDER and len(args) > 1 and not applies:
         applies = call.type(-1).kind == "Lambda" and literal_string(args[0]) is None
     fits = check_arguments(context, builtin, args, applies)
@@ -223,13 +220,15 @@ def _has_data_keys(call: Call) -> bool:
 
 
 def _map(call: Call) -> Type:
-    if len(call.args) == 2 and literal_string(call.args[0]) is None:
-        kind = call.type(0).kind  # a List and a function, or one entry
-        if kind == "Lambda":
-            message = "this builds a Map with the lambda as its key, and does not call it"
-            fix = f"reorder the arguments: `map({', '.join(map(quoted, call.args[::-1]))})`"
-            call.context.trap(ARGUMENT_AS_TEXT, call.args[0], call.type(0), message, fix)
-        return t.LIST if kind == "List" else t.MAP if kind in t.SCALARS else t.ANY
+    kind = call.type(0).kind  # a List and a function, or one entry
+    if kind == "Lambda" and len(call.args) == 2:
+        message = "this builds a Map with the lambda as its key, and does not call it"
+        fix = f"reorder the arguments: `map({', '.join(map(quoted, call.args[::-1]))})`"
+        call.context.trap(ARGUMENT_AS_TEXT, call.args[0], call.type(0), message, fix)
+    return t.LIST if kind == "List" else t.MAP if kind in t.SCALARS else t.ANY
+
+
+def _map_literal(call: Call) -> Type:
     fields = _entries(call, 0)
     return t.MAP if fields is None else t.shape(fields, call.node.site)
 
@@ -323,6 +322,10 @@ def _merge(call: Call) -> Type:
     return t.join_all(_updated(call, one, {**added, **merged}) for one in base.options)
 
 
+def _keeps_other_fields(call: n.Call) -> bool:
+    return isinstance(call, n.Update) or call.name == "without"
+
+
 def _check_erasure(call: Call) -> None:
     """Report input that is spread over a record although its omitted fields have been filled in."""
     context, update = call.context, call.type(1)
@@ -336,7 +339,7 @@ def _check_erasure(call: Call) -> None:
     ):
         return  # a PUT of a whole record is meant to replace it
     source = call.args[1]
-    while isinstance(source, n.Call) and source.name in ("with", "without") and source.args:
+    while isinstance(source, n.Call) and source.args and _keeps_other_fields(source):
         source = source.args[0]
     given = context.declarations.fields(update) or {}
     bases = [context.declarations.fields(one) for one in call.type(0).options]
@@ -711,6 +714,7 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     # Later entries refine this for the builtins that also check a key, or accept a String.
     **{name: lambda call: call.items for name, row in BUILTINS.items() if row.items is Items.SOME},
     **dict.fromkeys(DOUBLES, lambda call: double_call(call.context, call.name, call.args)),
+    n.MAP_LITERAL: _map_literal,
     "map": _map,
     "with": _with,
     "without": _without,

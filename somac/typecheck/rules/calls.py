@@ -34,7 +34,7 @@ def call(context: BodyContext, node: n.Call) -> Type:
         if has_trait(name, "sends"):
             for argument in args:
                 context.send(argument)
-        if has_trait(name, "copies-fields") or (name == "map" and found.kind == "Map"):
+        if has_trait(name, "copies-fields") or (node.spelling == "map" and found.kind == "Map"):
             context.note_lost_types(node, found, args)
         contents = args[:1] if name in ROW_STREAMS else args[:0]
         if name == "response":
@@ -106,7 +106,7 @@ def _convert_body(context: BodyContext, status: n.Expr, content: n.Expr) -> Type
 def _always_fails(callee: Body) -> bool:
     """Return whether a handler only rejects its caller, by `require false else …`."""
     first = callee.block.statements[:1]
-    return any(isinstance(one, n.Require) and one.constraint == n.Bool(False) for one in first)
+    return any(isinstance(one, n.Fail) for one in first)
 
 
 def _handler_call(

@@ -154,6 +154,6 @@ def _literal(node: n.Node) -> Any:
         case n.ListLit(items):
             values = list(map(_literal, items))
             return COMPUTED if COMPUTED in values else values
-        case n.Call("map"):
+        case n.MapLit():
             return {key: _literal(option) for key, option in options((node,)).items()} or COMPUTED
     return COMPUTED

@@ -17,8 +17,8 @@ def note_partial_reads(context: BodyContext, node: n.Node) -> None:
     """Mark the operand of `node` that may stay a patch: one that is spread, tested or chained."""
     match node:
         case (
-            n.Call("merge", (_, n.Call("with", (n.Binary("??", operand, _), *_))))
-            | n.Call("merge", (_, n.Call("with", (operand, *_))))
+            n.Merge((_, n.Update(base=n.Binary("??", operand, _))))
+            | n.Merge((_, n.Update(base=operand)))
             | n.Binary("==" | "!=", operand, n.Unit())
             | n.Match(operand, (n.Arm(body=n.Unit()), _), sugar=True)
             | n.Method(operand, "has")

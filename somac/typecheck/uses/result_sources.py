@@ -20,7 +20,7 @@ from ..model import Type, has_untyped_part, inner_types
 from ..program_types import infer
 
 _REARRANGING = builtins_marked("rearranges") | {"values", "entries"}
-_COMBINING = ("map", "list", "merge", "push", "append", "zip", "with", "without", "response")
+_COMBINING = ("map", "list", "merge", "push", "append", "zip", "without", "response")
 
 
 class _Frame(NamedTuple):
@@ -129,7 +129,7 @@ class ResultSources:
         if _keeps_items(call):
             is_range = call.args and self._types.of(call.args[0]).kind == "Bytes"
             return [] if is_range else list(call.args[:1])
-        if call.name not in _COMBINING or not call.args:
+        if not (call.args and (isinstance(call, n.RecordBuilder) or call.name in _COMBINING)):
             return []
         if isinstance(function := call.args[-1], n.Lambda):
             return [function.body]
@@ -152,6 +152,7 @@ def _keeps_items(call: n.Call) -> bool:
 
 def _reduced_operand(node: n.Node) -> n.Node | None:
     """Return the operand of which an expression may keep only some fields."""
-    if isinstance(node, n.Call) and node.args and node.name in ("merge", "with", "without"):
-        return node.args[0]
+    match node:
+        case n.Update(base=base) | n.Merge((base, _)) | n.Call("without", (base, *_)):
+            return base
     return node.target if isinstance(node, n.Field) else None
