@@ -21,6 +21,8 @@ Digests = dict[str, str | None]
 
 INSTALLED = "<installed> "
 """Marks an entry of `Digests` as the name of an installed module instead of a path."""
+PACKAGES = "<installed packages>"
+"""The entry of `Digests` that changes when any package is installed, upgraded or removed."""
 
 
 class FoundModule(NamedTuple):
@@ -39,7 +41,15 @@ def installed_inputs(names: Iterable[str]) -> Digests:
     return {key: _digest_of_input(key) for key in (INSTALLED + name for name in sorted(names))}
 
 
+def package_inputs() -> Digests:
+    """Return the entry by which `changed_paths` sees that an installer has run."""
+    return {PACKAGES: _digest_of_input(PACKAGES)}
+
+
 def _digest_of_input(key: str) -> str | None:
+    if key == PACKAGES:  # An installer adds or removes a `.dist-info` in one of these folders.
+        folders = (x for x in sys.path if x.endswith(("site-packages", "dist-packages")))
+        return str([(x, os.stat(x).st_mtime_ns) for x in folders if os.path.isdir(x)])
     if not key.startswith(INSTALLED):
         return digest_of(key)
     name = key.removeprefix(INSTALLED)

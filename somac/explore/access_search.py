@@ -99,12 +99,11 @@ class PolicyCounterexample(NamedTuple):
 class AccessResults(NamedTuple):
     """One counterexample per kind of fault, policy and handler, worst and shortest first.
 
-    `idle` are the handlers that may write, but never have. `unreached` are the protected slots
-    that a gap exposes, but of which the search has never stored a row.
+    `unreached` are the protected slots that a gap exposes, but of which the search has never stored
+    a row.
     """
 
     examples: list[PolicyCounterexample]
-    idle: list[str]
     unreached: Sequence[n.Slot] = ()
 
 
@@ -129,9 +128,8 @@ def find_faults(
         examples = [
             _confirmed(example, runtime, access) for example in search.counterexamples.values()
         ]
-    idle = sorted({entry.info.name for entry in search.idle})
     return AccessResults(
-        sorted(examples, key=_rank), idle, [slot for _, slot in search.probes.unreached()]
+        sorted(examples, key=_rank), [slot for _, slot in search.probes.unreached()]
     )
 
 
@@ -235,11 +233,6 @@ class _Search:
             if self.probes.note(test[:length]) or is_new_call or is_new_data:
                 self._never_chosen -= {entry}
                 self._traces.append(test[:length])
-
-    @property
-    def idle(self) -> set[EntryPoint]:
-        """The handlers that may write, but never have."""
-        return self._never_chosen - self._committed
 
     def _readers(self) -> Iterator[EntryPoint]:
         """Yield the public handlers that change nothing, but may leak or check rows."""

@@ -7,16 +7,18 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
+from ..frontend.declarations.foreign_keys import REFERENCES
 from ..frontend.program import Program, sections, stated_rules
 from ..frontend.source import Span
 from ..manifest import DATA_KEYS, REQUIRE_PROOF, Manifest
 from ..resolve.access.policies import policies_of
 from ..resolve.annotations.scale_settings import consistency_of
+from ..resolve.data_flow.rule_checks import CommitCheck, commit_check
 from ..resolve.data_flow.rule_reads import rule_reads
 from ..verify.data_rules import (
     as_verified,
@@ -24,12 +26,13 @@ from ..verify.data_rules import (
 )
 from ..verify.machines.waiting_states import LIVENESS
 from ..verify.results.findings import (
+    CHECKED,
     CONTINUE,
     ENFORCED,
     INCONCLUSIVE,
     PROVED,
-    TESTED,
     TIMED_OUT,
+    UNCHECKED,
     VIOLATED,
     Finding,
     Status,
@@ -48,7 +51,9 @@ Remark = tuple[str, str]
 
 _LONG_ID = re.compile(r"(?<![\w.])-?\d{20,}(?![\w.])")
 _WEAK = ("eventual", "causal")
-_BY_STATUS: dict[Status, VerdictKind] = {"pass": TESTED, "warning": INCONCLUSIVE, "fail": VIOLATED}
+_OF_GOALS: dict[Status, VerdictKind] = {"pass": PROVED, "warning": INCONCLUSIVE, "fail": VIOLATED}
+_BY_REJECTION = "holds by rejection: a transaction that would violate it is rolled back"
+_BY_REQUESTS = "only requests can reach its check"
 _ON_REQUEST = "`--thorough` or `--rule` tries to prove that no handler relies on the rejection"
 _PROVER_BUG = "the prover accepted this property, which is a bug in Soma: please report it"
 
@@ -75,19 +80,18 @@ def with_findings(
     selection: Selection,
 ) -> VerifyReport:
     """Add the verdicts on what was searched: on all of it, or else only on stuck entities."""
-    judge = _Judge(program, manifest, proofs)
+    judge = _Judge(program, manifest, proofs, selection.excused)
     if searched.timed_out and TIMED_OUT not in report.advice:
         report = replace(report, advice=(*report.advice, TIMED_OUT))
     selected = (item for item in searched.findings if _is_selected(item, selection))
     findings = [judge.decide(item) for item in selected if is_complete or item.stuck]
-    if not report.is_short:
-        findings += judge.open_rules(findings)
     if not selection.skipped_rules:  # The advice is about all rules of a cell.
         report = replace(report, advice=(*report.advice, *judge.weaker_levels(findings)))
     return with_blocked_entities(
         replace(
             report,
             findings=(*report.findings, *findings),
+            unmarked=(*report.unmarked, *judge.unmarked(findings)),
             notes=(*report.notes, *(searched.notes if is_complete else ())),
         )
     )
@@ -100,7 +104,7 @@ def with_policies(
     results, warnings, notes, _ = verdicts
     judge, findings = _Judge(program, manifest, {}), list(report.findings)
     for finding, proof in results:
-        remarks = tuple(_hints(proof.obstacle) if proof.obstacle else _proof_remarks(proof, False))
+        remarks = tuple(_hints(proof.obstacle) if proof.obstacle else _proof_remarks(proof))
         if proof.is_over_budget:
             remarks += (continuation(program, "--rule", proof.name),)
         finding = replace(finding, remarks=finding.remarks or remarks)
@@ -168,7 +172,14 @@ def _rules(program: Program) -> list[tuple[n.Cell, n.DataRule]]:
 class _Judge:
     """Combines the explorer's finding on a property with its proof and its annotations."""
 
-    def __init__(self, program: Program, manifest: Manifest, proofs: Mapping[str, Proof]) -> None:
+    def __init__(
+        self,
+        program: Program,
+        manifest: Manifest,
+        proofs: Mapping[str, Proof],
+        excused: Collection[str] = (),
+    ) -> None:
+        self._excused = excused
         self._program = program
         self._proofs = proofs
         self._rules = _rules(program)
@@ -179,7 +190,7 @@ class _Judge:
         if not found.prop:
             return found
         if found.kind == "possible":  # a witness is all that it needs
-            return replace(found, verdict=_BY_STATUS[found.status])
+            return replace(found, verdict=_OF_GOALS[found.status])
         decided = self._verdict(found, self._proofs.get(found.prop))
         levels = set(map(consistency_of, self._cells(decided)))
         weakest = next((level for level in (*_WEAK, "strong") if level in levels), None)
@@ -188,78 +199,63 @@ class _Judge:
         return self.with_requirement(replace(decided, remarks=remarks))
 
     def _verdict(self, found: TracedFinding, proof: Proof | None) -> TracedFinding:
-        plain = replace(found, verdict=_BY_STATUS[found.status], counted=True)
         if found.is_malformed:
-            return replace(plain, status="fail")
-        is_proved = proof is not None and proof.proved
-        if found.status == "fail" or found.trace:
-            return replace(plain, remarks=(("bug", _PROVER_BUG),) if is_proved else ())
+            return replace(found, status="fail", verdict=INCONCLUSIVE)
         rule = self._rule(found)
-        is_enforced = rule is not None and rule[1].enforced
-        holding = replace(plain, status="pass", location=found.declared, steps=(), extent="")
-        if proof is not None and proof.vacuous:
-            return replace(holding, status="warning", sentence=proof.vacuous, verdict=INCONCLUSIVE)
-        if proof is not None and is_proved:
+        unproved = self._without_proof(rule[1] if rule else None)
+        if found.status == "fail" or found.trace:  # With a fault or a stub, calls are a warning.
+            remarks = (("bug", _PROVER_BUG),) if proof and proof.proved else ()
+            verdict = VIOLATED if found.status == "fail" else unproved
+            return replace(found, verdict=verdict, remarks=remarks)
+        holding = replace(found, status="pass", location=found.declared, extent="")
+        if proof and proof.vacuous:
+            return replace(holding, status="warning", sentence=proof.vacuous, verdict=unproved)
+        if proof and proof.proved:
             sentence = "holds for all data and any number of calls"
-            remarks = tuple(_proof_remarks(proof, is_enforced))
-            holding = replace(holding, facts=proof.facts)
-            return replace(holding, sentence=sentence, verdict=PROVED, remarks=remarks)
-        if is_enforced:
-            sentence = "holds by rejection: a transaction that would violate it is rolled back"
-            plain = replace(holding, sentence=sentence, verdict=ENFORCED)
-            if proof is None:
-                return replace(plain, remarks=(("budget", _ON_REQUEST),))
-        if proof is None or proof.obstacle is None:
-            return plain
-        if plain.verdict == INCONCLUSIVE:
-            plain = self._at_suspect(plain, proof.obstacle)
-        remarks = tuple(_hints(proof.obstacle, is_enforced))
-        if proof.is_over_budget:
-            remarks += (continuation(self._program, "--rule", found.prop),)
-            if plain.verdict == TESTED:
-                sentence = f"the budget ended before a proof was found; it {plain.sentence}"
-                plain = replace(plain, status="warning", sentence=sentence, extent="")
-                plain = replace(plain, verdict=INCONCLUSIVE)
-        return replace(plain, remarks=remarks)
+            holding = replace(holding, facts=proof.facts, remarks=tuple(_proof_remarks(proof)))
+            return replace(holding, sentence=sentence, verdict=PROVED)
+        is_enforced = rule is not None and rule[1].enforced
+        if unproved == ENFORCED:
+            found = replace(holding, sentence=_BY_REJECTION)
+        elif is_enforced and proof is None:
+            found = replace(holding, sentence=_BY_REQUESTS, extent=_BY_REQUESTS)
+        return replace(found, verdict=unproved, remarks=tuple(self._why_open(proof, is_enforced)))
 
-    def _at_suspect(self, finding: TracedFinding, obstacle: Obstacle) -> TracedFinding:
-        """Point at the handler at which the proof fails, if the search blames something else."""
-        missed = finding.location
-        if not obstacle.handler or missed is None:
-            return finding
-        if finding.is_malformed or finding.sentence == TIMED_OUT:
-            return finding
-        handlers = (x for cell in self._program.all_cells for x in sections(cell, n.Handler))
-        for span in (handler.span for handler in handlers if handler.name == obstacle.handler):
-            if span.source.path == missed.source.path and span.start <= missed.start < span.end:
-                return finding
-        sentence = f"`{obstacle.handler}` may break it, and {finding.sentence}"
-        return replace(finding, sentence=sentence, location=obstacle.span or missed)
+    def _without_proof(self, rule: n.DataRule | None) -> VerdictKind:
+        """Return the verdict on a rule, or a property of entities, that is not decided."""
+        if rule is None:
+            return UNCHECKED
+        if REFERENCES in rule.annotations:
+            return ENFORCED
+        is_checked = commit_check(self._program, rule) in (CommitCheck.CHEAP, CommitCheck.SCAN)
+        return CHECKED if is_checked else UNCHECKED
 
-    def open_rules(self, findings: Sequence[Finding]) -> list[Finding]:
-        """Return a warning for each property that a long search leaves merely tested.
+    def _why_open(self, proof: Proof | None, is_enforced: bool) -> Iterator[Remark]:
+        """Say why a property has no proof, and how to try harder."""
+        if proof is None and is_enforced:
+            yield "budget", _ON_REQUEST
+        if proof and proof.obstacle:
+            yield from _hints(proof.obstacle, is_enforced)
+        if proof and proof.is_over_budget:
+            yield continuation(self._program, "--rule", proof.name)
 
-        A short search warns of the code that it has missed. Reaching that code decides nothing, so
-        a longer search must not make the report quieter.
-        """
-        warnings = []
-        for finding in findings:
-            proof = self._proofs.get(finding.prop)
-            if finding.verdict == TESTED and finding.status == "pass" and proof and proof.obstacle:
-                sentence = f'"{finding.prop}" has neither a proof nor a counterexample'
-                if proof.obstacle.handler:
-                    sentence += f": `{proof.obstacle.handler}` may break it"
-                location = proof.obstacle.span or finding.declared
-                warnings.append(Finding("warning", sentence, location=location, counted=False))
-        return warnings
+    def unmarked(self, findings: Sequence[Finding]) -> Iterator[str]:
+        """Yield the names of the proved rules whose proof an edit could take away unnoticed."""
+        for finding in (finding for finding in findings if finding.verdict == PROVED):
+            rule = self._rule(finding)
+            if rule and not (REFERENCES in rule[1].annotations or self._is_required(finding)):
+                yield finding.prop
 
-    def with_requirement(self, found: Finding) -> Finding:
-        """Make a property fail that lacks the proof that the user requires."""
+    def _is_required(self, found: Finding) -> bool:
         rule = self._rule(found)
         policies = (one.node for one in policies_of(self._program))
         node = rule[1] if rule else next((x for x in policies if x.span == found.declared), None)
-        is_required = self._requires_proofs or (node is not None and "proved" in node.annotations)
-        if not is_required or found.verdict == PROVED:
+        is_marked = node is not None and "proved" in node.annotations
+        return self._requires_proofs or (is_marked and found.prop not in self._excused)
+
+    def with_requirement(self, found: Finding) -> Finding:
+        """Make a property fail that lacks the proof that the user requires."""
+        if found.verdict == PROVED or not self._is_required(found):
             return found
         found = replace(found, remarks=(*found.remarks, ("proof", "required")))
         if found.verdict == VIOLATED:
@@ -289,7 +285,7 @@ class _Judge:
         if any(step.node for step in found.trace):
             fix = "; `strong` prevents this" if level in _WEAK else ""
             yield "replicas", f"does not survive {declared}: the calls run on two nodes{fix}"
-        elif found.verdict in (PROVED, ENFORCED):
+        elif found.verdict in (PROVED, ENFORCED) or found.extent == _BY_REQUESTS:
             is_free = level == "strong" and self._is_confluent(found)
             also = ", and would survive `eventual`" if is_free else ""
             yield "replicas", f"survives {declared}{also}"
@@ -318,14 +314,12 @@ class _Judge:
                 )
 
 
-def _proof_remarks(proof: Proof, is_enforced: bool) -> Iterator[Remark]:
+def _proof_remarks(proof: Proof) -> Iterator[Remark]:
     used = (*proof.lemmas, *(f'rule "{name}"' for name in proof.rules))
     if used:
         yield "lemmas", "; ".join(used)
     if proof.assumptions:
         yield "assumptions", "; ".join(proof.assumptions)
-    if is_enforced:
-        yield "enforcement", "still checked at commit, because the proof assumes valid stored data"
 
 
 def _line(span: Span | None) -> str:

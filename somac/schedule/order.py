@@ -146,7 +146,7 @@ class _Run:
     def _attempt_without_lemmas(self) -> None:
         self._rules, self._policies = self._new_rules(), self._new_policies()
         if self._rules:
-            self._rules.begin()
+            self._rules.begin(self._record.open_rules if self._record else None)
         self._progress.begin(Stage.FIRST_ATTEMPTS)
         if self._policies:
             self._policies.begin()
@@ -198,7 +198,7 @@ class _Run:
             return None
         self._rules, self._policies = self._new_rules(), policies
         if self._rules and results.plan:
-            self._rules.reuse(results.plan, results.proofs, results.searches, edit.search)
+            self._rules.reuse(results.plan, results.proofs, self._record.open_rules, edit.search)
         self._liveness.decided.update(results.machines)
         self._progress.has_reused = True
         return results

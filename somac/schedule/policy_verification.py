@@ -62,6 +62,11 @@ class StoredGroup(NamedTuple):
     proof: Proof
     reach: frozenset[str]
 
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether the group is open in a run that has used up its budget."""
+        return not (self.proof.proved or self.reach)
+
 
 StoredGroups = Mapping[str, list[StoredGroup]]
 """The groups of each entry point."""
@@ -135,9 +140,13 @@ class PolicyVerification:
 
     def _stored_groups(self, prover: AccessProver | None) -> StoredGroups:
         stored: dict[str, list[StoredGroup]] = {}
+        # Another run would hardly get further than one that has used up its budget.
+        is_over_budget = any(group.proof.is_over_budget for group in self.groups)
         for at, (checks, proof, is_comparison) in enumerate(self.groups):
             assert prover is not None
-            check, is_settled = checks[0], proof.proved or proof.is_over_budget
+            check = checks[0]
+            is_cut_off = is_over_budget and not self._is_required(self.groups[at])
+            is_settled = proof.proved or proof.is_over_budget or is_cut_off
             slot = list(self._hiding).index(id(check.read.slot))
             condition = check.condition.span if is_comparison else None
             reach = frozenset() if is_settled else prover.tables_read(at)
@@ -206,7 +215,7 @@ class PolicyVerification:
         # Calls can show that a job gets other arguments, but not that this is a fault.
         searchable = [group for group in self.groups if not group.first.is_handover]
         unproved = [x for x in searchable if self._budget.is_deep or not x.proof.proved]
-        search = AccessResults([], [])
+        search = AccessResults([])
         if unproved or gaps.has_candidates:
             checks = [check for group in unproved for check in group.checks]
             search_budget = _for_policies(self._budget, checks)

@@ -15,7 +15,8 @@ class ProofPlan(NamedTuple):
     """The names of the properties that get more or less than the usual budget.
 
     A `required` proof has no budget. A `skipped` property only serves as a lemma. A rule in
-    `tried_once` is enforced anyway, and is proved only if that needs no lemma.
+    `tried_once` is enforced, and only requests can reach its check. It needs no search, and is
+    proved only if that needs no lemma.
     """
 
     required: frozenset[str]
@@ -37,7 +38,7 @@ def proof_plan(
 ) -> ProofPlan:
     """Return the plan for the properties of a program that includes the rules of its manifest."""
     properties = prover.model.properties
-    required = required_rules(program)
+    required = required_rules(program) - selection.excused
     if budget.is_deep or manifest.verify.get(REQUIRE_PROOF) is True:
         required = frozenset(prop.name for prop in properties)
     of_tenant = tenant_rules(program)

@@ -67,10 +67,9 @@ class RuleSearch:
             return explorer.seen_states()
 
     def further_rounds(self, proved: Collection[str]) -> None:
-        """Go on for the other properties. A node guards the enforced ones, so those can wait."""
-        skipped = {*proved, *self._enforced} if self._budget.is_short else proved
+        """Go on for the properties without a proof."""
         with self._running() as explorer:
-            explorer.search_before_lemmas(self._budget, {*skipped, *self._skipped})
+            explorer.search_before_lemmas(self._budget, {*proved, *self._skipped})
 
     def last_rounds(self, known: PriorResults, unproved: Collection[str]) -> ExplorationResult:
         """Search for what is not `known`, and return all findings."""
@@ -87,7 +86,7 @@ class RuleSearch:
 
     def _candidates(self, unproved: set[str], idle: Handlers) -> Candidates:
         """Return the calls that the solver proposes for open properties and for idle handlers."""
-        names = unproved - self._enforced  # A node would reject the calls for those.
+        names = unproved - self._enforced  # It proposes requests, which may rely on those.
         if not names:
             return []
         prover = ProgramProofs(self._program, self._manifest, None)

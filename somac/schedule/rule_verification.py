@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
+from typing import NamedTuple
 
 from ..explore import ExplorationResult, SearchBudget
 from ..explore.model.findings import TracedFinding
@@ -18,7 +19,7 @@ from ..frontend.program import Program, sections
 from ..manifest import Manifest
 from ..prove.budget import WorkBudget
 from ..prove.edits.code_digests import code_digests
-from ..prove.edits.recheck import blame
+from ..prove.edits.recheck import blame, without_client
 from ..prove.goals.program_proofs import ProgramProofs
 from ..prove.memory_model.context import Context
 from ..prove.results import Proof, SeenState
@@ -33,6 +34,13 @@ from .proof_plan import ProofPlan, proof_plan
 
 Results = tuple[ExplorationResult, dict[str, Proof]]
 _ASSUMPTIONS = "the assumptions of the proofs of rules"
+
+
+class OpenRules(NamedTuple):
+    """The failed attempts and the fruitless searches of an earlier run, by the names of rules."""
+
+    failures: Mapping[str, Proof]
+    searches: Mapping[str, TracedFinding]
 
 
 def assumptions_of(program: Program, manifest: Manifest, cache: ModelCache) -> dict[str, str]:
@@ -78,44 +86,65 @@ class RuleVerification(ExitStack):
         self._options, self._progress = options, progress
         self._prover: ProgramProofs | None = None
         self._has_continued = False
+        self._earlier_failures: Mapping[str, Proof] = {}
         self._earlier_search: ExplorationResult | None = None
         self.results: dict[str, Proof] = {}
         """The results so far, and in the end with their checked hints."""
         self.searches: dict[str, TracedFinding] = {}
         """The findings on the properties that were searched to the end."""
 
-    def begin(self) -> None:
-        """Translate the program, start the search, and attempt each property without lemmas."""
+    def begin(self, earlier: OpenRules | None = None) -> None:
+        """Translate the program, start the search, and attempt each property without lemmas.
+
+        An attempt or a search that has failed `earlier` is not repeated.
+        """
         program, manifest, options = self._program, self._manifest, self._options
         prover = self._prover = ProgramProofs(program, manifest, options.cache)
         self.plan = proof_plan(prover, program, manifest, self._budget, options.selection)
-        self._start_search(self.plan.unsearched)
-        self._progress.begin(Stage.FIRST_ATTEMPTS)
         required, skipped, tried_once = self.plan
+        if earlier:
+            # An enforced rule is attempted again, because an edit may change its plan.
+            enforced = {prop.name for prop in prover.model.properties if prop.enforced}
+            failures = earlier.failures.items()
+            self._earlier_failures = {x: y for x, y in failures if x not in enforced}
+            self.searches = dict(earlier.searches)
+        self._start_search({*self.plan.unsearched, *self.searches})
+        self._progress.begin(Stage.FIRST_ATTEMPTS)
+        self.results |= self._earlier_failures
+        skipped = skipped.union(self._earlier_failures)
         prover.begin(self._note, required, options.lists_lemmas, skipped, tried_once)
 
     def reuse(
         self,
         plan: ProofPlan,
         proofs: Mapping[str, Proof],
-        searches: Mapping[str, TracedFinding],
+        earlier: OpenRules,
         whole_search: ExplorationResult | None,
     ) -> None:
         """Take the results of an earlier run, and start the search for what they lack."""
-        self.plan, self.searches, self._earlier_search = plan, dict(searches), whole_search
-        proved = (name for name, proof in proofs.items() if proof.proved)
+        self.plan, self.searches, self._earlier_search = plan, dict(earlier.searches), whole_search
         if whole_search is None:
-            self._start_search({*plan.unsearched, *proved, *searches})
-        for proof in proofs.values():
+            self._start_search({*plan.unsearched, *proofs, *earlier.searches})
+        for proof in (*proofs.values(), *earlier.failures.values()):
             self._note(proof)
 
     def reach(self) -> dict[str, frozenset[str]]:
-        """Return the tables behind each result. A failure without lemmas depends on one handler."""
+        """Return the tables behind each result.
+
+        A failure without lemmas depends on one handler. So does one in a run that has used up its
+        budget, because another run would hardly get further.
+        """
         assert self._prover is not None
         reach = {name: self._prover.tables_behind(proof) for name, proof in self.results.items()}
-        for name in self.plan.tried_once:
+        cut_off = set(self.plan.tried_once)
+        if any(proof.is_over_budget for proof in self.results.values()):
+            cut_off = reach.keys() - self.plan.required
+        for name in cut_off:
             if (obstacle := self.results[name].obstacle) and obstacle.handler:
                 reach[name] = frozenset([blame(obstacle.handler)])
+        for prop in self._prover.model.properties:
+            if prop.name in self.plan.tried_once:  # An edited job or timer may reach its check.
+                reach[prop.name] |= {without_client(table) for table in prop.tables}
         return reach
 
     def _start_search(self, skipped: Collection[str]) -> None:
@@ -154,7 +183,9 @@ class RuleVerification(ExitStack):
 
     def proofs(self, budget: WorkBudget) -> dict[str, Proof]:
         """Prove the open properties, without waiting for the end of their search."""
-        return self._prover.finish(self, budget) if self._prover else dict(self.results)
+        if self._prover is None:
+            return dict(self.results)
+        return {**self._earlier_failures, **self._prover.finish(self, budget)}
 
     def finish(self, budget: WorkBudget) -> Callable[[], Results]:
         """Prove the open properties, and return a function that waits for the end of their search.
@@ -185,8 +216,9 @@ class RuleVerification(ExitStack):
             violated = {finding.prop for finding in findings if finding.trace}
             hinted = shown
             if self._prover and not trusts_proofs:
-                hinted = with_checked_hints(
-                    self._program, self._manifest, self._options, hinted, violated
+                new = {x: y for x, y in shown.items() if x not in self._earlier_failures}
+                hinted = shown | with_checked_hints(
+                    self._program, self._manifest, self._options, new, violated
                 )
             self.results = proofs | hinted
             is_open = hinted.keys() - known.proved

@@ -1,7 +1,7 @@
 """The results of a run with what they depend on, from which the next run starts after an edit.
 
 The proofs are reused together or not at all: a run that cannot confirm one of them starts anew, and
-still has the solver's replies. The search for each rule is reused on its own.
+still has the solver's replies. A rule's failed attempt and its search are each reused on their own.
 """
 
 from __future__ import annotations
@@ -13,7 +13,6 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..explore import ExplorationResult
-from ..explore.model.findings import TracedFinding
 from ..explore.model.slicing import Slicer
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
@@ -26,11 +25,10 @@ from ..prove.memory_model.context import Context
 from ..prove.results import Proof
 from ..prove.smt.reply_cache import ReplyCache
 from ..resolve.code.effects import effects_of, reads_files_or_variables
-from ..resolve.code.python_modules import python_calls
 from .liveness_verdicts import LivenessProofs, MachineVerdicts
 from .options import RunOptions
 from .proof_plan import ProofPlan
-from .rule_verification import RuleVerification
+from .rule_verification import OpenRules, RuleVerification
 from .stored_values import Outdated, Unpacker, pack
 
 if TYPE_CHECKING:
@@ -40,8 +38,8 @@ if TYPE_CHECKING:
 class RunResults(NamedTuple):
     """The results of a run, apart from the searches for failing calls and for faults of policies.
 
+    * `proofs`: those of the rules that are proved.
     * `reach`: for each rule, the tables that its proof is about, or that its failure depends on.
-    * `searches`: the findings on the rules without a proof.
     * `groups`: the proofs about policies, by their entry point.
     * `watched`: the tables whose writers can change the verdicts on `machines`.
     """
@@ -50,7 +48,6 @@ class RunResults(NamedTuple):
     plan: ProofPlan | None
     proofs: Mapping[str, Proof]
     reach: Mapping[str, frozenset[str]]
-    searches: Mapping[str, TracedFinding]
     groups: StoredGroups
     machines: Mapping[int, MachineVerdicts]
     watched: frozenset[str]
@@ -59,8 +56,9 @@ class RunResults(NamedTuple):
 class _Record(NamedTuple):
     """The JSON of a run. Its `results` lack the parts that an edit may outdate alone.
 
-    `slices` has the entry points that each search depends on. `cut_off` has the entry points with a
-    proof about policies that the budget has ended.
+    `failures` has the failed attempt of each rule without a proof, and `slices` the entry points
+    that its search depends on. `cut_off` has the entry points with a proof about policies that the
+    budget has ended.
     """
 
     digests: Sequence[Any]
@@ -68,6 +66,7 @@ class _Record(NamedTuple):
     results: str
     groups: Mapping[str, str]
     whole_search: str
+    failures: Mapping[str, str]
     searches: Mapping[str, str]
     slices: Mapping[str, Sequence[str]]
     cut_off: Sequence[str]
@@ -98,6 +97,8 @@ class RunRecord:
         chosen = [sorted(selection.skipped_rules), sorted(selection.requested), policies]
         effort = options.has_short_searches, options.lists_lemmas, sorted(selection.skipped_cells)
         self._key = f"the results of the run {[chosen, effort]!a}"
+        self.open_rules = OpenRules({}, {})
+        """What `recall` has found to be still valid of the work on the rules without a proof."""
 
     @cached_property
     def _digests(self) -> CodeDigests:
@@ -138,16 +139,18 @@ class RunRecord:
         plan, proofs = (rules.plan, rules.results) if rules else (None, {})
         searches = rules.searches if rules else {}
         groups = policies.stored if policies else {}
-        results = RunResults(invariant, plan, proofs, reach, {}, {}, liveness.decided, watched)
+        proved = {name: proof for name, proof in proofs.items() if proof.proved}
+        results = RunResults(invariant, plan, proved, reach, {}, liveness.decided, watched)
         record = _Record(
             list(self._digests),
             {source.path: source.text for source in self._sources()},
             pack(results),
             {name: pack(own) for name, own in groups.items()},
             pack(search if rules and all(finding.prop for finding in search.findings) else None),
+            {name: pack(proof) for name, proof in proofs.items() if not proof.proved},
             {name: pack(finding) for name, finding in searches.items()},
             {name: self._slice(name) for name in searches},
-            [name for name in groups if any(x.proof.is_over_budget for x in groups[name])],
+            [name for name in groups if any(x.is_cut_off for x in groups[name])],
         )
         self._cache.store(self._key, list(record))
 
@@ -166,12 +169,21 @@ class RunRecord:
     def _after_edit(self, record: _Record, earlier: CodeDigests, unpack: Unpacker) -> Edit | None:
         edited = self._digests.edited_since(earlier)
         results: RunResults = unpack(record.results)
-        groups = {name: unpack(x) for name, x in record.groups.items() if name not in edited}
         model = EditedModel(self._program, self._manifest, results.invariant, edited)
         before, now = results.invariant.written, written_by(model)
+        written = (tables for name in edited for tables in (before.get(name), now.get(name)))
+        blamed = (blame(name.rpartition(".")[2]) for name in edited)
+        touched = frozenset(blamed).union(*filter(None, written))
+        untouched = {
+            x: y for x, y in record.failures.items() if touched.isdisjoint(results.reach[x])
+        }
+        searches = self._searches(record, edited) if self._has_same_inputs(earlier) else {}
+        self.open_rules = OpenRules(_current(untouched, unpack), _current(searches, unpack))
+        if self.open_rules.failures.keys() != record.failures.keys():
+            return None
         if not all(before.get(name, frozenset()) <= now.get(name, frozenset()) for name in edited):
             return None  # Without one of its writers, a rule may have become vacuous.
-        touched = frozenset().union(*now.values(), (blame(x.rpartition(".")[2]) for x in edited))
+        groups = {name: unpack(x) for name, x in record.groups.items() if name not in edited}
         results = results._replace(groups=groups)
         has_other_routes = bool(results.machines) and earlier.routes != self._digests.routes
         if has_other_routes or not touched.isdisjoint(_deciding_tables(results)):
@@ -183,10 +195,11 @@ class RunRecord:
             return None
         invariant = results.invariant._replace(written={**before, **now})
         proofs = {x: _amended(y, results.reach[x], model) for x, y in results.proofs.items()}
-        searches = self._searches(record, edited, unpack) if self._has_same_inputs(earlier) else {}
-        results = results._replace(invariant=invariant, proofs=proofs, searches=searches)
+        results = results._replace(invariant=invariant, proofs=proofs)
         search = None
-        if searches.keys() == record.searches.keys() and self._are_never_searched(edited, before):
+        has_all_searches = self.open_rules.searches.keys() == record.searches.keys()
+        has_all_searches &= earlier.python == self._digests.python
+        if has_all_searches and self._are_never_searched(edited, before):
             with suppress(Outdated):
                 search = unpack(record.whole_search)
         return Edit(results, model, record.cut_off, search)
@@ -200,30 +213,37 @@ class RunRecord:
 
     @cached_property
     def _runs_only_digested_code(self) -> bool:
-        runs_python = any(call.pure for _, call in python_calls(self._program))
-        return not (runs_python or reads_files_or_variables(self._program))
+        return not reads_files_or_variables(self._program)
 
     def _has_same_inputs(self, earlier: CodeDigests) -> bool:
         """Return whether a search would draw the same inputs, and runs only code with a digest."""
-        return self._runs_only_digested_code and earlier.examples == self._digests.examples
+        now = self._digests
+        is_same = (earlier.examples, earlier.python) == (now.examples, now.python)
+        return self._runs_only_digested_code and is_same
 
-    def _searches(
-        self, record: _Record, edited: set[str], unpack: Unpacker
-    ) -> dict[str, TracedFinding]:
+    def _searches(self, record: _Record, edited: set[str]) -> dict[str, str]:
         """Return the findings of the searches that have run no edited code, and would run none."""
-        findings = {}
-        for name, finding in record.searches.items():
-            if edited.isdisjoint((*record.slices[name], *self._slice(name))):
-                with suppress(Outdated):
-                    findings[name] = unpack(finding)
-        return findings
+        return {
+            name: finding
+            for name, finding in record.searches.items()
+            if edited.isdisjoint((*record.slices[name], *self._slice(name)))
+        }
+
+
+def _current(stored: Mapping[str, str], unpack: Unpacker) -> dict[str, Any]:
+    """Return the stored values that point at no edited line."""
+    values = {}
+    for name, text in stored.items():
+        with suppress(Outdated):
+            values[name] = unpack(text)
+    return values
 
 
 def _deciding_tables(results: RunResults) -> set[str]:
-    """Return the tables whose writers may decide liveness, or complete a proof that has failed."""
+    """Return the tables whose writers may decide liveness, a policy or a vacuous rule."""
     tables = set(results.watched)
     for name, proof in results.proofs.items():
-        if proof.vacuous or not proof.proved:
+        if proof.vacuous:
             tables |= results.reach[name]
     for groups in results.groups.values():
         tables.update(name for group in groups for name in group.reach)
@@ -233,7 +253,7 @@ def _deciding_tables(results: RunResults) -> set[str]:
 def _amended(proof: Proof, reach: frozenset[str], model: EditedModel) -> Proof:
     """Add what the edited writers assume. Whether they survive merges has not been checked."""
     writers = [step for step in model.steps[1:] if step.may_write(reach)]
-    if not (proof.proved and writers):
+    if not writers:
         return proof
     assumptions = (*proof.assumptions, *(x for step in writers for x in step.run.assumptions))
     confluent = None if proof.confluent is None else False

@@ -17,6 +17,7 @@ from ..frontend.program import Program, sections, stated_rules
 from ..frontend.source import Source
 from ..manifest import Manifest
 from ..resolve.access.policies import RowPolicy, policies_of
+from ..resolve.data_flow.rule_checks import CommitCheck, commit_check
 from .data_rules import named_states, possible_title, state_rules
 from .influence import Influence, users_of
 from .machines.state_graph import state_names
@@ -32,7 +33,8 @@ class Selection(NamedTuple):
     """What a run skips: data properties by name, policies by the id of their node, and cells.
 
     Of a skipped cell, the state machines, costs and failing calls are not reported. The `requested`
-    rules were named, and get a proof even if they are enforced. `left_out` counts by kind.
+    rules were named, and get a proof even if they are enforced. `left_out` counts by kind. The
+    `excused` rules need no proof in this run, although they are marked `[proved]`.
     """
 
     skipped_rules: frozenset[str] = frozenset()
@@ -40,6 +42,7 @@ class Selection(NamedTuple):
     skipped_cells: frozenset[str] = frozenset()
     requested: frozenset[str] = frozenset()
     left_out: tuple[tuple[str, int], ...] = ()
+    excused: frozenset[str] = frozenset()
 
     def policies_in(self, program: Program) -> list[RowPolicy]:
         return [x for x in policies_of(program) if id(x.node) not in self.skipped_policies]
@@ -81,11 +84,23 @@ def tenant_rules(program: Program) -> frozenset[str]:
 def required_selection(
     program: Program, manifest: Manifest, beside: Collection[str] = ()
 ) -> Selection:
-    """Select what is marked `[proved]`, and the rules that share a cell with those in `beside`."""
+    """Select the proofs that a build needs, and the rules that share a cell with those in `beside`.
+
+    It needs that of each `[proved]` policy, and of each rule whose check `[proved]` skips.
+    """
     declared = [*_in_cells(program), *_in_manifest(program, manifest)]
     owners = {prop.cells for prop in declared if prop.name in beside}
-    chosen = [x for x in declared if x.is_required or (x.kind == "rule" and x.cells in owners)]
-    return _selection(program, declared, chosen, set())
+    needed = [prop for prop in declared if prop.node and is_needed_by_build(program, prop.node)]
+    chosen = [*needed, *(x for x in declared if x.kind == "rule" and x.cells in owners)]
+    excused = required_rules(program) - _rule_names(needed)
+    return _selection(program, declared, chosen, set())._replace(excused=excused)
+
+
+def is_needed_by_build(program: Program, node: n.DataRule | n.Policy) -> bool:
+    """Return whether a package may be built only with the proof of a rule or policy."""
+    if "proved" not in node.annotations:
+        return False
+    return isinstance(node, n.Policy) or commit_check(program, node) is CommitCheck.BY_PROOF
 
 
 def select(

@@ -1,4 +1,4 @@
-"""What `soma build` verifies: the state machines, and the proofs that the program requires.
+"""What `soma build` verifies: the state machines, and the proofs that take the place of a check.
 
 Searching for counterexamples takes minutes, so it is left to `soma verify` and `--verify`.
 """
@@ -27,15 +27,13 @@ from ...verify.machines.waiting_states import LIVENESS
 from ...verify.results.findings import TIMED_OUT, VIOLATED
 from ...verify.results.json_report import summary
 from ...verify.results.report import PropertyVerdict, VerifyReport
-from ...verify.selection import required_selection
+from ...verify.selection import is_needed_by_build, required_selection
 from ..base.terminal import print_error, print_stderr
 from ..pipeline.certificate_cache import cached_verdicts, store_verdicts
 from ..pipeline.compile_pipeline import CompilationUnit
 from ..pipeline.result_cache import model_cache
 
 Summary = dict[str, Any]
-
-_PROVED = "proved"
 
 
 def verification_of(unit: CompilationUnit, everything: bool) -> Summary:
@@ -48,7 +46,10 @@ def verification_of(unit: CompilationUnit, everything: bool) -> Summary:
     if (known := cached_verdicts(path, program, manifest)) is not None:
         # A proof can drop a check, and the packages that Python handlers use are not tracked.
         is_current = not any(True for _ in python_calls(program))
-        if not known["passed"] or (everything and is_current):
+        # Whether a build needs a proof that `soma verify` has missed is decided below.
+        lacks_only_proofs = _unproved(known) and not any(_violations(known))
+        has_failed = not known["passed"] and (everything or not lacks_only_proofs)
+        if has_failed or (everything and is_current):
             return known
     with model_cache(path) as cache:
         report = verify([program], manifest, delivers, cache)
@@ -78,7 +79,7 @@ def _required_only(
     mistakes = as_verified(program, manifest)[1]
     report = replace(report, temporal=temporal, diagnostics=(*report.diagnostics, *mistakes))
     parts = (part for cell in program.all_cells for part in cell.sections)
-    if any(isinstance(x, n.DataRule | n.Policy) and _PROVED in x.annotations for x in parts):
+    if any(isinstance(x, n.DataRule | n.Policy) and is_needed_by_build(program, x) for x in parts):
         if mistakes:  # They must not excuse a missing proof.
             manifest = replace(manifest, verify={})
         report = _with_required_proofs(report, program, manifest, cache)

@@ -94,17 +94,14 @@ def store_with_digests(path: str, form: str, files: Digests, data: Any) -> None:
 def load_bytes(path: str, form: str) -> bytes | None:
     """Return what `store_bytes` has saved for a program, unless it is missing or damaged."""
     with suppress(OSError, ValueError):
-        content = _read_private(_entry_file(path, form, "bin"))
-        checksum, data = content[:_CHECKSUM_BYTES], content[_CHECKSUM_BYTES:]
-        if hashlib.sha256(data).digest() == checksum:
-            return data
+        return _read_checked(_entry_file(path, form, "bin"))
     return None
 
 
 def store_bytes(path: str, form: str, data: bytes) -> None:
     """Save data with a checksum, since damaged code could do anything. Ignore I/O errors."""
     with suppress(OSError, ValueError):
-        _write(_entry_file(path, form, "bin"), hashlib.sha256(data).digest() + data)
+        _write_checked(_entry_file(path, form, "bin"), data)
 
 
 @contextmanager
@@ -126,9 +123,8 @@ def _shipped() -> dict[str, Any]:
 def load_model_results(path: str) -> dict[str, Any]:
     """Return the results saved by this exact version for `somac.verify.logic.model_cache`."""
     try:
-        with _models_file(path).open(encoding="utf-8") as file:
-            found = json.loads(file.read(ENTRY_BYTES_MAX))
-            return found if isinstance(found, dict) else {}
+        found = json.loads(_read_checked(_models_file(path)))
+        return found if isinstance(found, dict) else {}
     except (OSError, ValueError):
         return {}
 
@@ -140,14 +136,14 @@ def store_model_results(path: str, results: dict[str, Any]) -> None:
     kept = newest[: sum(size < ENTRY_BYTES_MAX for size in sizes)]
     with suppress(OSError):  # the cache is optional
         if kept:
-            _write(_models_file(path), f"{{{','.join(reversed(kept))}}}")
+            _write_checked(_models_file(path), f"{{{','.join(reversed(kept))}}}".encode())
 
 
 def _models_file(path: str) -> Path:
     """Return the file of one program. In a shared one, the last writer would replace the others."""
     inputs = f"{_full_fingerprint()} {solver_fingerprint()} {Path(path).resolve()}"
     key = hashlib.sha256(inputs.encode("utf-8", "surrogateescape")).hexdigest()[:40]
-    return cache_folder() / f"check-models-{key}.json"
+    return cache_folder() / f"check-models-{key}.bin"
 
 
 class TemplateCache:
@@ -228,6 +224,19 @@ def _read_private(entry: Path) -> bytes:
         if user is not None and (status.st_uid != user or status.st_mode & _OTHERS_WRITE):
             raise PermissionError(f"'{entry}' is not private")
         return file.read()
+
+
+def _read_checked(entry: Path) -> bytes:
+    """Return what `_write_checked` has saved in a private file; raise ValueError if damaged."""
+    content = _read_private(entry)
+    checksum, data = content[:_CHECKSUM_BYTES], content[_CHECKSUM_BYTES:]
+    if hashlib.sha256(data).digest() != checksum:
+        raise ValueError(f"'{entry}' is damaged")
+    return data
+
+
+def _write_checked(target: Path, data: bytes) -> None:
+    _write(target, hashlib.sha256(data).digest() + data)
 
 
 def _write(target: Path, content: str | bytes) -> None:

@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from ...verify.results.findings import Finding, Scope, Status, VerdictKind
 
 MARKS = {"pass": ("✓", "32"), "warning": ("⚠", "33"), "fail": ("✗", "31")}
-MARKS["tested"] = "~", "36"
-WORST_FIRST = ("fail", "warning", "tested", "pass")
+MARKS["unproved"] = "~", "36"
+WORST_FIRST = ("fail", "warning", "unproved", "pass")
 WIDEST = 120  # columns: longer lines are hard to read
 NARROWEST = 40
 PROPERTIES_MAX = 8  # limit on passing properties listed; the others are always listed
@@ -30,8 +30,8 @@ LARGE = 30  # with more properties in several files, those that pass are counted
 MACHINES_MAX = 3
 HINTS = ("bug", "hint", "add", "fix", "needs", "assumes", "continue")
 """The remarks that say what to do next."""
-BRIEF_REMARKS = ("enforcement", "replicas")  # `--full` also has lemmas and the like
-VERDICTS = ("proved", "enforced", "tested", "inconclusive", "violated")
+BRIEF_REMARKS = ("replicas",)  # `--full` also has lemmas and the like
+VERDICTS = ("proved", "checked", "unchecked", "enforced", "inconclusive", "violated")
 HARD = "\u00a0"  # non-breaking space
 
 
@@ -62,7 +62,8 @@ class SummaryEntry(NamedTuple):
     @property
     def mark(self) -> str:
         """The key of the entry's mark."""
-        return "tested" if self.status == "pass" and self.verdict == "tested" else self.status
+        is_unproved = self.status == "pass" and self.verdict in ("checked", "unchecked")
+        return "unproved" if is_unproved else self.status
 
     @property
     def label(self) -> str:
@@ -109,6 +110,8 @@ class Detail(NamedTuple):
 
     def remarks_on(self, entry: SummaryEntry) -> tuple[str, ...]:
         """Return the labels of the remarks to show below a property."""
+        if entry.status == "pass" and entry.verdict == "checked":  # It needs no action.
+            return ()
         labels: tuple[str, ...] = BRIEF_REMARKS if self.has_brief_remarks else ()
         if entry.consistency == "strong":  # Every rule then behaves as on one node.
             labels = tuple(label for label in labels if label != "replicas")
@@ -366,8 +369,8 @@ class SummaryRenderer:
         problems = f"{pluralize(warnings, 'warning')}, {pluralize(failures, 'failure')}"
         text = f"{verdicts}; {problems}" if verdicts else problems
         worst = "fail" if failures else "warning" if warnings else "pass"
-        if worst == "pass" and any(entry.verdict == "tested" for entry in properties):
-            worst = "tested"
+        if worst == "pass" and any(entry.verdict == "unchecked" for entry in properties):
+            worst = "unproved"
         more = "--explain 1, --full" if page.problems else "--full"
         yield from self.marked(worst, text, f" (more: {more})", indent="")
 

@@ -8,14 +8,11 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from decimal import Decimal
-from pathlib import Path
 
-from somart.core.errors import SomaError
 from somart.core.model.error_location import locate
 from somart.core.model.program_spec import SourceMap
 
 from ...frontend.program import Program, handlers_of
-from ...frontend.source import Span
 from ...verify.results.finding_messages import join_names
 from ...verify.results.findings import TIMED_OUT, Status
 from ..model.findings import TracedFinding
@@ -29,8 +26,6 @@ from .confirmation import unconfirmed_sentence
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
 _STOPPED = ("", "up to its `each`", "up to the end of the first step of its `each`")
 
-_ADD_A_TEST = "add a test with a valid call, from which the search continues"
-
 
 class FindingFormatter:
     """Formatter of search results.
@@ -42,7 +37,6 @@ class FindingFormatter:
         self, program: Program, sources: SourceMap, forgotten: Callable[[Violation], list[str]]
     ) -> None:
         self._forgotten = forgotten
-        self._program = program
         self._path = program.source.path
         self._sources = sources
         self._cells = {cell.name: cell for cell in program.live}
@@ -84,11 +78,7 @@ class FindingFormatter:
         return TracedFinding("warning", sentence, calls=calls, counted=False, trace=first.steps)
 
     def _property_finding(self, prop: StateProperty, results: CombinedResults) -> TracedFinding:
-        """Return the finding for one property.
-
-        Without a counterexample it passes only if the search has run all the code that could
-        violate it. Otherwise a warning says what was missed.
-        """
+        """Return the finding for one property, which says how far a fruitless search went."""
         name = prop.name
         location = prop.location
         if prop.definition_error:
@@ -97,56 +87,19 @@ class FindingFormatter:
         violation = results.violations.get(name)
         if violation is not None:
             return self._trace_finding(prop, violation)
-        if results.timed_out:
+        bounds = describe_bounds(results.bounds)
+        if prop.is_goal and results.timed_out:
             return TracedFinding("warning", TIMED_OUT, name, location)
-        coverage = describe_bounds(results.bounds)
         if prop.is_goal:
-            is_certain = results.one_node.is_complete or (
-                results.is_closed and not results.one_node.has_draws
-            )
+            is_certain = results.one_node.is_complete and not results.one_node.has_draws
             status: Status = "fail" if is_certain and name not in results.unmodeled else "warning"
-            return TracedFinding(status, f"not reached {coverage}", name, location)
-        for block in results.uncovered_blocks:
-            if prop.reads is None or prop.reads & block.written:
-                sentence, span = self._why_missed(block.location, results.rejections.get(block))
-                steps = (f"Without that line it holds {coverage}.",)
-                return TracedFinding("warning", sentence, name, span, steps, counted=False)
-        for cell, idle in results.idle.get(name, ()):
-            sentence = f"no explored call of `{idle}` commits a change, which may violate it"
-            steps = (f"Without that handler it holds {coverage}.",)
-            span = handlers_of(self._cells[cell])[idle].span
-            return TracedFinding("warning", sentence, name, span, steps)
-        if functions := results.unmodeled.get(name):
-            sentence = (
-                f"no counterexample was found; it may depend on {_python(functions)}, whose results"
-                " were stubbed"
-            )
-            return TracedFinding(
-                "warning", sentence, name, location, (f"With the stubs it holds {coverage}.",)
-            )
+            return TracedFinding(status, f"not reached {bounds}", name, location)
         if results.node_bounds is not None:
-            coverage += f"; on two nodes {describe_bounds(results.node_bounds, brief=True)}"
-        return TracedFinding("pass", f"holds {coverage}", name, location, extent=coverage)
-
-    def _why_missed(self, block: Span, error: SomaError | None) -> tuple[str, Span]:
-        """Describe a block that no call completes, and return the line that rejects the calls."""
-        sentence = (
-            f"no explored call completes {block.source.path}:{block.line}, which may violate it"
-        )
-        if error is None:
-            return f"{sentence}; {_ADD_A_TEST}", block
-        location = locate(error, self._sources)
-        where = ""
-        for source in self._program.sources:
-            if location and Path(source.path).match(location.file):
-                lines = source.text.split("\n")[: location.line]
-                end = len("\n".join(lines))
-                block = Span(source, end - len(lines[-1].lstrip()), end)
-                where = f" at {source.path}:{location.line}"
-        return (
-            f"{sentence}: the calls that get furthest are rejected{where}"
-            f" ({with_names(error.message)}); {_ADD_A_TEST}"
-        ), block
+            bounds += f"; on two nodes {describe_bounds(results.node_bounds, brief=True)}"
+        if functions := results.unmodeled.get(name):
+            bounds += f"; the results of {_python(functions)} were stubbed"
+        extent = _extent(results.bounds)
+        return TracedFinding("pass", f"no violation {bounds}", name, location, extent=extent)
 
     def _lost_update_finding(self, update: LostUpdate) -> TracedFinding:
         """Report an overwritten update. It breaks no rule, so `--strict` accepts it."""
@@ -282,6 +235,13 @@ def describe_bounds(bounds: SearchBounds, brief: bool = False) -> str:
         if bounds.stubbed:
             limits.append(f"stubs for {', '.join(bounds.stubbed)}")
     return f"{text}, with {', '.join(limits)}" if limits else text
+
+
+def _extent(bounds: SearchBounds) -> str:
+    """Say how far a search went, briefly enough for the line with the property's name."""
+    if bounds.exhausted and not bounds.sampled:
+        return f"searched in {count(bounds.states, 'state')}"
+    return f"searched {count(bounds.longest, 'step')} deep"
 
 
 def _describe_depth(bounds: SearchBounds) -> str:

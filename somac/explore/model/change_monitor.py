@@ -1,4 +1,4 @@
-"""Checks the rules about changes at the end of each explored transaction.
+"""Records the violations that no stored row shows: those of a change, and a rejected job or timer.
 
 A violation leaves a row in a scratch table. That makes it a property of the next state, so it is
 searched for, minimized and replayed like any other.
@@ -8,6 +8,8 @@ absent. `ChangeMonitor` therefore leaves only the `[enforced]` rules in `Rules.a
 """
 
 from __future__ import annotations
+
+from collections.abc import Callable
 
 from somart.core.model.rule_spec import CHANGES
 from somart.core.rules.condition import Condition
@@ -26,11 +28,14 @@ class ChangeMonitor:
     """Checks the rules about changes in place of the runtime.
 
     The explorer runs all batches of an `each` in one transaction, so only it knows where each one
-    ends.
+    ends. `on_rejection` gets the name of an enforced rule that rejects a change.
     """
 
-    def __init__(self, rules: Rules | None, scratch: TableHandle) -> None:
+    def __init__(
+        self, rules: Rules | None, scratch: TableHandle, on_rejection: Callable[[str], None]
+    ) -> None:
         self._scratch = scratch
+        self._on_rejection = on_rejection
         checks = (
             (check for constraint in rules.constraints for check in constraint.checks)
             if rules
@@ -60,13 +65,17 @@ class ChangeMonitor:
                     condition.change_problem(key, committed.get(source.table)), "a rule"
                 )
                 if problem and rule.enforced:
+                    self._on_rejection(rule.name)
                     raise Violation(rule.kind, rule.title)
-                if problem and not self.violation(rule.name):
-                    reason = (
-                        f"the rule {problem} for a change of {source.name}[{text(source.key(key))}]"
-                    )
-                    transaction.write(self._scratch, f"rule {rule.name}", TableEntry(reason))
+                if problem:
+                    row = f"{source.name}[{text(source.key(key))}]"
+                    self.record(rule.name, f"the rule {problem} for a change of {row}")
         committed.update((table, dict(writes.data)) for table, writes in transaction.writes.items())
+
+    def record(self, name: str, reason: str) -> None:
+        """Make it a part of the next state that a rule was violated. The first reason stays."""
+        if not self.violation(name):
+            CURRENT.get().write(self._scratch, f"rule {name}", TableEntry(reason))
 
     def violation(self, name: str) -> str:
         """Return how a transaction that led to the current state has violated a rule, or ""."""

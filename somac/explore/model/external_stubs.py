@@ -32,7 +32,6 @@ from somart.core.txn.outcomes.failed_requests import failed_request
 from somart.core.values import Value, text
 
 from ...frontend.catalogue.builtins import BUILTINS, Effect
-from ...resolve.data_flow.rule_reads import PASSED
 from .trace_step import CLOCK, FAILURE, HTTP, PYTHON, RANDOM, Draw, Script
 
 LOST = "no response (injected failure)"
@@ -56,14 +55,13 @@ class RecordedTest(NamedTuple):
 class StubEnvironment(ClockOverride):
     """The source of the time, random numbers, UUIDs and responses during exploration.
 
-    `draws` lists the draws of the current step, and `covered_blocks` the coverage blocks that it
-    ran. `simulated` collects the kinds of draw of all steps, and `CLOCK` if one has read the time.
+    `draws` lists the draws of the current step. `simulated` collects the kinds of draw of all
+    steps, and `CLOCK` if one has read the time.
     """
 
     def __init__(self, wall: Callable[[], int], new_name: Callable[[], str]) -> None:
         super().__init__(wall)
         self.draws: list[Draw] = []
-        self.covered_blocks: list[int] = []
         self.compared: dict[str, None] = {}
         """The computed strings that rules have compared with `_id`."""
         self.job_key: str | None = None
@@ -269,10 +267,8 @@ def sandboxed(stubs: StubEnvironment) -> Iterator[None]:
         return
 
     def print_(*values: Value) -> None:
-        # Instrumented code reports coverage and compared values by printing them with a marker.
-        if len(values) == 2 and values[0] == PASSED:
-            stubs.covered_blocks.append(values[1])
-        elif len(values) == 2 and values[0] == COMPARED and type(values[1]) is str:
+        # An instrumented rule reports the values that it compares by printing them with a marker.
+        if len(values) == 2 and values[0] == COMPARED and type(values[1]) is str:
             stubs.compared[values[1]] = None
 
     replacements: dict[tuple[object, str], object] = {

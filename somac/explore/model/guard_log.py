@@ -64,6 +64,11 @@ class GuardLog:
                     vars(method)["body"] = list(map(rewriter.visit, vars(method)["body"]))
         return tree
 
+    def branches(self) -> frozenset[tuple[int, bool]]:
+        """Return the number and the outcome of each `if` in `guards`."""
+        guards = self.guards.items()
+        return frozenset((site, taken) for site, (kind, taken, _, _) in guards if kind == BRANCH)
+
     def branch(self, site: int, test: Any) -> Any:
         """Record the outcome of an `if`, and return its test unchanged."""
         self.guards[site] = BRANCH, bool(test), None, None

@@ -24,7 +24,6 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from decimal import Decimal
 from functools import cached_property, partial
-from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from somart.core.backends.exploration import (
@@ -40,7 +39,6 @@ from somart.core.errors import FINAL, INTERNAL, SomaError, as_soma_error
 from somart.core.executor.app import App
 from somart.core.executor.enforced_rules import checked
 from somart.core.executor.row_bounds import assert_row_bounds
-from somart.core.rules.incremental import Violation
 from somart.core.storage.interface import TransactionReader
 from somart.core.storage.rows import Key, TableEntry, is_reserved_key
 from somart.core.storage.table_writes import TableWrites
@@ -57,6 +55,7 @@ from .drawn_settings import DrawnSettings
 from .external_stubs import StubEnvironment
 from .guard_log import GuardLog
 from .progress import CALL_SECONDS_MAX, HandlerTimeout, Watchdog, WorkMeter
+from .rejections import watch_rejections
 from .trace_step import Script, TraceEvent, nth_uuid
 from .work_log import Work
 
@@ -98,13 +97,6 @@ CallMemo = dict[tuple[Location, ...], dict[tuple[int | None, ...], list[Change]]
 
 A call that would read the same facts makes the same writes, so it need not run again.
 """
-
-
-class Rejection(NamedTuple):
-    """The error of a call, and the line numbers on its stack, which say how far it has got."""
-
-    lines: list[int]
-    error: SomaError
 
 
 class CallTimedOut(SomaError):
@@ -168,7 +160,8 @@ class ModelWorld:
             self.app.settings = DrawnSettings(spec, self.stubs)
         self.taken = engine.scratch_table("#taken")
         """Records which entities have taken the transitions that a `once` property names."""
-        self.change_monitor = ChangeMonitor(self.app.rules, self.taken)
+        self.change_monitor = ChangeMonitor(self.app.rules, self.taken, self._note_rejection)
+        watch_rejections(self.app, self._note_rejection)
         self._start_observations()
         self.names = engine.scratch_table("#names")
         """Counts the ids that `uuid` has returned, so that none repeats."""
@@ -215,15 +208,12 @@ class ModelWorld:
         """The public handlers, as (cell, name), whose calls have changed some state."""
         self.timed_out_handlers: set[str] = set()
         """The handlers that have timed out in a sampling search, which calls them no more."""
-        self.covered_blocks: set[int] = set()
-        """The coverage blocks that ran in successful calls."""
-        self.rejections: dict[int, Rejection] = {}
-        """The failed call that got furthest in each block."""
         self.rejecting_rules: set[str] = set()
-        """The enforced rules that have rejected a call."""
-        self._rule_names = {
-            rule.title: rule.name for cell in self.app.cells.values() for rule in cell.soma_rules
-        }
+        """The enforced rules that have rejected a transaction."""
+        self._latest_rejections: set[str] = set()
+        """Those of them that have done so since a job or timer last began."""
+        self.searched_rules: Collection[str] = ()
+        """The rules whose rejection of a job or timer is recorded in the next state."""
         self.overwritten: set[int] = set()
         """The facts that some call has overwritten or deleted."""
 
@@ -410,6 +400,31 @@ class ModelWorld:
         self.has_failed_partly = False
         return action.do(inspect)
 
+    def without_client(
+        self, kind: str, do: Callable[[Inspector | None], ActionResult], inspect: Inspector | None
+    ) -> ActionResult:
+        """Run a job or a timer. An enforced rule that rejects it is violated in the next state.
+
+        The rejection still takes effect as on a node, because the proofs of other rules assume it.
+        """
+        self._latest_rejections.clear()
+        result = do(inspect)
+        violated = sorted(self._latest_rejections.intersection(self.searched_rules))
+        if not violated:
+            return result
+
+        def record() -> None:
+            for name in violated:
+                self.change_monitor.record(name, f"the rule rejects a {kind}, which has no client,")
+
+        start, transaction = self.state, self.transaction
+        self.load_state(result.state)
+        recorded = self._run(record, inspect, None)
+        self.load_state(start)
+        # Replicas send the writes of the job or timer itself, and a rejected one has none.
+        self.transaction = None if result.state == start else transaction
+        return recorded._replace(error=result.error)
+
     def event_of(self, action: Action) -> TraceEvent:
         """Return the trace step for the action that was just performed."""
         event, draws = action.event, self.stubs.draws
@@ -454,7 +469,6 @@ class ModelWorld:
         self, work: Callable[[], None], inspect: Inspector | None, memo: CallMemo | None
     ) -> ActionResult:
         """Do `work` in one trial transaction."""
-        self.stubs.covered_blocks.clear()
         self.meter.work += RUN_COST + FACT_COST * len(self.state)
         self._last_job_key = 0
         memo = None if self.interrupt else memo  # It holds the writes of complete calls.
@@ -472,8 +486,7 @@ class ModelWorld:
             work()
             if transaction.final:  # A `try` has hidden that an effect was not performed.
                 raise SomaError("it has an effect that cannot be explored", FINAL)
-            self._without_coverage(checked, None)
-            self.covered_blocks.update(self.stubs.covered_blocks)
+            checked(None)
             for table in self._evicting:
                 pending = transaction.writes.get(table)
                 keys = eviction_order_after(table, {} if pending is None else pending.data)
@@ -490,7 +503,6 @@ class ModelWorld:
         except Exception as error:
             if memo is not None and not self._committed:
                 self._memoize(memo, reader, [])
-            self._note_rejection(error)
             return ActionResult(self.state, as_soma_error(error))
         except HandlerTimeout:
             self.meter.timed_out = True
@@ -501,22 +513,9 @@ class ModelWorld:
             transaction.abort()
             self._store.reset_record_numbers()
 
-    def _without_coverage(self, check: Callable[[Any], object], argument: object) -> None:
-        """Call `check` on the rules without recording coverage, which only handlers may provide."""
-        covered = len(self.stubs.covered_blocks)
-        check(argument)
-        del self.stubs.covered_blocks[covered:]
-
-    def _note_rejection(self, error: Exception) -> None:
-        """Remember the error for each uncovered block that ran, unless a call has got further."""
-        if isinstance(error, Violation) and error.title in self._rule_names:
-            self.rejecting_rules.add(self._rule_names[error.title])
-        for block in self.stubs.covered_blocks:
-            if block in self.covered_blocks:
-                continue
-            lines = [line for _, line in walk_tb(error.__traceback__)]
-            if block not in self.rejections or lines > self.rejections[block].lines:
-                self.rejections[block] = Rejection(lines, as_soma_error(error))
+    def _note_rejection(self, rule: str) -> None:
+        self.rejecting_rules.add(rule)
+        self._latest_rejections.add(rule)
 
     def _run_transactions(self, body: Body, args: Sequence[Any]) -> None:
         """Run a handler, and then the batches of its `each`."""
@@ -527,10 +526,10 @@ class ModelWorld:
             for extension in filter(None, (self.app.policies, self.app.workflows)):
                 drive(extension.before_commit(CURRENT.get()), "the explored program")
             if self.change_monitor.conditions:
-                self._without_coverage(self.change_monitor.check, committed)
+                self.change_monitor.check(committed)
             if is_batch or type(result) is Steps:  # A later failure does not undo this one.
                 check_requests()
-                self._without_coverage(checked, None)
+                checked(None)
                 self._committed = self._changes(CURRENT.get())
             return result
 

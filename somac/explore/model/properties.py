@@ -22,12 +22,10 @@ from somart.core.values import text
 from ...frontend import nodes as n
 from ...frontend.ast_walk import rewrite, walk
 from ...frontend.base.spelling import nearest
-from ...frontend.catalogue.builtins import Effect, builtins_with
-from ...frontend.declarations.row_rules import change_of
-from ...frontend.program import Program, bare_name
+from ...frontend.program import Program
 from ...frontend.source import Span
 from ...manifest import DATA_KEYS, Manifest
-from ...resolve.code.call_syntax import calls, literal_string
+from ...resolve.code.call_syntax import literal_string
 from ...verify.data_rules import (
     TRANSITION,
     id_is_only_a_key,
@@ -40,7 +38,6 @@ from ...verify.results.findings import PropertyKind
 from .external_stubs import COMPARED
 from .input_values import TEXTS
 from .rule_memo import RuleMemo
-from .slicing import STATES
 
 if TYPE_CHECKING:
     from somart.core.txn.cell import Cell
@@ -50,7 +47,6 @@ if TYPE_CHECKING:
 
 RULE_COST = 5
 """The nominal microseconds that it takes to check a property for one id."""
-_OF_STATES = builtins_with(Effect.READ_STATE)
 Test = Callable[[Sequence[str]], str]
 """Returns why a property does not hold for some ids, or "" if it holds."""
 
@@ -60,9 +56,8 @@ class StateProperty(Frozen):
 
     `find_violation` is called inside a transaction with the known ids. It returns why the property
     does not hold, or "" if it does. `is_goal` marks a reachability property, which must hold in
-    some state. `reads` names the slots that it depends on, or is None if they are unknown.
-    `definition_error` explains why the property is malformed or vacuous. `over_values` means that
-    it also needs the stored values as ids. `memo` has its earlier results.
+    some state. `definition_error` explains why the property is malformed or vacuous. `over_values`
+    means that it also needs the stored values as ids. `memo` has its earlier results.
     """
 
     kind: PropertyKind
@@ -70,7 +65,6 @@ class StateProperty(Frozen):
     find_violation: Test
     location: Span | None = None
     is_goal: bool = False
-    reads: frozenset[str] | None = frozenset({STATES})
     definition_error: str = ""
     rule: n.DataRule | None = None
     over_values: bool = False
@@ -176,7 +170,6 @@ class StateProperties:
                         rule.name,
                         self._test_of(rule, handler),
                         rule.span,
-                        reads=self._reads(rule),
                         definition_error=error,
                         rule=rule,
                         over_values=not id_is_only_a_key(rule),
@@ -189,9 +182,13 @@ class StateProperties:
 
     def _test_of(self, rule: n.DataRule, handler: Callable[[str], Any]) -> Test:
         """Return a rule's test. One about changes only looks up what the monitor has recorded."""
+        monitor = self._world.change_monitor
         if rule.of_changes:
-            return lambda _: self._world.change_monitor.violation(rule.name)
-        return rule_test(handler, uses_id(rule))
+            return lambda _: monitor.violation(rule.name)
+        test = rule_test(handler, uses_id(rule))
+        if rule.enforced:
+            return lambda ids: monitor.violation(rule.name) or test(ids)
+        return test
 
     def _effect_error(self, rule: n.DataRule) -> str:
         """Return an error message for a rule about changes that the evaluator has left out."""
@@ -210,18 +207,6 @@ class StateProperties:
                     f" state '{state}'; use `together` to relate several machines"
                 )
         return ""
-
-    def _reads(self, rule: n.DataRule) -> frozenset[str] | None:
-        """Return names that include all slots which a rule reads, or None if it calls a handler."""
-        if rule.of_changes:
-            return frozenset({change_of(rule.value).slot})
-        nodes = list(walk(rule.value))
-        called = {call.name.rpartition(".")[2] for call in calls(nodes)}
-        names = {bare_name(node.name) for node in nodes if isinstance(node, n.Name | n.Field)}
-        handlers = {name for cell in self._world.app.cells.values() for name in cell.soma_handlers}
-        if "delegate" in called or called & handlers:
-            return None
-        return frozenset(names | ({STATES} if called & _OF_STATES else set()))
 
     def _state_properties(self) -> Iterator[StateProperty]:
         """Yield the properties of state machines that `[verify]` in soma.toml declares."""

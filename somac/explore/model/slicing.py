@@ -50,11 +50,6 @@ class Slice(Frozen):
     python: tuple[str, ...]
 
 
-def slots_written(operations: Iterable[Operation]) -> frozenset[str]:
-    """Return the slots that `operations` may write."""
-    return _slots(operations, Effect.WRITE_SLOT | Effect.WRITE_STATE)
-
-
 def _slots(operations: Iterable[Operation], wanted: Effect) -> frozenset[str]:
     """Return the slots that the operations with one of the `wanted` effects use."""
     return frozenset(

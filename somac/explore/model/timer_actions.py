@@ -265,7 +265,7 @@ class TimeActions:
 
         rhythm = block.info.calendar or trace_duration(block.info.milliseconds)
         description = f"`{block.info.kind} {rhythm}` of {block.cell.soma_name} runs"
-        return Action(TraceEvent(description), do)
+        return Action(TraceEvent(description), partial(world.without_client, "timer", do))
 
     def _state_timeout_action(
         self, timeout: StateTimeout, cell: Cell, info: TimerInfo, instance: str
@@ -289,7 +289,8 @@ class TimeActions:
             return world.run_after_failure(postpone, inspect)._replace(error=result.error)
 
         activity = f"`after {trace_duration(info.milliseconds)} in {info.state}`"
-        return Action(TraceEvent(f"{activity} runs for {instance}", activity=activity), do)
+        event = TraceEvent(f"{activity} runs for {instance}", activity=activity)
+        return Action(event, partial(world.without_client, "timer", do))
 
     # --- Time -------------------------------------------------------------------------------------
 
@@ -449,7 +450,8 @@ class TimeActions:
             return outcome
 
         event = TraceEvent(job_description(world.app, job), activity=_job_activity(world.app, job))
-        return Action(event, partial(self._as_job, key, job, attempt))
+        do = partial(self._as_job, key, job, attempt)
+        return Action(event, partial(world.without_client, "job", do))
 
     def _is_always_rejected(self, job: Job, is_last_rejected: bool) -> bool:
         """Return whether all attempts of a job were rejected without an effect.

@@ -118,7 +118,6 @@ class NodeModel:
         stored = self.world.test_states.get(event.description)
         if stored is None or state != self.start:
             return None
-        self.world.stubs.covered_blocks.clear()
         return self.step(state, 0, Action(event, lambda _: ActionResult(stored)))
 
     def replay(self, prop: StateProperty, titles: Iterable[str]) -> str:

@@ -184,7 +184,7 @@ class GuidedSearch:
         model = self._model
         names = {prop.name for prop in props}
         model.props = [prop for prop in model.props if prop.name in names]
-        result = self._result = SearchResult(covered_blocks=self._world.covered_blocks)
+        result = self._result = SearchResult()
         end = self._world.meter.seconds() + budget.seconds
         max_attempts = budget.states * ATTEMPTS_PER_STATE
         stale_limit = STALE * (LIMIT_MAX if budget.is_deep else 1)
@@ -532,9 +532,7 @@ class GuidedSearch:
         world.meter.work += STEP_COST
         # The step is a feature too: its kind, the code that it ran, and its first outcomes.
         outcomes = tuple(min(draw.index, FAILURE + 1) for draw in event.draws[:2])
-        change = self._features.bit(
-            (_kind_of(event), frozenset(world.stubs.covered_blocks), outcomes)
-        )
+        change = self._features.bit((_kind_of(event), world.guard_log.branches(), outcomes))
         features = 0
         for node in range(len(model.nodes)):
             features |= self._features.of(model.facts(step.state, node))

@@ -193,11 +193,11 @@ class ReplicaModel(NodeModel):
         event = action.event
         world.meter.work += STEP_COST
         world.stubs.begin()
+        world.guard_log.guards.clear()
         if event.wait:
             return Step(self._advance_time(state, event.wait), event)
         if event.is_delivery:
             number: Any = event.args[0]
-            world.stubs.covered_blocks.clear()
             return Step(
                 self._deliver_batch(state, node, number), self.located(event, node), None, node
             )

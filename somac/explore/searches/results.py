@@ -7,14 +7,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from somart.core.base.lazy_dataclass import Frozen
-from somart.core.errors import SomaError
 
 from ...verify.data_rules import ClientCall
 from .search import SearchResult, Violation
 from .search_schedule import EXHAUSTIVE, ONE_NODE, TWO_NODES, SearchRound
 
 if TYPE_CHECKING:
-    from ..model.write_coverage import CoverageBlock
     from .lost_updates import LostUpdate
 
 
@@ -69,32 +67,22 @@ class CombinedResults(Frozen):
     """The merged results of all rounds.
 
     `one_node` and `two_nodes` are the widest exhaustive searches. `violations` maps a property's
-    name to its most serious counterexample. `uncovered_blocks` are the coverage blocks that no call
-    ran. `is_closed` means that the calls tried reach no other state, even if they miss some blocks.
-
-    `unmodeled` maps a property's name to the Python functions that can influence it and whose
-    results the search had to invent, and `idle` to the handlers that write what it reads but have
-    never committed a change. `rejections` has the error of the call that got furthest in a block.
+    name to its most serious counterexample. `unmodeled` maps it to the Python functions that can
+    influence the property, and whose results the search had to invent.
     """
 
     one_node: SearchResult
     two_nodes: SearchResult | None
     violations: dict[str, Violation]
-    uncovered_blocks: tuple[CoverageBlock, ...]
-    is_closed: bool
     bounds: SearchBounds
     node_bounds: SearchBounds | None
     unmodeled: Mapping[str, tuple[str, ...]]
-    idle: Mapping[str, Handlers]
     lost_updates: tuple[LostUpdate, ...]
-    rejections: Mapping[CoverageBlock, SomaError]
     timed_out: bool = False
 
 
 def combine_results(
-    done: Sequence[tuple[SearchRound, SearchResult]],
-    blocks: Sequence[CoverageBlock],
-    stubbed: tuple[str, ...],
+    done: Sequence[tuple[SearchRound, SearchResult]], stubbed: tuple[str, ...]
 ) -> CombinedResults:
     """Merge the results of the rounds in `done`, removing duplicate failures."""
     results = [result for _, result in done]
@@ -110,30 +98,21 @@ def combine_results(
     failing = [failure for result in results for failure in result.failing]
     violations = [violation for result in results for violation in result.violations]
     violations.sort(key=_seriousness)  # The last one of each property is kept below.
-    covered = {number for result in results for number in result.covered_blocks}
-    widest = _widest_search(one_node_searches)
     one_node = replace(
-        widest,
+        _widest_search(one_node_searches),
         is_frontier_empty=any(result.is_frontier_empty for _, result in one_node_searches),
         # Of the failures with the same key, the first is kept.
         failing=list({failure.key: failure for failure in reversed(failing)}.values())[::-1],
-        is_complete=widest.is_complete and len(widest.covered_blocks) == len(blocks),
     )
     two_nodes = _widest_search(two_node_searches) if two_node_searches else None
     return CombinedResults(
         one_node=one_node,
         two_nodes=two_nodes,
         violations={violation.prop.name: violation for violation in violations},
-        uncovered_blocks=tuple(
-            block for number, block in enumerate(blocks) if number not in covered
-        ),
-        is_closed=widest.is_complete,
         bounds=_bounds(one_node, one_node_results, stubbed),
         node_bounds=None if two_nodes is None else _bounds(two_nodes, two_node_results, stubbed),
         unmodeled={},
-        idle={},
         lost_updates=(),
-        rejections={},
     )
 
 

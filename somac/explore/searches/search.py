@@ -119,8 +119,6 @@ class SearchResult:
     """Whether other arguments, callers or outcomes are possible than those tried."""
     has_draws: bool = False
     """Whether handlers used server responses or random numbers."""
-    covered_blocks: set[int] = field(default_factory=set)
-    """The coverage blocks that ran."""
 
 
 class StateSearch:

@@ -17,6 +17,7 @@ from ...resolve.access.policies import policies_of
 from ...resolve.access.rights import rights_of
 from ...resolve.annotations.routes import routed_handlers
 from ...resolve.code.bodies import Body
+from ...resolve.code.python_modules import executed_inputs
 from ...resolve.data_flow.fresh_keys import inserting_handlers
 from ...resolve.stored.backfills import backfills_of
 from ...typecheck import infer
@@ -33,13 +34,15 @@ _CODE = (n.Handler, n.Every, n.After)
 class CodeDigests(NamedTuple):
     """A digest for each entry point by its name, and one of the `declarations` for all the rest.
 
-    The searches also depend on the `examples`, which are the tests and the literals. Liveness also
-    depends on which `routes` exist. The proofs of rules depend on the `writers` among the entries.
+    The searches also depend on the `examples`, which are the tests and the literals, and on the
+    `python` code. Liveness also depends on which `routes` exist. The proofs of rules depend on the
+    `writers` among the entries.
     """
 
     entries: Mapping[str, str]
     declarations: str
     examples: str
+    python: str
     routes: str
     writers: str
 
@@ -82,6 +85,7 @@ class _Digester:
             entries,
             self._of_declarations(steps, code, manifest),
             digest_of(examples),
+            digest_of(executed_inputs(program)),
             digest_of(self._structure(routes)),
             digest_of([(name, entries[name]) for name in map(entry_name, writers)]),
         )

@@ -33,6 +33,11 @@ def blame(handler: str) -> str:
     return f"#handler {handler}"
 
 
+def without_client(table: str) -> str:
+    """Return a name that stands for the writes of jobs and timers to a table."""
+    return f"#without client {table}"
+
+
 class Invariant(NamedTuple):
     """What the proofs of a run rest on, and the tables that each entry point may have `written`.
 
@@ -75,6 +80,8 @@ def written_by(model: ProgramModel) -> dict[str, frozenset[str]]:
             bodies = context.graph.reachable([step.body])
             controls = effects.in_bodies(bodies, Effect.WRITE_STATE | Effect.WRITE_JOBS)
             tables = {*step.run.tables_written, *([CONTROL] if controls else ())}
+            if not step.is_call:
+                tables.update(map(without_client, step.run.tables_written))
             name = entry_name(step.body)
             written[name] = written.get(name, frozenset()) | tables
     return written

@@ -13,14 +13,13 @@ from ...verify.logic.model_cache import ModelCache
 from ..budget import WorkBudget
 from ..invariants.induction import FAILURES, Induction
 from ..invariants.properties import Property
-from ..invariants.queries import Fact
 from ..limits import RULE_RESOURCES, WIDE_CONE_TABLES
 from ..results import ConcurrentSearch, Proof
 from ..smt.reply_cache import ReplyCache
 from ..smt.solver import Solver, SolverError
 from .bounded_search import find_calls
 from .program_model import model_of
-from .prover import ONE_ATTEMPT
+from .prover import ONE_ATTEMPT, fact_of
 from .verdicts import Verdicts
 
 _TOPIC = "rules"
@@ -106,12 +105,17 @@ class ProgramProofs:
         return frozenset(tables)
 
     def holds_by_rejection(self, prop: Property) -> bool:
-        """Return whether the check at commit suffices: no start or expiry violates a property."""
+        """Return whether only requests can reach the check of an enforced rule, and none evades it.
+
+        No start, expiry, job or timer then violates it. A job may rely on a foreign key, though.
+        """
         if not prop.is_checked:
             return False
-        events = (step for step in self.model.steps if not step.is_transaction)
+        events = [step for step in self.model.steps if not step.is_transaction]
+        if not prop.is_reference:
+            events += (step for step in self.model.steps if step.body and not step.is_call)
         duties = [(step, obligation) for step in events for obligation in step.obligations]
-        facts = [Fact(prop.violation, rule=prop.number)]
+        facts = [fact_of(prop)]
         with suppress(*FAILURES):
             tables = self.model.context.tables.by_name
             return Induction(self._replies(), duties, facts, tables).proves(lambda *_: None)

@@ -195,10 +195,27 @@ class Prover:
     def _with_own_lemmas(self) -> Outcomes:
         """Use only lemmas about the tables of a rule. In a large program, they cost far less."""
         goals = [prop for prop in self._pursued() if prop in self._goals]
+        # The lemmas for the other rules are far costlier, and may use up the budget.
+        of_rows = [x for x in goals if len(x.tables) == 1 and not x.violation.height]
+        yield from self._with_own_cones(of_rows)
+        if self._effort >= Effort.FEW_LEMMAS:
+            tasks = [x for x in of_rows if x in self._pursued() and self._is_worth_guessing(x)]
+            yield from self._round(self._with_own_pairs, tasks)
+        yield from self._with_own_cones([x for x in goals if x not in of_rows])
+
+    def _with_own_cones(self, goals: Sequence[Property]) -> Outcomes:
         for cone in dict.fromkeys(self._lemmas.own_cone(prop.tables) for prop in goals):
             with self._for_lemmas(cone):
                 self._lemmas.establish_own(cone, self._new_solver)
         yield from self._round(self._locally, [x for x in goals if x in self._pursued()])
+
+    def _with_own_pairs(self, prop: Property, solver: Solver) -> Outcome:
+        """Guess which facts about one row exclude each other, such as a draft and an approver."""
+        own = list(prop.tables)
+        facts = FactFinder(self._context, self._steps, own, prop.violation).facts(own)
+        guesses = list({fact.term: fact for fact in facts if fact.pairable}.values())
+        outcome = self._with_cheap(_stand_in(prop), guesses[:FEW_FACTS], solver, is_local=True)
+        return self._open[prop] if outcome.obstacle else outcome
 
     def _locally(self, prop: Property, solver: Solver) -> Outcome:
         """Attempt a property with small queries, which leave its allowance to the later stages."""
@@ -220,8 +237,11 @@ class Prover:
             self._over_budget.update(users)
 
     def _with_hints(self) -> Outcomes:
-        """Explain the required proofs that have failed, and the first few others."""
-        goals = [prop for prop in self._hopeful() if prop in self._goals]
+        """Explain the required proofs that have failed, and the first few others.
+
+        A rule that the budget has cut off may lack nothing but a lemma that was never tried.
+        """
+        goals = [x for x in self._hopeful() if x in self._goals and x not in self._over_budget]
         optional = [x for x in goals if self._allowances.get(x, ONE_ATTEMPT) != ONE_ATTEMPT]
         explained = [x for x in goals if x not in self._allowances or x in optional[:HINTS]]
         yield from self._round(self._with_suggestion, explained)
@@ -359,7 +379,7 @@ class Prover:
         is_local: bool = False,
     ) -> Outcome:
         """Prove a property by induction, together with as many of the other facts as hold."""
-        facts, outcome = [replace(_fact(prop), waived=frozenset(waived)), *others], Outcome()
+        facts, outcome = [replace(fact_of(prop), waived=frozenset(waived)), *others], Outcome()
 
         def refuted(step: Step, query: InductionQuery, ground: GroundQuery) -> None:
             outcome.obstacle = Obstacle("induction", f"it may not hold after `{step.name}`")
@@ -472,7 +492,7 @@ class Prover:
         self, one: Property, others: Sequence[Fact], solver: Solver, is_local: bool = False
     ) -> Outcome:
         """Use the cheap facts and loop invariants. The property need not hold inside each loop."""
-        own = _fact(one)
+        own = fact_of(one)
         writers = [x for x in self._steps if x.may_write(own.tables)]
         loops = {head.name for step in writers for head in step.run.now.loops}
         # An invariant that is refuted on its own may follow from the properties.
@@ -541,7 +561,7 @@ class Prover:
         keys = (x for x in self._spare if x.is_foreign_key and x.tables <= near)
         for other in (*self._hopeful(), *keys):
             if other is not prop and not other.change and not other.tables.isdisjoint(near):
-                facts.append(replace(_fact(other), is_rejected=other.number in checked))
+                facts.append(replace(fact_of(other), is_rejected=other.number in checked))
         facts += (fact for fact in self._unique if not fact.tables.isdisjoint(near))
 
         def distance(fact: Fact) -> tuple[int, int]:
@@ -556,7 +576,7 @@ class Prover:
         # A query relates only so many sums, so one rule with sums can crowd out another.
         summing = [fact for fact in helpers if fact.term.height]
         plain = [fact for fact in helpers if not fact.term.height]
-        apart = [plain, *([x, *plain] for x in summing if x.fields & _fact(one).fields)]
+        apart = [plain, *([x, *plain] for x in summing if x.fields & fact_of(one).fields)]
         apart = apart if summing[1:] else []
         for group in filter(None, dict.fromkeys(map(tuple, (certain, helpers, *apart)))):
             found = self._with_cheap(one, group, solver)
@@ -657,7 +677,7 @@ class Prover:
             outcome = attempt(singles)
             known = [fact for fact in outcome.used if fact in singles]
             helpers = [
-                fact for fact in helpers if fact.fields & _fact(prop).fields or fact.is_rejected
+                fact for fact in helpers if fact.fields & fact_of(prop).fields or fact.is_rejected
             ]
             hint = self._open[prop].obstacle
             depths = (1, 2) if hint and hint.kind == "induction" else ()
@@ -677,7 +697,7 @@ class Prover:
         options = dict(suggestions(self._context.program, near, self._steps, self._tables))
         if outcome.obstacle is None or outcome.is_limited or not options:
             return outcome
-        known = [_fact(prop), *(x for x in self._helpers(prop) if x.is_given), *self._given(prop)]
+        known = [fact_of(prop), *(x for x in self._helpers(prop) if x.is_given), *self._given(prop)]
         facts = [*known, *(replace(fact, is_given=True) for fact in options)]
         at = Induction(solver, self._duties, facts, self._tables).sufficient(len(known))
         text = "" if at is None else list(options.values())[at - len(known)]
@@ -713,7 +733,7 @@ class Prover:
             if prop in self._over_budget:
                 break
             spent = self._spent[prop]
-            premise = replace(_fact(other), is_given=True, waived=loops)
+            premise = replace(fact_of(other), is_given=True, waived=loops)
             outcome = self._with_cheap(prop, [*known, premise], solver)
             self._spent[prop] = spent
             if outcome.obstacle is None:
@@ -730,11 +750,11 @@ class Prover:
         """
         if not self._is_callable(suspect):
             return None
-        facts = [_fact(prop), *self._lemmas.proved.values(), *self._unique]
+        facts = [fact_of(prop), *self._lemmas.proved.values(), *self._unique]
         facts += self._open[prop].counters
         facts += (used[0] for used in self.proved.values())
         others = (*unproved, *(other for other in self._spare if other.is_foreign_key))
-        facts += (replace(_fact(other), is_rejected=other.is_checked) for other in others)
+        facts += (replace(fact_of(other), is_rejected=other.is_checked) for other in others)
         facts = [facts[0], *(fact for fact in facts[1:] if fact.scope in ("states", "unique"))]
         later = self._steps[self._steps.index(suspect) + 1 :]
         writers = [x for x in later if x.may_write(prop.tables) and self._is_callable(x)]
@@ -750,7 +770,8 @@ class Prover:
         return bool(body and body.handler and not self._context.program.is_generated(body.name))
 
 
-def _fact(prop: Property) -> Fact:
+def fact_of(prop: Property) -> Fact:
+    """Return the fact that a property is violated."""
     return Fact(prop.violation, rule=prop.number, scope="changes" if prop.change else "states")
 
 

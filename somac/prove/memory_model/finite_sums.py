@@ -38,7 +38,7 @@ def positions_in(member: Term, position: Term) -> list[Term]:
 
 
 def is_example_key(term: Term) -> bool:
-    return term.op == "apply" and term.data.name == _KEY
+    return t.has_role(term, "unknown") and term.data.name == _KEY
 
 
 class FiniteSums:

@@ -50,13 +50,14 @@ def axioms(formulas: Iterable[Term], tables: Mapping[str, Table]) -> Iterator[Te
             yield from _OF_FUNCTIONS[symbol.name](term, *term.args)
     literals = [term for term in terms if term.op == "constant" and term.sort == "String"]
     joined = [term for term in applied if t.is_concat(term)]
-    used = {term.data.name for term in applied if term.data.role == "pure"}
+    functions = [term for term in applied if term.data.role == "pure"]  # A slot may have any name.
+    used = {term.data.name for term in functions}
     for term in (term for term in terms if term.op == "div"):
         yield from _share(term, *term.args)
-    roundings = [term for term in applied if term.data.name.startswith("round ")]
+    roundings = [term for term in functions if term.data.name.startswith("round ")]
     yield from _of_roundings(roundings[:RELATED_ROUNDINGS], terms)
     for scale in SCALES.values():
-        for term in (x for x in applied if x.data.name in (scale.to_number, scale.to_text)):
+        for term in (x for x in functions if x.data.name in (scale.to_number, scale.to_text)):
             yield from scale.axioms(term, with_order="rank" in used or "is_time" in used)
     yield from _of_concatenations(joined, literals)
     if "is_json" in used:

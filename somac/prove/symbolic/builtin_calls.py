@@ -141,6 +141,9 @@ class Builtins:
         if builtin.effects:
             self._run.may_fail(t.FALSE if builtin.never_fails else used)
             return self._run.unknown(types)
+        # No rule is about a page, whose text would be most of each formula about a form's handler.
+        if builtin.name == "markup":
+            return self._ops.opaque(used, "`markup`", node, types)
         kinds = [INT if arg.may_be(INT) else STRING for arg in args]
         if any(set(x.cases) - {UNIT} != {kind} for x, kind in zip(args, kinds, strict=True)):
             return self._ops.opaque(used, f"`{builtin.name}`", node, types)

@@ -23,7 +23,7 @@ _ROLES = n.TypeRef("List", (n.TypeRef("String"),))
 
 def request_to(run: Execution, program: Program, handler: n.Handler) -> v.Value:
     """Return the request of a step. Each call for one execution gives the same value."""
-    name = f"{run.name} {next(iter(program.requests(handler)), 'the caller')}"
+    name = f"{run.name} the caller"
     is_known = _needs_user(handler)
     run.assumptions |= {assumptions.CALLERS: None} if is_known else {}
     user = argument(program, f"{name} user", n.TypeRef("String", optional=not is_known))

@@ -183,6 +183,10 @@ class Execution:
             self.gaps[name] = gap
         return name
 
+    def parameter(self, name: str) -> str:
+        """Return the name of a parameter's symbols, which no symbol of the prover's own has."""
+        return f"{self.name} parameter {name}"
+
     def fresh(self, sort: Sort, *args: Term, gap: Gap | None = None) -> Term:
         """Return an arbitrary term, which may differ in each iteration of the enclosing loops."""
         return t.apply(Symbol("unknown", self.new_name(gap)), sort, *self.bound, *args)

@@ -267,7 +267,7 @@ def _call(body: Body, is_typed: bool, code: Interpreter) -> list[Value]:
     assert body.handler is not None
     program, run, args = code.context.program, code.run, []
     for param in body.handler.params:
-        name = f"{run.name} {param.name}"
+        name = run.parameter(param.name)
         if param.name in program.requests(body.handler):
             args.append(request_to(run, program, body.handler))
             continue
@@ -295,7 +295,7 @@ def wake_up(wake: Body, code: Interpreter) -> list[Value]:
     assert wake.handler is not None
     program, run, (run_id,) = code.context.program, code.run, wake.handler.params
     run.is_job, run.caller = True, job_caller(run, program, wake)
-    args = [argument(program, f"{run.name} {run_id.name}", run_id.type)]
+    args = [argument(program, run.parameter(run_id.name), run_id.type)]
     code.call(wake, args, wake.root)
     return args
 

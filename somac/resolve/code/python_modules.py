@@ -10,7 +10,7 @@ from somart.core.base.source_digests import digest_of
 
 from ...frontend import nodes as n
 from ...frontend.program import Program, handlers_of, python_of
-from ...input_files import Digests, FoundModule, find_installed, installed_inputs
+from ...input_files import Digests, FoundModule, find_installed, installed_inputs, package_inputs
 
 FILE_STREAMS = "file_streams"
 """The annotation that passes the `content` of every `File` as a stream."""
@@ -63,6 +63,14 @@ def python_inputs(program: Program) -> Digests:
     """Return the digests of all that the check of the Python handlers reads."""
     own = {str(file): digest_of(file) for file in module_paths(program)}
     return own | installed_inputs(_module_names(program))
+
+
+def executed_inputs(program: Program) -> Digests:
+    """Return the digests of all that a search reads when it runs the Python handlers."""
+    if not _module_names(program):
+        return {}
+    own = {str(file): digest_of(file) for file in own_files(program)}
+    return python_inputs(program) | own | package_inputs()
 
 
 def takes_attempt(program: Program, call: n.Node) -> bool:

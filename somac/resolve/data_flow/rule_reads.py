@@ -23,8 +23,6 @@ from ..code.scopes import Var
 
 RULE_HANDLER = "_soma_rule_"
 """The name prefix of the handlers into which the verifier converts rules."""
-PASSED = "\0passed"
-"""The marker that the verifier makes handlers print before a block number. It is not an effect."""
 _SELECTIONS = ("filter", "count", "any", "find")
 """The builtins whose result does not depend on the items for which their lambda is false."""
 _PLAIN_KEYS = {"String", "Int"}
@@ -387,8 +385,6 @@ class _BodyReads:
             read = Read(owner, machine, node)
         elif effects is Effect.READ_SLOT and slot is not None:
             read = Read(*slot, node, uses=set() if name in ("get", "has") else None)
-        elif name == "print" and args and literal_string(args[0]) == PASSED:
-            return None
         else:
             if effects & Effect.IMPURE and all(one is not operation for one in self._found.effects):
                 self._found.effects.append(operation)

@@ -307,7 +307,6 @@ SENTENCES: dict[str, Callable[[str, Sequence[CheckSubject]], str]] = {
 
 
 def _hints(report: VerifyReport) -> Iterator[str]:
-    yield from report.unguarded
     yield from report.advice
     remarks = [*(x.remarks for x in report.findings), *(x.remarks for x in report.verdicts)]
     if any("assumptions" in dict(own) for own in remarks):

@@ -10,16 +10,22 @@ from somart.core.base.lazy_dataclass import Frozen
 from ...frontend.source import Span
 
 Status = Literal["pass", "warning", "fail"]
-VerdictKind = Literal["proved", "enforced", "tested", "inconclusive", "violated"]
+VerdictKind = Literal["proved", "checked", "unchecked", "enforced", "inconclusive", "violated"]
 PropertyKind = Literal["rule", "policy", "possible", "together", "at_most_one", "once"]
 Scope = Literal["", "for the state graph", "if clients call", "for all routes"]
 
 PROVED: Final = "proved"
-TESTED: Final = "tested"
+CHECKED: Final = "checked"
+"""The verdict on a rule without a proof or a counterexample, which a node checks at commit."""
+UNCHECKED: Final = "unchecked"
+"""The same if no node checks it."""
 VIOLATED: Final = "violated"
 INCONCLUSIVE: Final = "inconclusive"
+"""The verdict on an open property of a state machine, and on any that could not be explored."""
 ENFORCED: Final = "enforced"
-"""The verdict on a policy, and on an unproved rule that holds because violations are rejected."""
+"""The verdict on a policy or a foreign key, on whose rejections any code may rely."""
+UNPROVED = "unproved"
+"""The key of the mark for a rule that passes without a proof."""
 CONTINUE = "continue"
 """The label of the remark with a command that goes on where the budget has ended."""
 SHORT_SEARCHES = "searches for counterexamples were short; `--thorough` runs the long ones"
@@ -33,7 +39,7 @@ class Finding(Frozen):
     `status` is "pass", "warning" or "fail". `prop` describes the user's property, and is empty
     for a built-in check. A finding that did not pass is numbered in the summary and shown with its
     `sentence` and the source line at `location`. A property that passed is listed with its
-    `extent`, which gives the coverage of a bounded search. `steps` explain the counterexample, and
+    `extent`, which says how far a search went. `steps` explain the counterexample, and
     `calls` are the shell commands that reproduce it.
 
     A warning that casts no doubt on this program is not `counted`, so `--strict` accepts it. If
@@ -78,7 +84,8 @@ def finding_lines(findings: Sequence[Finding], marks: dict[str, str]) -> list[st
     """Return the "Rules" section of the detailed report, with each finding in full."""
     lines = ["", "  Rules:"] if findings else []
     for found in findings:
-        mark = TESTED if found.status == "pass" and found.verdict == TESTED else found.status
+        is_unproved = found.status == "pass" and found.verdict in (CHECKED, UNCHECKED)
+        mark = UNPROVED if is_unproved else found.status
         lines.append(f"  {marks[mark]} {found.prop or found.sentence}")
         lines[-1] += f" — {found.sentence}" if found.prop else ""
         remarks = list(found.remarks)

@@ -50,7 +50,7 @@ def json_report(report: VerifyReport) -> str:
             replicas=[
                 _replication_report(found) for found in report.survivals if not found.of_cluster
             ],
-            notes=[*report.notes, *report.advice, *report.unguarded, *report.scope_notes],
+            notes=[*report.notes, *report.advice, *report.scope_notes],
             costs=[found.as_json() for found in report.costs],
             shards=[found.as_json() for found in report.routings],
             rules=[_finding(found) for found in report.findings],

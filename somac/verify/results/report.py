@@ -15,7 +15,6 @@ from .findings import (
     INCONCLUSIVE,
     PROVED,
     SHORT_SEARCHES,
-    TESTED,
     VIOLATED,
     Finding,
     Status,
@@ -189,7 +188,8 @@ class VerifyReport(Frozen):
     verified. `notes` are additional remarks on the cells, and `advice` those that the summary shows
     too. `findings` concern data: rules and failing calls. `routings` say which shards each handler
     and timer uses, and `costs` what it reads. If it `is_short`, longer searches may find more.
-    `left_out` counts the properties of each kind that a selection has skipped.
+    `left_out` counts the properties of each kind that a selection has skipped. `unmarked` names the
+    proved rules that lack `[proved]`.
     """
 
     blocks: tuple[ReportBlock, ...] = ()
@@ -206,23 +206,21 @@ class VerifyReport(Frozen):
     compiles: bool = True
     is_short: bool = False
     left_out: tuple[tuple[str, int], ...] = ()
+    unmarked: tuple[str, ...] = ()
 
     @property
     def scope_notes(self) -> list[str]:
-        """The notes on what this run has not done."""
-        notes = [SHORT_SEARCHES] if self.is_short else []
+        """The notes on what this run has not done, or a later one would not notice."""
+        notes = []
+        if self.unmarked:
+            names = ", ".join(f'"{name}"' for name in self.unmarked)
+            notes.append(f"add `[proved]`, so that `verify` fails if a proof is lost: {names}")
+        if self.is_short:
+            notes.append(SHORT_SEARCHES)
         if self.left_out:
             counts = ", ".join(_counted(kind, count) for kind, count in self.left_out)
             notes.append(f"left out by the selection: {counts}")
         return notes
-
-    @property
-    def unguarded(self) -> list[str]:
-        """A note on the rules that nothing guarantees, if there are any."""
-        rules = (finding for finding in self.findings if finding.kind == "rule")
-        names = [f'"{rule.prop}"' for rule in rules if rule.verdict in (TESTED, INCONCLUSIVE)]
-        text = f"neither proved nor enforced: {', '.join(names)}"
-        return [f"{text}; with `[enforced]`, a node rejects violations"] if names else []
 
     @property
     def is_empty(self) -> bool:

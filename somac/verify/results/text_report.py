@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from .findings import TESTED, finding_lines
+from .findings import UNPROVED, finding_lines
 from .report import (
     PropertyVerdict,
     ReportBlock,
@@ -15,7 +15,7 @@ from .report import (
 )
 
 MARKS = {"pass": ("✓", "32"), "warning": ("⚠", "33"), "fail": ("✗", "31")}
-MARKS[TESTED] = "~", "36"
+MARKS[UNPROVED] = "~", "36"
 ABOUT_GRAPH = (
     "results about states hold for the state graph, which has no data, unless they say otherwise"
 )
@@ -144,7 +144,7 @@ def note_lines(report: VerifyReport) -> list[str]:
         for found in report.temporal
         if found.declared
     ]
-    notes = [*report.notes, *report.advice, *report.unguarded, *declared, *report.scope_notes]
+    notes = [*report.notes, *report.advice, *declared, *report.scope_notes]
     is_about_graph = any(verdict.prop and verdict.is_about_graph for verdict in report.verdicts)
     if is_about_graph:
         notes.append(ABOUT_GRAPH)
@@ -165,7 +165,7 @@ def summary_lines(report: VerifyReport) -> list[str]:
     if report.findings:
         passing = [found.status for found in report.findings].count("pass")
         unsure = [found.status for found in report.findings if found.prop].count("warning")
-        caveats = f", {unsure} inconclusive" if unsure else ""
+        caveats = f", {unsure} with a warning" if unsure else ""
         lines.append(f"Rules: {passing} passed, {broken} failed{caveats}")
     if report.cells > 1:
         lines.append(f"note: {PER_CELL}")
