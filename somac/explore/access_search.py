@@ -214,7 +214,6 @@ class _Search:
         """The claims of each user in the current trace."""
         self._never_chosen = set(actions.entry_points)
         """The handlers of which no walk has chosen a call that changes the state."""
-        self._committed: set[EntryPoint] = set()
         """The handlers with which the guard search has changed the state."""
         self.counterexamples: dict[object, PolicyCounterexample] = {}
         """The best counterexample for each kind of fault, policy and handler."""
@@ -327,8 +326,6 @@ class _Search:
         meter = self._world.meter
         assert entry is not None
         self._detect_faults(trace)
-        if last.after != last.before:
-            self._committed.add(entry)
         if not any(entry in focus.suspects for focus in self._focuses):
             return
         work = meter.work

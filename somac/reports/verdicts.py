@@ -85,6 +85,7 @@ def with_findings(
         report = replace(report, advice=(*report.advice, TIMED_OUT))
     selected = (item for item in searched.findings if _is_selected(item, selection))
     findings = [judge.decide(item) for item in selected if is_complete or item.stuck]
+    findings = [replace(x, is_requested=x.prop in selection.requested) for x in findings]
     if not selection.skipped_rules:  # The advice is about all rules of a cell.
         report = replace(report, advice=(*report.advice, *judge.weaker_levels(findings)))
     return with_blocked_entities(

@@ -58,6 +58,7 @@ class SummaryEntry(NamedTuple):
     module: str = ""  # the file that declares the property
     consistency: str | None = None
     shows_steps: bool = False
+    is_requested: bool = False
 
     @property
     def mark(self) -> str:
@@ -110,8 +111,8 @@ class Detail(NamedTuple):
 
     def remarks_on(self, entry: SummaryEntry) -> tuple[str, ...]:
         """Return the labels of the remarks to show below a property."""
-        if entry.status == "pass" and entry.verdict == "checked":  # It needs no action.
-            return ()
+        if entry.status == "pass" and entry.verdict == "checked" and not entry.is_requested:
+            return ()  # It needs no action.
         labels: tuple[str, ...] = BRIEF_REMARKS if self.has_brief_remarks else ()
         if entry.consistency == "strong":  # Every rule then behaves as on one node.
             labels = tuple(label for label in labels if label != "replicas")
@@ -197,6 +198,7 @@ def _entry(finding: Finding) -> SummaryEntry:
         consistency=finding.consistency,
         module=printable(finding.declared.source.path) if finding.declared else "",
         shows_steps=finding.shows_steps,
+        is_requested=finding.is_requested,
     )
 
 

@@ -18,7 +18,7 @@ from ...frontend.diagnostics import Diagnostic, Severity
 from ...plan.verdicts import Growth
 from ..machines.properties import TemporalProperty
 from ..machines.waiting_states import NEEDS
-from .findings import CONTINUE, Finding, Scope
+from .findings import CHECKED, CONTINUE, Finding, Scope
 from .report import (
     CheckResult,
     CheckSubject,
@@ -307,6 +307,8 @@ SENTENCES: dict[str, Callable[[str, Sequence[CheckSubject]], str]] = {
 
 
 def _hints(report: VerifyReport) -> Iterator[str]:
+    if any(x.verdict == CHECKED and not x.is_requested for x in report.findings):
+        yield "a node checks a rule at commit; `--rule NAME` says why one has no proof"
     yield from report.advice
     remarks = [*(x.remarks for x in report.findings), *(x.remarks for x in report.verdicts)]
     if any("assumptions" in dict(own) for own in remarks):

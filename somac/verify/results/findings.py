@@ -71,6 +71,7 @@ class Finding(Frozen):
     call_outcome: str = ""  # how a failing call ends; the summary shows one call for each
     consistency: str | None = None  # the weakest level of the replicated cells that it reads
     shows_steps: bool = False  # whether they are short enough for the summary
+    is_requested: bool = False  # whether `--rule` names it, so that the summary explains it
     proved: str = ""
     bypassed_by: tuple[str, ...] = ()
 

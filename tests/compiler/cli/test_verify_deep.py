@@ -47,7 +47,7 @@ def test_it_reports_progress_and_ctrl_c_prints_partial_results(tmp_path: Path) -
     os.close(ours)
     assert "exploring (Ctrl-C to stop): " in shown
     assert "interrupted after " in shown
-    assert "no more than 1000000 — holds in all " in out.decode()
+    assert "no more than 1000000 — no violation in all " in out.decode()
     assert process.returncode == 130
     cached = set(tmp_path.glob("check-*.json")) - set(tmp_path.glob("check-models-*"))  # proofs
     assert not cached  # a partial result must not be cached

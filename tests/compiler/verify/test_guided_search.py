@@ -148,19 +148,19 @@ OPENS = """cell test Given {
 @pytest.mark.parametrize(
     ("tests", "status"),
     [
-        ("", "warning"),
+        ("", "pass"),
         (
             'test "t" { let id = open("k", "hello")  advance_clock(1h)  assert coins[id] == 1 }',
             "fail",
         ),
         ('cell test T { rules { assert open("k", "hello") == "k" } }', "fail"),
         ('test "t" { _plant("k")  coins.set("m", 0)  take("k")  take("m") }', "fail"),
-        (OPENS % "assert true", "warning"),
+        (OPENS % "assert true", "pass"),
         (OPENS % "assert true" + 'test "t" { Given.opened() }', "fail"),
         (OPENS % "" + 'test "t" { opened() }', "fail"),
         (OPENS % "" + "cell test T { rules { assert opened() != () } }", "fail"),
         ('cell test Given { on row() { _plant("k") } } test "t" { Given.row() }', "fail"),
-        ('test "t" { coins.set("m", -1)  take("m") }', "warning"),
+        ('test "t" { coins.set("m", -1)  take("m") }', "pass"),
     ],
 )
 def test_the_calls_and_writes_of_tests_lead_to_starting_points(tests, status):
@@ -263,7 +263,7 @@ test "t" {
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("login", "status"),
-    [('as_user("ann")', "fail"), ('send_request("POST", "/login")', "fail"), ("", "warning")],
+    [('as_user("ann")', "fail"), ('send_request("POST", "/login")', "fail"), ("", "pass")],
 )
 def test_the_accepted_requests_of_tests_lead_to_starting_points(login, status):
     assert first_finding(VAULT % login, 10).status == status

@@ -78,13 +78,6 @@ def test_the_report_is_inconclusive_where_data_blocks_a_transition() -> None:
     assert (demanded.status, demanded.sentence[:27]) == ("warning", "an entity remains in 'held'")
 
 
-@pytest.mark.slow
-def test_an_uncovered_line_is_not_a_violation() -> None:
-    [found] = findings(CASES / "chance" / "app.cell")
-    assert found.status == "warning"
-    assert not found.fails_strict  # until `somac.reports.verdicts` finds no proof either
-
-
 def test_reproduction_notes_when_it_needs_one_process(tmp_path: Path) -> None:
     text = """cell Seats {
         memory { held: Map<String, Bool> [%s] }

@@ -62,12 +62,12 @@ def test_a_program_that_does_not_compile_fails_with_its_diagnostic(verified):
         assert '"passed": true' not in report
 
 
-def test_a_tested_rule_has_its_own_mark_and_is_called_unenforced(verified):
+def test_a_checked_rule_has_its_own_mark(verified):
     _, report = verified("""cell A {
         memory { squares: Map<String, Float> [persistent] }
         rule "natural" for x in squares { x >= 0.0 }
         on put(x: Float) [POST "/"] { squares.set("a", x * x) }
     }""")
     assert "~ natural" in report
-    assert 'neither proved nor enforced: "natural"' in report
-    assert "✓" not in report
+    assert "✓ natural" not in report
+    assert "(checked)" in report

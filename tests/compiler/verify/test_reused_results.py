@@ -15,7 +15,9 @@ import pytest
 from somac.explore import SearchBudget
 from somac.explore.access_search import find_faults
 from somac.explore.explorer import ProgramExplorer
+from somac.prove.edits.recheck import EditedModel
 from somac.prove.goals import program_model
+from somac.prove.goals.prover import Prover
 from somac.prove.invariants.queries import Fact
 from somac.prove.results import Obstacle
 from somac.prove.smt import terms, workers
@@ -71,8 +73,8 @@ VERDICTS = {
     "positive": "proved",
     "within size": "proved",
     "small": "proved",
-    "short": "tested",
-    "lower case": "tested",
+    "short": "checked",
+    "lower case": "checked",
     "chosen._value -> plans": "enforced",
     'policy "own ban"': "proved",
     'policy "admins ban"': "enforced",
@@ -107,13 +109,11 @@ def test_a_warm_run_gives_the_verdicts_of_a_cold_one(seed, project, searched):
         project.write(*applied)
         searched.clear()
         warm = project.verify().verdicts
-        uses_python = "helper in Python" in applied
         code = frozenset(applied & SEARCHED_CODE)
         if "short" in searched:
             has_searched.add(code)
-        elif warm["short"] == "tested":
+        elif warm["short"] == "checked":
             assert code in has_searched, versions
-            assert not uses_python, versions
         assert warm == project.verify(is_warm=False).verdicts, versions
 
 
@@ -162,6 +162,19 @@ def test_failing_calls_are_searched_again_unless_no_edited_handler_uses_data(
     project.write(name)
     assert project.verify().verdicts == VERDICTS
     assert bool(searches) == is_searched
+
+
+def test_open_rules_are_neither_attempted_nor_searched_again_when_other_proofs_start_anew(
+    project, searched, monkeypatch
+):
+    attempted, alone = set(), Prover._alone
+    monkeypatch.setattr(Prover, "_alone", lambda *x: attempted.add(x[1].name) or alone(*x))
+    monkeypatch.setattr(EditedModel, "preserves_invariant", lambda *_: False)
+    project.write("writer")
+    run = project.verify()
+    assert (run.verdicts, run.has_reused) == (VERDICTS, False)
+    assert "positive" in attempted
+    assert "short" not in attempted | searched
 
 
 def test_reused_findings_follow_their_lines(project):

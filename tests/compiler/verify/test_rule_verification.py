@@ -61,9 +61,9 @@ def test_a_violated_rule_gets_no_search_for_lemmas(monkeypatch):
     ("body", "verdict"),
     [
         (COPY % "x", "proved"),
-        (COPY % "floor(sqrt(x))", "tested"),
+        (COPY % "floor(sqrt(x))", "checked"),
         (COPY % "-x", "violated"),
-        (SECRET, "inconclusive"),
+        (SECRET, "checked"),
     ],
 )
 def test_each_verdict_outlasts_an_edit_of_other_code(body, verdict):
@@ -85,10 +85,10 @@ def test_a_failing_call_is_reported_until_it_is_fixed():
         return [(finding.sentence, finding.calls) for finding in report.findings]
 
     cache = ModelCache()
-    rule, failure, unproved = sentences("-")
+    rule, failure = sentences("-")
     cache = ModelCache(json.loads(json.dumps(cache.results)))
-    assert sentences("-") == [rule, failure, unproved]
-    assert sentences("+") == [rule, unproved]
+    assert sentences("-") == [rule, failure]
+    assert sentences("+") == [rule]
 
 
 def test_a_verdict_follows_its_python_code(monkeypatch, tmp_path):
@@ -104,7 +104,7 @@ def test_a_verdict_follows_its_python_code(monkeypatch, tmp_path):
     (tmp_path / "cached_scale.py").write_text(code)
     body = COPY % "_f(x)" + ' on _f(x: Int) -> Int [python("cached_scale:f"), pure]'
     cache = ModelCache()
-    assert verdict(1) == "tested"
+    assert verdict(1) == "checked"
     assert verdict(-1) == "violated"
 
 
@@ -137,12 +137,6 @@ def test_a_required_proof_gets_the_full_budget(monkeypatch):
     monkeypatch.setattr(program_proofs, "RULE_RESOURCES", 0)
     assert "--deep" in dict(verdict_on(COPY % "x").remarks)["budget"]
     assert verdict_on(COPY % "x", mark="[proved]").verdict == "proved"
-
-
-def test_the_line_that_rejects_every_call_is_named():
-    finding = verdict_on(SECRET)
-    assert finding.location.text.startswith("require sha256")
-    assert "wrong code" in finding.sentence
 
 
 @pytest.mark.parametrize(

@@ -83,7 +83,7 @@ def test_search_bounds_are_reported(tmp_path: Path) -> None:
     }"""
     [line] = told(tmp_path, text, SearchBudget(seconds=60, states=100))
     assert "proved" not in line
-    assert line.startswith("pass it counts up: holds in all ")
+    assert line.startswith("pass it counts up: no violation in all ")
     assert "steps reach" in line
     assert line.endswith("with ids a and b, sampled values")
 
@@ -214,7 +214,7 @@ def test_partial_exploration_does_not_pass(tmp_path: Path) -> None:
     text = SWITCH % ("never both", "lit.get(_id) != () || !lit.has(_id)")
     text = text[:-1] + '    on save(id: String) { write_file("never", id) }\n}'
     [line] = told(tmp_path, text)
-    assert line.startswith("pass never both: holds in samples of ")
+    assert line.startswith("pass never both: no violation in samples of ")
     assert "proved" not in line
     assert not Path("never").exists()
 

@@ -65,10 +65,9 @@ def test_what_the_budget_cuts_off_names_the_command_that_continues(tmp_path, mon
     monkeypatch.chdir(tmp_path)
     (tmp_path / "app.cell").write_text(SOURCE, "utf-8")
     (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n', "utf-8")
-    assert run_command(["verify", "app.cell"]) == 0
+    assert run_command(["verify", "app.cell", "--full"]) == 0
     page = capsys.readouterr().out
-    assert "r (inconclusive" in page
-    assert "cheap (proved)" in page
+    assert (page.count("(checked)"), page.count("(proved)")) == (1, 1)
     [command] = (x.partition("continue: soma ")[2] for x in page.splitlines() if "continue:" in x)
     assert run_command(shlex.split(command)) == 0
     assert "r (proved)" in capsys.readouterr().out
@@ -87,7 +86,7 @@ def test_a_required_proof_has_no_budget(source, toml):
 @pytest.mark.usefixtures("small_budget")
 def test_the_budget_ends_at_the_same_place_with_a_cache_and_on_any_number_of_cores(monkeypatch):
     cold = findings_on(SOURCE, cache=(cache := ModelCache()))["r"]
-    assert cold.verdict == "inconclusive"
+    assert (cold.verdict, "continue" in dict(cold.remarks)) == ("checked", True)
     warm = findings_on(SOURCE, cache=ModelCache(json.loads(json.dumps(cache.results))))["r"]
     monkeypatch.setattr(workers, "WORKERS", 1)
     alone = findings_on(SOURCE, cache=ModelCache())["r"]

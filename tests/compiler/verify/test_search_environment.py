@@ -269,13 +269,13 @@ PYTHON = f'{AT_MOST_ONE}  on _quote(id: String) -> Int [python("absent:quote")]\
     ("statements", "status", "reason"),
     [
         ("n.set(id, try { _quote(id) }.value ?? 0)", "warning", "with stubbed results of"),
-        ("n.set(id, min(_quote(id), 1))", "warning", "may depend on the Python function"),
+        ("n.set(id, min(_quote(id), 1))", "pass", "`absent:quote` were stubbed"),
         ("if try { _quote(id) }.error != () { n.set(id, 2) }", "fail", "after one step"),
         (f"_quote(id)\n{ADD}", "fail", "after two steps"),
         ("_quote(id)\nn.set(id, 1)", "pass", "stubs for Python results"),
     ],
 )
-def test_only_results_that_matter_make_python_inconclusive(statements, status, reason, search):
+def test_only_results_that_matter_are_named_as_stubbed(statements, status, reason, search):
     [found] = search(f"{PYTHON} on go(id: String) {{ {statements} }}", states=30)
     assert (found.status, reason in found.sentence) == (status, True), found
 
@@ -290,25 +290,24 @@ POLL = "on poll(id: String) { n.set(id, min(job_status(id)?.result ?? 0, 1)) }"
 
 
 @pytest.mark.parametrize(
-    ("statements", "handler", "status"),
+    ("statements", "handler", "matters"),
     [
-        ("_outer(id)  n.set(id, 1)", "", "pass"),
-        ("n.set(id, 1)  _outer(id)", "", "pass"),
-        ('n.set(id, 1)  for key in [id] { if key != "" { _outer(key) } }', "", "pass"),
-        ("n.set(id, min(_outer(id), 1))", "", "warning"),
-        ('n.set(id, min(if id != "" { _outer(id) } else { 0 }, 1))', "", "warning"),
-        ("n.set(id, min(writer(id), 1))", "", "warning"),
-        ("n.set(id, 1)  later ask(id)", "", "pass"),
-        ("later ask(id)", DONE % "1", "pass"),
-        ("later ask(id)", DONE % "quote", "warning"),
-        ("later ask(id) [unique id]", POLL, "warning"),
+        ("_outer(id)  n.set(id, 1)", "", False),
+        ("n.set(id, 1)  _outer(id)", "", False),
+        ('n.set(id, 1)  for key in [id] { if key != "" { _outer(key) } }', "", False),
+        ("n.set(id, min(_outer(id), 1))", "", True),
+        ('n.set(id, min(if id != "" { _outer(id) } else { 0 }, 1))', "", True),
+        ("n.set(id, min(writer(id), 1))", "", True),
+        ("n.set(id, 1)  later ask(id)", "", False),
+        ("later ask(id)", DONE % "1", False),
+        ("later ask(id)", DONE % "quote", True),
+        ("later ask(id) [unique id]", POLL, True),
     ],
 )
-def test_a_returned_python_result_matters_only_if_it_is_used(statements, handler, status, search):
+def test_a_returned_python_result_matters_only_if_it_is_used(statements, handler, matters, search):
     findings = search(f"{WRAPPED} on go(id: String) {{ {statements} }} {handler}", states=30)
     [finding] = (finding for finding in findings if finding.prop)
-    assert finding.status == status, finding
-    assert ("may depend on the Python function" in finding.sentence) == (status == "warning")
+    assert (finding.status, "were stubbed" in finding.sentence) == ("pass", matters)
 
 
 def test_try_does_not_hide_an_effect_that_was_not_performed(search):
@@ -316,7 +315,7 @@ def test_try_does_not_hide_an_effect_that_was_not_performed(search):
         on go(id: String) {{
             n.set(id, to_int(try {{ write_file("never", id) }}.error == ()) * 2)
         }}""")
-    assert found.status == "warning"
+    assert "any number of steps" not in found.sentence
 
 
 @pytest.mark.parametrize(
@@ -340,7 +339,7 @@ SECRET = f"""{AT_MOST_ONE}
     on finish_failed(id: String, error: Map) {{ n.set(id, 2) }}"""
 
 
-@pytest.mark.parametrize(("code", "status"), [(877, "fail"), (876, "warning"), ("x", "warning")])
+@pytest.mark.parametrize(("code", "status"), [(877, "fail"), (876, "pass"), ("x", "pass")])
 def test_suggested_calls_count_only_if_the_handlers_confirm_them(code, status, search):
     calls = [ClientCall("App", "go", ("k", 5)), ClientCall("App", "go", ("k", code))]
     [found] = search(SECRET, PriorResults(candidates=[("r", calls)]), states=20)

@@ -14,6 +14,7 @@ import pytest
 from somac.cli.build_commands import build_verification
 from somac.cli.commands import invoke
 from somac.cli.verify_commands.verify import Wanted, verify_files
+from somac.cli.verify_commands.verify_summary import summary_from_report
 from somac.explore import SearchBudget
 from somac.load import load
 from somac.manifest import load_manifest
@@ -24,6 +25,8 @@ from somac.schedule import checked_hints
 from somac.schedule.options import RunOptions
 from somac.schedule.order import with_verdicts
 from somac.schedule.rule_search import RuleSearch
+from somac.verify.results.finding_messages import ReportSummary
+from somac.verify.results.findings import TIMED_OUT, Finding
 from somac.verify.results.report import VerifyReport
 from somart.core.operations.dashboard.proof_panels import proofs_line
 from tests.support.commands import soma_exit_code
@@ -79,12 +82,12 @@ def rule_in_json(small_search, source, **more):
     ("source", "mark", "verdict", "codes"),
     [
         (till(), "✓", "proved", (0, 0)),
-        (till(SQUARE), "~", "tested", (0, 0)),
+        (till(SQUARE, "unchecked"), "~", "unchecked", (0, 0)),
         (till(TAKE), "✗", "violated", (1, 1)),
-        (till(HIDDEN), "⚠", "inconclusive", (0, 1)),
+        (till(HIDDEN), "~", "checked", (0, 0)),
         (till().replace("(cash.get", "(cahs.get"), "✗", "inconclusive", (1, 1)),
-        (till(TAKE, "enforced"), "✓", "enforced", (0, 0)),
-        (till(SQUARE, "proved"), "✗", "tested", (1, 1)),
+        (till(TAKE, "enforced"), "~", "checked", (0, 0)),
+        (till(SQUARE, "proved"), "✗", "checked", (1, 1)),
         (till("", "proved"), "✓", "proved", (0, 0)),
         (till("", "enforced").replace(">= 0", "> 0"), "✗", "violated", (1, 1)),
     ],
@@ -123,25 +126,25 @@ def test_a_build_records_the_verdicts_and_keeps_a_proved_check(small_search, mon
     assert line["text"].endswith("1 proved, 1 violated. `soma verify` fails: small")
 
 
-def test_a_tested_rule_states_its_bounds_and_why_it_has_no_proof(small_search, monkeypatch):
+def test_a_checked_rule_states_its_bounds_and_why_it_has_no_proof(small_search, monkeypatch):
     obstacle = Obstacle("induction", "of `give`", None, 'give("a")', ('cash["a"] = 1',))
     pretend(monkeypatch, obstacle=obstacle)
     remarks = rule_in_json(small_search, till())
     assert re.fullmatch(
-        r"holds in samples of .* steps, with ids .*sampled values", remarks["message"]
+        r"no violation in samples of .* steps, with ids .*sampled values", remarks["message"]
     )
     assert remarks["hint"] == "no proof, because of `give`"  # No node has confirmed that state.
     assert small_search(till(), "verify", settings="require_proof = true")[0] == 1
 
 
-def test_a_search_that_times_out_claims_nothing_and_is_not_cached(small_search, monkeypatch):
+def test_a_search_that_times_out_says_so_and_is_not_cached(small_search, monkeypatch):
     pretend(monkeypatch, obstacle=Obstacle("induction", "", None))
     with monkeypatch.context() as patch:
         patch.setattr("somac.explore.model.progress.GRACE", -1000)
-        rule = rule_in_json(small_search, till())
-    assert rule["verdict"] == "inconclusive"
-    assert rule["message"].startswith("a limit on CPU time cut the search short")
-    assert rule_in_json(small_search, till())["verdict"] == "tested"
+        report = json.loads(small_search(till(), "verify", "--json")[1])
+    assert report["rules"][0]["verdict"] == "checked"
+    assert TIMED_OUT in report["notes"]
+    assert TIMED_OUT not in json.loads(small_search(till(), "verify", "--json")[1])["notes"]
 
 
 def test_a_violation_wins_over_a_proof(small_search, monkeypatch):
@@ -167,12 +170,28 @@ def test_a_rule_in_the_manifest_cannot_be_enforced(small_search):
     )
 
 
-@pytest.mark.slow
-def test_duplicate_findings_share_a_number(small_search):
-    rules = 'rule "b" (cash.get(_id) ?? 0) > -1  rule "c" (cash.get(_id) ?? 0) < 1'
-    page = small_search(till(f"{HIDDEN} {rules}"), "page")[1]
-    assert re.findall(r"^ +(\d) [⚠✗]", page, re.MULTILINE) == ["1", "2"]
-    assert page.count("(inconclusive, see 2)") == 2
+def test_duplicate_findings_share_a_number():
+    fault = Finding("warning", "a check may pass", "a", verdict="enforced")
+    summary = ReportSummary((), (fault, replace(fault, prop="b")), (), ())
+    assert [(x.number, x.see) for x in summary_from_report(summary).entries] == [(1, 0), (0, 1)]
+
+
+def test_a_checked_rule_takes_one_line_unless_it_is_requested(small_search):
+    page = small_search(till(HIDDEN), "verify")[1]
+    assert re.search(r"^  ~ no debt, searched \d+ steps deep \(checked\)\n  →", page, re.M)
+    assert "hint:" not in page
+    assert "hint: no proof, because" in small_search(till(HIDDEN), "verify", "--rule", "debt")[1]
+
+
+def test_the_report_names_the_proved_rules_that_lack_the_mark(small_search):
+    other = 'rule "marked" [proved] for n in cash { n > 0 }'
+    assert 'if a proof is lost: "no debt"\n' in small_search(till(other), "verify")[1]
+
+
+def test_a_build_needs_no_proof_of_a_rule_that_a_node_checks(small_search):
+    source = till(HIDDEN, "proved")
+    assert small_search(source, "verify")[0] == 1
+    assert small_search(source, "build", "-o", "dist", "--runtime", "shared")[0] == 0
 
 
 def test_a_blocked_entity_makes_liveness_inconclusive_in_both_reports(small_search):
@@ -237,7 +256,7 @@ def test_the_business_rules_of_the_examples_are_proved(name):
 @pytest.mark.parametrize(
     ("command", "mark", "code"),
     [
-        ("(pop 2)", "enforced", 0),
+        ("(pop 2)", "proved, scan", 0),
         (None, "proved", 1),
         ("(check-sat", "proved", 1),
     ],
@@ -257,9 +276,10 @@ def test_a_solver_failure_fails_a_build_only_if_a_proof_is_required(
     monkeypatch.setattr(z3, "Z3_eval_smtlib2_string", failing)
     if command is None:
         monkeypatch.setitem(sys.modules, "z3", None)
-    Path("app.cell").write_text(till(mark=mark))
+    total = f'rule "total" [{mark}] for a in cash, b in cash {{ a + b >= 0 }}'
+    Path("app.cell").write_text(till(total))
     assert invoke(["build", "app.cell", "-o", "dist", "--runtime", "shared"]) == code
-    assert ('"no debt" requires a proof' in capsys.readouterr().err) == (mark == "proved")
+    assert ('"total" requires a proof' in capsys.readouterr().err) == (mark == "proved")
     assert Path("dist/app").exists() == (code == 0)
 
 
@@ -277,7 +297,7 @@ def test_a_rule_that_names_something_unknown_fails(small_search, more, settings)
     assert "✗ r — not explored: undefined " in piped
 
 
-def test_a_vacuous_rule_is_inconclusive(small_search, monkeypatch):
+def test_a_vacuous_rule_is_a_warning(small_search, monkeypatch):
     pretend(monkeypatch, vacuous="it never applies")
     assert "⚠ no debt — it never applies" in small_search(till(), "verify", "--full")[1]
     assert (small_search(till(), "verify")[0], small_search(till(), "verify", "--strict")[0]) == (
@@ -290,7 +310,7 @@ def test_a_suggested_rule_is_shown_on_one_line(small_search, monkeypatch):
     rule = f'rule "{"long " * 30}" true'
     pretend(monkeypatch, obstacle=Obstacle("induction", "", None, "give()", suggestion=rule))
     monkeypatch.setattr(checked_hints, "is_helpful", lambda *_: True)
-    assert f"      add: {rule}\n" in small_search(till(), "page")[1]
+    assert f"      add: {rule}\n" in small_search(till(), "verify", "--rule", "debt")[1]
 
 
 @pytest.mark.slow
@@ -313,4 +333,4 @@ def test_verdicts_arrive_before_the_report_in_which_rules_come_first(
     out, err = capsys.readouterr()
     assert out.startswith("\n  Rules:\n")
     assert "cluster 'Till/scale'" in err
-    assert "no debt" not in err
+    assert "proved: no debt" not in err

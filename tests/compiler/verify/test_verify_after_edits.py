@@ -258,6 +258,21 @@ def test_a_full_cache_drops_its_oldest_results(monkeypatch, tmp_path):
     assert list(result_cache.load_model_results("app.cell")) == ["b", "c"]
 
 
+@pytest.mark.parametrize("fault", ["others may write", "another owner", "damaged"])
+def test_results_that_another_user_could_have_written_are_ignored(fault, monkeypatch, tmp_path):
+    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path))
+    result_cache.store_model_results("app.cell", {"rule": "violated"})
+    assert result_cache.load_model_results("app.cell") == {"rule": "violated"}
+    [entry] = tmp_path.glob("check-models-*")
+    if fault == "others may write":
+        entry.chmod(0o666)
+    elif fault == "another owner":
+        monkeypatch.setattr(result_cache, "user_id", lambda: entry.stat().st_uid + 1)
+    else:
+        entry.write_bytes(entry.read_bytes().replace(b"violated", b"proved"))
+    assert result_cache.load_model_results("app.cell") == {}
+
+
 def test_programs_do_not_evict_the_results_of_each_other(monkeypatch, tmp_path):
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path))
     with result_cache.model_cache("a/main.cell") as a, result_cache.model_cache("b/main.cell") as b:

@@ -76,7 +76,7 @@ def test_findings_about_data_are_numbered_with_their_calls() -> None:
     place = Span(Source("app.cell", "a\nrule x\n"), 2, 8)
     broken = Finding("fail", "`refund` breaks it", "refunds fit", place, calls=('refund("a", 1)',))
     kept = Finding("pass", "holds", "one leader", extent="in all 9 states that two steps reach")
-    findings = replace(kept, verdict="tested"), replace(broken, verdict="violated")
+    findings = replace(kept, verdict="checked"), replace(broken, verdict="violated")
     report = replace(report_on(machine("a -> b")), findings=findings)
     assert laid_out(summary_from_report(summarize_report(report))) == [
         "m: 2 states, initial state 'a'; checked as declared, because no handler performs",
@@ -91,10 +91,11 @@ def test_findings_about_data_are_numbered_with_their_calls() -> None:
         "",
         "Properties",
         "  ✗ refunds fit (violated, see 1)",
-        "  ~ one leader, in all 9 states that two steps reach (tested)",
+        "  ~ one leader, in all 9 states that two steps reach (checked)",
+        "  → a node checks a rule at commit; `--rule NAME` says why one has no proof",
         "",
         "Other checks passed: the state graph has no deadlocks.",
-        "✗ 1 tested, 1 violated; 1 warning, 1 failure (more: --explain 1, --full)",
+        "✗ 1 checked, 1 violated; 1 warning, 1 failure (more: --explain 1, --full)",
     ]
 
 

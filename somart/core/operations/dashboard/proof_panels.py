@@ -41,7 +41,8 @@ def proofs_line(spec: ProgramSpec) -> dict[str, str]:
         if found.get("partial"):
             more = "Only required proofs were checked: `soma build --verify` checks all properties."
             return {"level": "warn", "text": f"{text} {more}"}
-        return {"level": "warn" if "inconclusive" in verdicts else "ok", "text": text}
+        is_open = "inconclusive" in verdicts or "unchecked" in verdicts
+        return {"level": "warn" if is_open else "ok", "text": text}
     return {"level": "bad", "text": f"{text} `soma verify` fails: {'; '.join(failed)[:300]}"}
 
 

@@ -1,0 +1,77 @@
+"""Only a request may rely on the rejection by an `[enforced]` rule, since only it has a client."""
+
+import pytest
+
+from somac.explore.replay import broken_after
+from somac.load import load
+from somac.manifest import Manifest
+from somac.schedule.options import RunOptions
+from somac.schedule.order import with_verdicts
+from somac.verify.results.report import VerifyReport
+
+PROGRAM = """cell Seats {
+    memory { taken: Map<String, Int> }
+    rule "one seat" [enforced] RULE
+    on _take() { taken.set("a", (taken["a"] ?? 0) + 1) }
+    CODE
+}"""
+OF_ROWS = "for n in taken { n <= 1 }"
+OF_CHANGES = "for old -> new in taken { old == () }"
+WITHOUT_CLIENT = {
+    "job": "on book() { later _take() }",
+    "job with few tries": "on book() { later _take() [tries 2] }",
+    "callback": """on book() { later _charge() }
+        on _charge() -> Bool [outside] { true }
+        on _charge_done(paid: Bool) { _take() }""",
+    "step": "workflow book(id: String) {\nstep wait: sleep 1h\nstep seat: _take()\n}",
+    "timer": "every 1h { _take() }",
+    "state timeout": """state seat { initial: free  free -> held  held -> free }
+        on hold(id: String) { transition(id, "held") }
+        after 1h in held { _take()  transition(_id, "free") }""",
+}
+
+
+@pytest.fixture
+def findings_on(tmp_path):
+    def findings(code, rule=OF_ROWS):
+        (tmp_path / "app.cell").write_text(PROGRAM.replace("RULE", rule).replace("CODE", code))
+        program, options = load(tmp_path / "app.cell").program, RunOptions(is_short=True)
+        report = with_verdicts(VerifyReport(), program, Manifest(), options)
+        return {finding.prop: finding for finding in report.findings}
+
+    return findings
+
+
+@pytest.mark.parametrize("kind", WITHOUT_CLIENT)
+def test_a_rejection_without_a_client_is_a_violation(kind, findings_on, tmp_path):
+    finding = findings_on(WITHOUT_CLIENT[kind])["one seat"]
+    assert finding.verdict == "violated"
+    assert "which has no client" in finding.sentence
+    assert broken_after(tmp_path / "app.cell", "one seat", [step.title for step in finding.trace])
+
+
+def test_so_is_the_rejection_of_a_change(findings_on):
+    assert findings_on(WITHOUT_CLIENT["job"], OF_CHANGES)["one seat"].verdict == "violated"
+
+
+@pytest.mark.parametrize("rule", [OF_ROWS, OF_CHANGES])
+def test_a_request_may_rely_on_the_rejection(rule, findings_on):
+    careful_job = 'every 1h { if !taken.has("a") { _take() } }'
+    finding = findings_on(f"on book() {{ _take() }}  {careful_job}", rule)["one seat"]
+    assert (finding.verdict, finding.extent) == ("checked", "only requests can reach its check")
+
+
+def test_a_proof_that_assumes_the_check_survives_a_rejected_job(findings_on):
+    """A node does reject that job, so no state violates the second rule."""
+    other = 'rule "few" for n in taken { n <= 5 }'
+    findings = findings_on(f"{other}  {WITHOUT_CLIENT['job']}")
+    assert [findings[name].verdict for name in ("one seat", "few")] == ["violated", "proved"]
+
+
+def test_the_check_of_a_plain_rule_hides_no_violation_of_another(findings_on):
+    rules = """memory { paid: Map<String, Int> }
+        rule "one" for n in paid { n <= 1 }
+        rule "two" for n in paid { n <= 2 }
+        on pay() { paid.set("a", (paid["a"] ?? 0) + 1) }"""
+    findings = findings_on(rules)
+    assert [findings[name].verdict for name in ("one", "two")] == ["violated", "violated"]
