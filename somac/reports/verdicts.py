@@ -18,7 +18,7 @@ from ..frontend.source import Span
 from ..manifest import DATA_KEYS, REQUIRE_PROOF, Manifest
 from ..resolve.access.policies import policies_of
 from ..resolve.annotations.scale_settings import consistency_of
-from ..resolve.data_flow.rule_checks import CommitCheck, commit_check
+from ..resolve.data_flow.rule_checks import is_checked
 from ..resolve.data_flow.rule_reads import rule_reads
 from ..verify.data_rules import (
     as_verified,
@@ -228,8 +228,7 @@ class _Judge:
             return UNCHECKED
         if REFERENCES in rule.annotations:
             return ENFORCED
-        is_checked = commit_check(self._program, rule) in (CommitCheck.CHEAP, CommitCheck.SCAN)
-        return CHECKED if is_checked else UNCHECKED
+        return CHECKED if is_checked(self._program, rule) else UNCHECKED
 
     def _why_open(self, proof: Proof | None, is_enforced: bool) -> Iterator[Remark]:
         """Say why a property has no proof, and how to try harder."""

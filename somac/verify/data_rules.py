@@ -150,27 +150,6 @@ def _owner(program: Program, rule: n.DataRule) -> n.Cell | None:
     return max(program.live, key=fit, default=None)
 
 
-def without_commit_checks(program: Program, manifest: Manifest) -> tuple[Program, Manifest]:
-    """Return a result of `with_rules` and its manifest, for a node that checks only `[enforced]`.
-
-    A search must reach the states that the other checks would hide from it.
-    """
-
-    def section(part: n.Section) -> n.Section:
-        if isinstance(part, n.DataRule) and not part.enforced:
-            return replace(part, annotations=(*part.annotations, "unchecked"))
-        if isinstance(part, n.Interior):
-            return replace(part, cells=tuple(map(cell, part.cells)))
-        return part
-
-    def cell(one: n.Cell) -> n.Cell:
-        return replace(one, sections=tuple(map(section, one.sections)))
-
-    # The compiler would add the rules of the manifest again, with their checks.
-    others = {key: value for key, value in manifest.verify.items() if key != "rules"}
-    return program.with_cells(tuple(map(cell, program.cells))), replace(manifest, verify=others)
-
-
 def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:
     """Return the program with each rule turned into a handler, and the rules by handler name.
 

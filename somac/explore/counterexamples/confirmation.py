@@ -27,7 +27,7 @@ from ...frontend import nodes as n
 from ...frontend.program import Program
 from ...manifest import Manifest
 from ...resolve.stored.stored_names import without_former_names
-from ...verify.data_rules import as_handlers, without_commit_checks
+from ...verify.data_rules import as_handlers
 from ..model.access_model import AccessModel, Call
 from ..model.external_stubs import ReplayStubs, sandboxed
 from ..model.program_state import State
@@ -143,8 +143,7 @@ class Confirmation:
     def _compiled(self, with_rule_handlers: bool) -> Compiled:
         """Return the program compiled as for `soma serve`, and its rules by the handlers for them.
 
-        Only `[enforced]` rules are checked at commit. The result is cached on the program, for the
-        latest manifest.
+        The result is cached on the program, for the latest manifest.
         """
         program = self._program
         manifest = self._manifest
@@ -155,9 +154,8 @@ class Confirmation:
             if known_manifest is manifest:
                 return compiled
         with self._model.world.meter.paused():
-            unchecked, settings = without_commit_checks(program, manifest)
-            runnable, rules = as_handlers(unchecked) if with_rule_handlers else (unchecked, {})
-            generated = generate(without_former_names(runnable), settings, runtime="somart")
+            runnable, rules = as_handlers(program) if with_rule_handlers else (program, {})
+            generated = generate(without_former_names(runnable), manifest, runtime="somart")
             compiled = with_sample_settings(load_in_memory(generated)), rules
         program.analyses[key] = manifest, compiled
         return compiled

@@ -17,7 +17,7 @@ from ...frontend.program import sections
 from ...frontend.source import Span
 from ...manifest import Manifest
 from ...resolve.code.bodies import Body, all_bodies
-from ...resolve.data_flow.rule_checks import CommitCheck, commit_check
+from ...resolve.data_flow.rule_checks import is_checked
 from ...resolve.data_flow.rule_reads import rule_reads
 from ...verify.results.findings import PropertyKind
 from ..memory_model import values as v
@@ -166,7 +166,7 @@ def _differs(table: Table, test: Term) -> Term:
 
 def _is_checked(context: Context, body: Body, rule: n.DataRule) -> bool:
     """Return whether the check at commit covers all ids, although scans skip some with `__`."""
-    if not rule.enforced or commit_check(context.program, rule) is CommitCheck.NONE:
+    if not (rule.enforced and is_checked(context.program, rule)):
         return False
     reads = rule_reads(context.program, body.cell, rule).reads
     return all(read.rows == "key" for read in reads) or all(
