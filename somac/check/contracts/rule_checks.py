@@ -42,10 +42,11 @@ def check_rules(context: CheckContext) -> Iterator[Diagnostic]:
     program = context.program
     for cell in program.all_cells:
         for rule in sections(cell, n.DataRule):
+            is_skipped = commit_check(program, rule) is CommitCheck.BY_PROOF
             if UNCHECKED in rule.annotations:
                 yield from _contradictions(rule)
             elif (
-                commit_check(program, rule) is not CommitCheck.BY_PROOF or SCAN in rule.annotations
+                not is_skipped or SCAN in rule.annotations
             ):
                 yield from _errors(program, cell, rule)
 
@@ -63,10 +64,10 @@ def _errors(program: Program, cell: n.Cell, rule: n.DataRule) -> Iterator[Diagno
     yield from (_impossible(rule, obstacle) for obstacle in first_of_code.values())
     if first_of_code or {SCAN, REFERENCES, n.TENANT}.intersection(rule.annotations):
         return
-    if obstacle := next(scans(program, cell, rule), None):
-        yield _costly(rule, obstacle, f"{_PAY}, {_PROVE}, or {_SKIP}")
-    elif obstacle := next(_unindexed_links(program, cell, rule), None):
-        yield _costly(rule, obstacle, f"{_PAY}, or {_SKIP}")
+    if scan := next(scans(program, cell, rule), None):
+        yield _costly(rule, scan, f"{_PAY}, {_PROVE}, or {_SKIP}")
+    elif link := next(_unindexed_links(program, cell, rule), None):
+        yield _costly(rule, link, f"{_PAY}, or {_SKIP}")
 
 
 def _impossible(rule: n.DataRule, obstacle: Obstacle) -> Diagnostic:
