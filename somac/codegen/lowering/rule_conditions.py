@@ -83,10 +83,8 @@ class ConditionLowering(RoutineLowering):
         return PyExpr(f"len({rows})", k.NAT) if total.read.operation == "len" else PyExpr(rows)
 
     def _computed_once(self, node: n.Node) -> PyExpr:
-        args = [
-            str([*self.aggregates].index(id(node))),
-            *map(self._input, self.aggregates[id(node)]),
-        ]
+        number = [*self.aggregates].index(id(node))
+        args = [str(number), *map(self._input, self.aggregates[id(node)])]
         known = self.temp("known")
         self.out.add(f"{known} = {self.use('enforced_rules')}.aggregate({', '.join(args)})")
         with self.out.suite(f"if not {known}:"):

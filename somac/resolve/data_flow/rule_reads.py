@@ -357,12 +357,9 @@ class _BodyReads:
                 self._follow(let)
         for left, right in comparisons(condition, "=="):
             own, other = self._origin(self._printed(left)), self._origin(self._printed(right))
-            if (
-                own is None
-                or own.read is not read
-                or own.defaults
-                or (other and other.read is read)
-            ):
+            if own is None or own.read is not read or own.defaults:
+                continue
+            if other is not None and other.read is read:  # it compares the row with itself
                 continue
             is_whole_key = own.in_key and not own.steps and len(_key_type(read)) == 1
             if is_whole_key and self._select(read, "key", right):

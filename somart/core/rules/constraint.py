@@ -84,7 +84,7 @@ class Undecidable(Exception):
 
 @contextmanager
 def sharing_aggregates() -> Iterator[None]:
-    """Have one condition compute each aggregate once during a block, in which nothing is written."""
+    """Have one condition compute each aggregate once, during a block that writes nothing."""
     transaction = CURRENT.get()
     transaction.aggregates = {}
     try:

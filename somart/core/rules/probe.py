@@ -30,7 +30,9 @@ def value_of(given: Input) -> Value:
     value, step = given
     if type(value) is dict and step in value:
         return value[step]
-    return value[step] if type(value) is list and step in range(len(value)) else value
+    if type(value) is list and type(step) is int and 0 <= step < len(value):
+        return value[step]
+    return value
 
 
 class WrittenRows:

@@ -244,9 +244,8 @@ class Rules(LoopExtension):
                 # An operator may be repairing what this node does not know to be broken yet.
                 status = self.status.get(constraint) if is_whole else None
                 is_validated = status is not None and status.is_valid
-                await IncrementalCheck(
-                    condition, changes, constraint.is_suspect, is_validated
-                ).run()
+                check = IncrementalCheck(condition, changes, constraint.is_suspect, is_validated)
+                await check.run()
 
     def check_only_enforced(self) -> None:
         """Let commits violate the rules that are not `[enforced]`, as the verifier needs."""

@@ -1,4 +1,4 @@
-"""A commit checks every rule: what that reads, whom it tells, and what old violations it accepts."""
+"""A commit checks every rule: its cost, its reports, and the old violations that it accepts."""
 
 import pytest
 import trio

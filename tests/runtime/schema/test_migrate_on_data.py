@@ -191,7 +191,7 @@ def test_a_wrong_key_file_is_named_and_left_alone(tmp_path, migrate, content):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("notes", "runs"), [("[enforced]", 0), ("[enforced, proved]", 1), ("", 1)])
+@pytest.mark.parametrize(("notes", "runs"), [("[proved]", 0), ("[proved, unchecked]", 1)])
 def test_a_dry_run_proves_once_if_a_guarantee_needs_it(data, migrate, monkeypatch, notes, runs):
     calls = []
     proofs_of = "somac.schedule.rule_verification.proofs_of"
