@@ -213,10 +213,10 @@ def verify(
     ] = None,
     only_rules: Annotated[
         list[str] | None,
-        typer.Option("--rule", metavar="TITLE", help="Verify only this rule, policy or key."),
+        typer.Option("--rule", metavar="TITLE", help="Verify and explain one rule, policy or key."),
     ] = None,
 ) -> None:
-    """Verify properties, or find counterexamples."""
+    """Prove rules and other properties, or find calls that violate them."""
     from .verify_commands.verify import Wanted, verify_files
 
     options = Wanted(json, strict, full, explain, emit_tests, deep, thorough)

@@ -195,13 +195,15 @@ class Prover:
     def _with_own_lemmas(self) -> Outcomes:
         """Use only lemmas about the tables of a rule. In a large program, they cost far less."""
         goals = [prop for prop in self._pursued() if prop in self._goals]
-        # The lemmas for the other rules are far costlier, and may use up the budget.
-        of_rows = [x for x in goals if len(x.tables) == 1 and not x.violation.height]
+        # The lemmas for each further kind of rule are far costlier, and may use up the budget.
+        of_rows = [x for x in goals if not x.violation.height and len(x.tables) == 1]
+        of_references = [x for x in goals if not x.violation.height and x not in of_rows]
         yield from self._with_own_cones(of_rows)
         if self._effort >= Effort.FEW_LEMMAS:
             tasks = [x for x in of_rows if x in self._pursued() and self._is_worth_guessing(x)]
             yield from self._round(self._with_own_pairs, tasks)
-        yield from self._with_own_cones([x for x in goals if x not in of_rows])
+        yield from self._with_own_cones(of_references)
+        yield from self._with_own_cones([x for x in goals if x.violation.height])
 
     def _with_own_cones(self, goals: Sequence[Property]) -> Outcomes:
         for cone in dict.fromkeys(self._lemmas.own_cone(prop.tables) for prop in goals):

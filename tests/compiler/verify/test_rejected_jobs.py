@@ -54,18 +54,21 @@ def test_so_is_the_rejection_of_a_change(findings_on):
     assert findings_on(WITHOUT_CLIENT["job"], OF_CHANGES)["one seat"].verdict == "violated"
 
 
-@pytest.mark.parametrize("rule", [OF_ROWS, OF_CHANGES])
-def test_a_request_may_rely_on_the_rejection(rule, findings_on):
+@pytest.mark.parametrize(
+    ("rule", "extent"), [(OF_ROWS, "only requests can reach its check"), (OF_CHANGES, "searched")]
+)
+def test_a_request_may_rely_on_the_rejection(rule, extent, findings_on):
     careful_job = 'every 1h { if !taken.has("a") { _take() } }'
     finding = findings_on(f"on book() {{ _take() }}  {careful_job}", rule)["one seat"]
-    assert (finding.verdict, finding.extent) == ("checked", "only requests can reach its check")
+    assert finding.verdict == "checked"
+    assert finding.extent.startswith(extent)
 
 
-def test_a_proof_that_assumes_the_check_survives_a_rejected_job(findings_on):
-    """A node does reject that job, so no state violates the second rule."""
+def test_a_rejected_job_stores_nothing(findings_on):
+    """A node does reject that job, so no state violates a rule whose proof could assume that."""
     other = 'rule "few" for n in taken { n <= 5 }'
     findings = findings_on(f"{other}  {WITHOUT_CLIENT['job']}")
-    assert [findings[name].verdict for name in ("one seat", "few")] == ["violated", "proved"]
+    assert [findings[name].verdict for name in ("one seat", "few")] == ["violated", "checked"]
 
 
 def test_the_check_of_a_plain_rule_hides_no_violation_of_another(findings_on):

@@ -144,7 +144,7 @@ def test_a_search_that_times_out_says_so_and_is_not_cached(small_search, monkeyp
         report = json.loads(small_search(till(), "verify", "--json")[1])
     assert report["rules"][0]["verdict"] == "checked"
     assert TIMED_OUT in report["notes"]
-    assert TIMED_OUT not in json.loads(small_search(till(), "verify", "--json")[1])["notes"]
+    assert TIMED_OUT not in small_search(till(), "verify", "--json")[1]
 
 
 def test_a_violation_wins_over_a_proof(small_search, monkeypatch):
@@ -205,7 +205,7 @@ def test_a_blocked_entity_makes_liveness_inconclusive_in_both_reports(small_sear
 SEATS = """cell Seats {
     memory { taken: Map<String, Bool> [persistent] }
     scale { replicas: 3, consistency: LEVEL }
-    rule "r" RULE
+    rule "r" [unchecked] RULE
     on take(id: String) { require taken.len < 1 else 409 "full"  taken.set(id, true) }
 }"""
 
