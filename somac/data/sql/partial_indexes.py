@@ -59,7 +59,7 @@ def add_partial_index(model: SlotModel, index: Unique, spell: Spelling) -> None:
     slot = model.table.slot
     rivals = f"count({slot}.values, {other} => {equal} && {others})"
     name = f"unique({', '.join(part.of('') for part in parts)}) where {own.replace(new + '.', '')}"
-    model.add_rule(name, f"{old} -> {new} in {slot} where {guard}", f"{rivals} <= 1")
+    model.add_rule(name, f"{old} -> {new} in {slot} where {guard}", f"{rivals} <= 1", scans=True)
 
 
 class _Condition:

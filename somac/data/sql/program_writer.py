@@ -151,7 +151,7 @@ class ProgramWriter:
         yield "    }"
         for model in self._models:
             for name, rule in model.rules.items():
-                yield f'\n    rule "{name}" [enforced]\n        {rule}'
+                yield f'\n    rule "{name}" {rule}'
         for counter in self._counters:
             yield counter_handler(counter, self._models[0].variable("value"))
         for model, fields in self._computed.items():

@@ -76,9 +76,11 @@ class SlotModel:
         """Return a name for a variable that hides no slot."""
         return Namespace(table.slot for table in self._database.tables.values()).add(wanted)
 
-    def add_rule(self, name: str, ranges: str, condition: str) -> None:
+    def add_rule(self, name: str, ranges: str, condition: str, scans: bool = False) -> None:
         plain = re.sub(r"[{}\\]", "", name).replace('"', "'")
-        self.rules[f"{self.table.slot}: {plain}"] = f"for {ranges} {{ {condition} }}"
+        annotations = "[enforced, scan]" if scans else "[enforced]"
+        source = f"{annotations}\n        for {ranges} {{ {condition} }}"
+        self.rules[f"{self.table.slot}: {plain}"] = source
 
     def _add_key_rule(self) -> None:
         """Keep the fields of the key equal to the key, and so unique."""

@@ -270,7 +270,7 @@ schema-changes#renaming-with-was
 
 schema-changes#numbered-migrations
     hold                    MIGRATION      keeps a migration with a way back waiting
-    skip_rules              MIGRATION      converted rows may violate enforced rules
+    skip_rules              MIGRATION      converted rows may violate rules
     same("NEW", "OLD")      MIGRATION      confirms that an edit gives the same results
 
 cells#rare-slot-properties
