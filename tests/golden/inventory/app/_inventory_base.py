@@ -48,6 +48,7 @@ class _InventoryBase(Cell):
                         RuleRead("Inventory.#machine.order"),
                         RuleRead("Inventory.orders", uses=("quantity",)),
                     ),
+                    measure="_rule_2",
                 ),
             ),
             enforced=False,
@@ -136,6 +137,19 @@ class _InventoryBase(Cell):
                 _quantity = ops.entry(_order, "quantity")
             _holds = ops.gt(_quantity if _quantity is not None else 0, 0)
         return _holds
+
+    async def _rule_2(self: Inventory, _id: str, _soma_probe: Value) -> Value:
+        _holds_2 = await self.get_status_async(_id) == "new"
+        if not _holds_2:
+            _quantity_2: Value
+            _order_2: Value = await self.orders.get(_id)
+            if _order_2 is None:
+                _quantity_2 = None
+            else:
+                _quantity_2 = ops.entry(_order_2, "quantity")
+            _quantity_3: Value = _quantity_2 if _quantity_2 is not None else 0
+            _holds_2 = bool(_soma_probe.compares(0, _quantity_3, ">", 0)) or ops.gt(_quantity_3, 0)
+        return _holds_2
 
     def soma_straight_order_of(self: Inventory, soma_rows: std.Snapshot, order: Value) -> Value:
         found = soma_rows[self.orders].get(order)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ._inventory_tests_base import _InventoryTestsBase
 from ._somart import FAILURES, Value, ops, test_assert
+from ._somart.core.executor import enforced_rules
 
 
 class InventoryTests(_InventoryTestsBase):
@@ -25,7 +26,9 @@ class InventoryTests(_InventoryTestsBase):
     async def _assert_4(self) -> tuple[Value, Value]:
         _mark = self.savepoint()
         try:
-            _reserve_outcome = ops.succeeded(await self.app.Inventory.reserve("O2", "tea", 7))
+            _reserve_outcome = ops.succeeded(
+                enforced_rules.checked(await self.app.Inventory.reserve("O2", "tea", 7))
+            )
         except FAILURES as _error:
             self.rollback(_mark)
             _reserve_outcome = ops.failed(_error)
@@ -51,7 +54,9 @@ class InventoryTests(_InventoryTestsBase):
     async def _assert_9(self) -> tuple[Value, Value]:
         _mark = self.savepoint()
         try:
-            _release_outcome = ops.succeeded(await self.app.Inventory.release("O1"))
+            _release_outcome = ops.succeeded(
+                enforced_rules.checked(await self.app.Inventory.release("O1"))
+            )
         except FAILURES as _error:
             self.rollback(_mark)
             _release_outcome = ops.failed(_error)
@@ -65,6 +70,6 @@ class InventoryTests(_InventoryTestsBase):
     async def _assert_11(self) -> tuple[Value, Value]:
         return ops.entry(await self.app.Inventory.release("O3"), "status"), "released"
 
-    @test_assert('report() == list(map("item", "tea", "stock", 6))', op="==")
+    @test_assert('report() == list(map literal("item", "tea", "stock", 6))', op="==")
     async def _assert_12(self) -> tuple[Value, Value]:
         return await self.app.Inventory.report(), [{"item": "tea", "stock": 6}]

@@ -55,7 +55,7 @@ class _JobQueueBase(Cell):
         "submit": {
             "responses": ("404", "409"),
             "memory_only": True,
-            "affinity": {"jobs": "new.id", "#states": ""},
+            "affinity": {"jobs": "new.id", "#states": "new.id.id"},
         },
         "claim": {
             "returns": "JobView",

@@ -46,6 +46,7 @@ class _OrdersBase(Cell):
                         RuleRead("Orders.#machine.order"),
                         RuleRead("Orders.orders", uses=("cents",)),
                     ),
+                    measure="_rule_2",
                 ),
             ),
             enforced=False,
@@ -152,6 +153,19 @@ class _OrdersBase(Cell):
                 _cents = _order["cents"]
             _holds = (_cents if _cents is not None else 0) > 0
         return _holds
+
+    async def _rule_2(self: Orders, _id: str, _soma_probe: Value) -> Value:
+        _holds_2 = await self.get_status_async(_id) == "open"
+        if not _holds_2:
+            _cents_2: Value
+            _order_2: Value = await self.orders.get(_id)
+            if _order_2 is None:
+                _cents_2 = None
+            else:
+                _cents_2 = _order_2["cents"]
+            _cents_3 = _cents_2 if _cents_2 is not None else 0
+            _holds_2 = bool(_soma_probe.compares(0, _cents_3, ">", 0)) or _cents_3 > 0
+        return _holds_2
 
     def soma_straight_roles_of(self: Orders, soma_rows: std.Snapshot, caller: Value) -> Value:
         _roles: Value
