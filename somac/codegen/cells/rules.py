@@ -183,12 +183,17 @@ class RuleLowering:
                 read.rows != "key" and not read.link for read in part.reads
             )
             tests = [test for test in tests if is_total and test.node is part.node]
-        tests = [test for test in tests if self._may_compare_numbers(test.node)]
+        tests = [test for test in tests if self._may_compare_amounts(part, test.node)]
         return self._method(routine, part, tests=tests) if tests else ""
 
-    def _may_compare_numbers(self, test: n.Binary) -> bool:
-        types = self._module.kinds.types
-        return all(types.of(side).kind in _NUMBERS for side in (test.left, test.right))
+    def _may_compare_amounts(self, part: RuleReads, test: n.Binary) -> bool:
+        """Return whether both sides may be numbers, and neither is the row's key or its part."""
+        sides, types = (test.left, test.right), self._module.kinds.types
+        if part.over == "keys" and test.op == "==":
+            owners = (side.target if isinstance(side, n.Method) else side for side in sides)
+            if n.Name(part.lambdas[0].param) in owners:
+                return False
+        return all(types.of(side).kind in _NUMBERS for side in sides)
 
     def _change(self, routine: Routine, part: RuleReads, sums: Balances) -> str:
         """Add a method that evaluates a part with only the written rows in its sums."""

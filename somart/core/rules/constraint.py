@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
@@ -93,6 +93,8 @@ def sharing_aggregates() -> Iterator[None]:
         transaction.aggregates = None
 
 
-async def for_all(function: Callable[[Any], Awaitable[Any]], items: Iterable[Any]) -> list[Any]:
+async def for_all(function: Callable[[Any], Awaitable[Any]], items: Sequence[Any]) -> list[Any]:
     """Return the results of a function without effects, whose reads share round trips."""
+    if len(items) == 1:  # most checks have one row, for which a batch would cost as much again
+        return [await function(items[0])]
     return await batching.apply(Lambda("", function, batched=True), items)

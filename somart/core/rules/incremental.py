@@ -96,6 +96,9 @@ class IncrementalCheck:
         if guard is not None and await fetched(guard.is_violated):
             # It is raised here, so that it cannot be told from a missing row.
             raise Violation(rule.kind, rule.title)
+        if not self._condition.part.shares_aggregates:
+            await self._follow_changes()
+            return
         with sharing_aggregates():
             await self._follow_changes()
 

@@ -239,8 +239,9 @@ class Rules(LoopExtension):
         is_whole = changes is None and not transaction.only_enforced
         if changes is None:
             changes = {table: pending.data for table, pending in transaction.writes.items()}
+        written = changes.keys()
         for constraint, condition in self.at_commit:
-            if condition.rule.enforced == enforced and changes.keys() & constraint.tables:
+            if condition.rule.enforced == enforced and not written.isdisjoint(constraint.tables):
                 # An operator may be repairing what this node does not know to be broken yet.
                 status = self.status.get(constraint) if is_whole else None
                 is_validated = status is not None and status.is_valid
