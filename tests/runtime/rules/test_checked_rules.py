@@ -5,6 +5,7 @@ import trio
 
 from somart import App, SomaError
 from somart.core.operations.prometheus import _rules as rule_metrics
+from somart.core.operations.status.node_overview import _with_rejections
 from somart.core.txn.transaction import drive
 from tests.runtime.rules.rule_backends import BACKENDS
 from tests.runtime.schema.schema_programs import compiled
@@ -74,12 +75,15 @@ def test_a_violation_is_a_bug_unless_the_rule_is_enforced(annotation, kind):
             trio.run(app.invoke, "Shop", handler, args)
         assert caught.value.status == 409 or handler != "sell"
     bug = 'bug: it would have violated rule "sum", and was rolled back'
-    expected = [f"error: Shop.{name}: {bug}" for name in ("sell", "sell_in_batches")]
-    assert lines == (expected if kind == "bug" else [])
+    line = f"error: Shop.%s: {bug}" if kind == "bug" else 'info: Shop.%s: rejected by rule "sum"'
+    assert lines == [line % "sell", line % "sell_in_batches"]
     samples = next(rule_metrics(app)).samples
     assert [(x.labels["rule"], x.labels["kind"], x.value) for x in samples] == [
         ('rule "sum"', kind, 1)
     ] * 2
+    (summary, _) = (_with_rejections(app, rule) for rule in app.rules.summaries())
+    assert "1 call of Shop.sell;" in summary["text"]
+    assert ("bug" in summary["text"]) == (kind == "bug")
     assert app.call_metrics.handlers["Shop", "sell"].failed == (kind == "bug")
 
 

@@ -191,8 +191,8 @@ class CallMetrics:
         """The number of conflicts by handler and table. The table is empty if it is unknown."""
         self.violations: Counter[tuple[HandlerName, BrokenRule]] = Counter()
         """The number of calls that each rule has rejected."""
-        self.log: Callable[[str], None] | None = None
-        """Receives a line for each violation that is a bug."""
+        self.log: Callable[[str], None] = lambda _line: None
+        """Receives a line for each call that a rule has rejected."""
         self._shedding: ErrorGroup | None = None
         self._marks: deque[_MetricsSnapshot] = deque([_MetricsSnapshot(perf_counter(), {})])
         self._next_mark = self._marks[0].at + limits.MARK_SECONDS
@@ -296,16 +296,16 @@ class CallMetrics:
         group.message = printable(without_url_paths(message))[: limits.ERROR_SHOWN]
 
     def _count_violation(self, name: HandlerName, error: SomaError) -> str:
-        """Count a rejection by a rule. If that is a bug, report it and return its description."""
+        """Count and log a rejection by a rule. Return its description if it is a bug."""
         if (rule := error.broken_rule) is None:
             return ""
         self.violations[name, rule] += 1
-        if not rule.is_bug:
-            return ""
         subject = f"{name.cell}.{name.handler}"
+        if not rule.is_bug:
+            self.log(printable(f"info: {labelled(subject)}: rejected by {rule.title}"))
+            return ""
         bug = f"bug: it would have violated {rule.title}, and was rolled back"
-        if self.log is not None:
-            self.log(printable(f"error: {labelled(subject)}: {bug}"))
+        self.log(printable(f"error: {labelled(subject)}: {bug}"))
         report_failure(error, self._source_map, subject, rule=rule.title)
         return bug
 
