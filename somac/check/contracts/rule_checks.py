@@ -45,9 +45,7 @@ def check_rules(context: CheckContext) -> Iterator[Diagnostic]:
             is_skipped = commit_check(program, rule) is CommitCheck.BY_PROOF
             if UNCHECKED in rule.annotations:
                 yield from _contradictions(rule)
-            elif (
-                not is_skipped or SCAN in rule.annotations
-            ):
+            elif not is_skipped or SCAN in rule.annotations:
                 yield from _errors(program, cell, rule)
 
 

@@ -57,6 +57,8 @@ class RealNode:
             "data", clock=lambda: self._now, database_factory=lambda *_: self._disk.open()
         )
         self._app = App(self._spec, self._engine)
+        if self._app.rules:  # A check would hide a false proof.
+            self._app.rules.check_only_enforced()
         self._cell = self._app.cells[CELL]
         self._app.new_key = lambda: f"{next(self._keys):04}"  # Random keys would order the jobs.
         if "init" in self._cell.soma_handlers:

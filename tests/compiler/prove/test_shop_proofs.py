@@ -85,7 +85,7 @@ RELATIONS = {
     "that a handler breaks unseen": (
         "true",
         VOID_HOLD.replace("CONDITION", 'sha256("{id}") == "0"'),
-        "inconclusive",
+        "checked",
     ),
 }
 

@@ -16,6 +16,7 @@ from somac.prove.invariants.induction import Induction
 from somac.prove.invariants.loop_facts import loop_facts
 from somac.prove.smt import workers
 from somac.prove.smt.solver import Solver
+from somac.resolve.data_flow.rule_checks import CommitCheck
 from somac.schedule.rule_search import RuleSearch
 from tests.support.commands import call_soma
 
@@ -105,6 +106,8 @@ def project(tmp_path, monkeypatch):
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
     monkeypatch.setattr("somac.explore.SearchBudget", small_budget)
     monkeypatch.setattr(workers, "WORKERS", 1)
+    # A build then needs each proof that is marked, as it does for a rule that is costly to check.
+    monkeypatch.setattr("somac.verify.selection.commit_check", lambda *_: CommitCheck.BY_PROOF)
     return Project()
 
 
@@ -172,7 +175,7 @@ def test_a_foreign_key_is_proved_only_on_request(project, attempted):
 
 def test_an_enforced_rule_gets_lemmas_only_on_request(project):
     project.edit("part0", 'part 0"', 'part 0" [enforced]')
-    assert project.verdicts()["units of part 0"] == "enforced"
+    assert project.verdicts()["units of part 0"] == "checked"
     assert project.verdicts("--rule", "part 0") == {"units of part 0": "proved"}
 
 
@@ -400,6 +403,6 @@ def test_a_large_report_has_its_failure_and_then_a_line_for_each_module(project)
     assert project.soma("verify") == 1
     problems, _, modules = project.out.partition("Modules\n")
     assert problems.startswith("Problems\n  1 ✗")
-    assert "units of part" not in project.out + project.err
+    assert "units of part" not in problems + project.err
     assert modules.startswith("  ✗ lib/part7.cell   1 proved, 1 enforced, 1 violated\n")
     assert modules.count("✓ lib/") == 15

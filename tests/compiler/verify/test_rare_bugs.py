@@ -154,5 +154,5 @@ def test_a_counterexample_with_bytes_can_be_run(tmp_path, monkeypatch, capsys, d
     [found] = of_text(tmp_path, text)
     [call] = found.calls
     assert found.status == "fail"
-    assert run_command(shlex.split(call)[1:]) == 0
-    assert int(capsys.readouterr().out) > 0
+    assert run_command(shlex.split(call)[1:]) == 1
+    assert 'rule "all files are empty" violated' in capsys.readouterr().err

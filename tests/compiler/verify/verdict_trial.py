@@ -77,6 +77,8 @@ class Deployment:
     async def start(self, spec):
         """Replace the processes. Raises WrongVersion if a migration forbids that."""
         apps = [App(spec, ProcessStore(self._database)) for _ in range(2)]
+        for app in (app for app in apps if app.rules):  # A check would hide a false proof.
+            app.rules.check_only_enforced()
         await run_offline(apps[0], ignore)
         for app in self.apps:
             app.close()
@@ -270,7 +272,8 @@ class Trial:
         for process in range(2):
             data = await nodes.data(process)
             for name, finding in self._rules.items():
-                if finding.verdict in ("proved", "enforced") and not self.sample.rules[name](data):
+                holds = finding.verdict == "proved" or finding.extent.startswith("only requests")
+                if holds and not self.sample.rules[name](data):
                     self.contradictions.append(f"'{name}' is false after {after}: {data}")
 
     async def _check_eventually(self, nodes):

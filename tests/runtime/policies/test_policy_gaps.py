@@ -150,22 +150,25 @@ def test_a_job_ends_a_state_only_if_it_keeps_the_right_to_its_row(tmp_path, caps
     assert ("may lose access" in "".join(capsys.readouterr())) == bool(code)
 
 
-def test_a_check_is_one_problem_however_many_policies_may_switch_it_off(tmp_path, capsys):
+def test_a_check_without_a_proof_is_one_note_however_many_policies_may_switch_it_off(
+    tmp_path, capsys
+):
     more = """policy "titled" [read] for d in docs { d.title != "" }
         on pin(id: Int) [POST "/pins", user] { later note(docs.has(id)) }
         on note(exists: Bool) { print(exists) }"""
     assert invoke(["verify", str(write(tmp_path, more))]) == 0
-    problems, _, properties = capsys.readouterr().out.partition("Properties")
-    assert problems.count("may switch off a check") == 1
-    assert "later note(docs.has(id))" in problems
-    assert properties.count("(enforced, see 1)") == 2
+    page = capsys.readouterr().out
+    assert page.count("→ hidden rows of `docs` may switch off a check") == 1
+    assert "0 warnings" in page
 
 
-def test_a_warning_about_a_whole_call_is_at_its_handler(tmp_path, capsys):
+def test_a_hint_about_a_whole_call_is_at_its_handler(tmp_path, capsys):
     more = """on find(id: Int) -> String? { docs[id]?.title ?? board["default"] }
         on mine(id: Int) -> String? [GET "/mine", user]
         {
             find(id)
         }"""
-    invoke(["verify", str(write(tmp_path, more))])
-    assert "  on mine(id: Int)" in capsys.readouterr().out
+    path = write(tmp_path, more)
+    invoke(["verify", str(path), "--full"])
+    line = path.read_text().partition("on mine")[0].count("\n") + 1
+    assert f"in `mine` ({path}:{line})" in capsys.readouterr().out

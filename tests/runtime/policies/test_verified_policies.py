@@ -223,10 +223,10 @@ def test_a_response_may_reject_a_call_after_its_reads(tmp_path, rejection, is_pr
     assert bool(finding.proved) == is_proved
 
 
-def test_a_job_argument_that_counts_rows_has_no_proof_but_is_no_violation(tmp_path: Path) -> None:
-    path = write(tmp_path, {"it": "later purge_own(req.user, notes.len)"})
-    [finding] = findings(path, SearchBudget(0.3, is_deep=True))
-    assert finding.startswith("warning: a policy is enforced, but may switch off a check")
+def test_a_job_argument_that_counts_rows_has_no_proof_but_is_no_violation(verify):
+    code, report = verify("later purge_own(req.user, notes.len)")
+    assert (code, {rule["status"] for rule in report["rules"]}) == (0, {"pass"})
+    assert "may change a value that is passed to a job" in str(report)
 
 
 def test_a_fallback_has_no_proof_but_fails_nothing(verify):
@@ -402,12 +402,13 @@ def test_the_reported_calls_replay_and_the_limits_are_stated(verify, capsys):
     assert any("not verified" in one for one in report["notes"])
 
 
-def test_the_counterexample_of_a_rule_replays_with_its_user_and_roles(verify):
+def test_the_counterexample_of_a_rule_replays_with_its_user_and_roles(verify, capsys):
     reset = "on reset(req: Request) [role(admin)] { totals.set(req.user, 0) }"
     _, report = verify('totals.set("n", 1)', f"{RULE} {reset}")
     [[call]] = (one["calls"] for one in report["rules"] if one.get("demand") == "positive")
     assert "--user a --role admin" in call
-    assert invoke(shlex.split(call)[1:]) == 0
+    assert invoke(shlex.split(call)[1:]) == 1
+    assert 'rule "positive" violated' in capsys.readouterr().err
     assert "_policy_" not in str(report)
 
 
@@ -424,11 +425,11 @@ def test_a_policy_without_a_proof_fails_only_if_it_requires_one(verify):
     own, *_, marked = (one for one in report["rules"] if one.get("demand"))
     assert (code, own["status"], own["verdict"], marked["status"]) == (
         1,
-        "warning",
+        "pass",
         "enforced",
         "fail",
     )
-    assert "no call of `try_it` changed any" in json.dumps(own)
+    assert "may pass a check in `try_it`" in own["hint"]
 
 
 def test_a_job_need_not_check_again_but_its_own_checks_count(tmp_path: Path) -> None:
