@@ -25,7 +25,7 @@ from ..memory_model.type_paths import validated_types
 from ..smt import terms as t
 from ..smt.solver import Script, Solver, SolverError
 from ..smt.terms import ITEM, Path, Symbol, Term
-from ..symbolic.execution import Execution, Progress, Unmodelled
+from ..symbolic.execution import Execution, Progress, Unmodelled, parameter_symbol
 from ..symbolic.interpreter import Interpreter
 from ..symbolic.steps import Step
 from .program_model import ProgramModel
@@ -132,11 +132,10 @@ class _CallReader:
             if step.is_call and step.body is not None and step.body.handler is not None:
                 handler, name = step.body.handler, f"call {depth}"
                 params = self._program.given(handler).params
-                args = tuple(self._value(f"{name} {one.name}", one.type, ()) for one in params)
-                users = (
-                    f"{name} {one} user" for one in (*self._program.requests(handler), "the caller")
+                args = tuple(
+                    self._value(parameter_symbol(name, x.name), x.type, ()) for x in params
                 )
-                user = next((self._inputs.get((one, (), "atom"), "") for one in users), "")
+                user = self._inputs.get((f"{name} the caller user", (), "atom"), "")
                 cell = stored_names(self._program).path(step.body.cell)
                 yield ClientCall(cell, step.name, args, str(user))
 

@@ -41,6 +41,11 @@ def gap_of(error: Unmodelled | RecursionError) -> Gap:
     return error.gap if isinstance(error, Unmodelled) else Gap("such deeply nested code", None)
 
 
+def parameter_symbol(execution: str, parameter: str) -> str:
+    """Return the name of a parameter's symbols, which no symbol of the prover's own has."""
+    return f"{execution} parameter {parameter}"
+
+
 @dataclass(frozen=True)
 class Checkpoint:
     """A state in which the invariant holds if `condition` does.
@@ -182,10 +187,6 @@ class Execution:
         if gap is not None:
             self.gaps[name] = gap
         return name
-
-    def parameter(self, name: str) -> str:
-        """Return the name of a parameter's symbols, which no symbol of the prover's own has."""
-        return f"{self.name} parameter {name}"
 
     def fresh(self, sort: Sort, *args: Term, gap: Gap | None = None) -> Term:
         """Return an arbitrary term, which may differ in each iteration of the enclosing loops."""

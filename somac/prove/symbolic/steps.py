@@ -30,7 +30,15 @@ from ..smt import terms as t
 from . import assumptions
 from .callers import caller_of, job_caller, request_to
 from .declared_types import argument, within_bounds
-from .execution import Checkpoint, Execution, Obligation, Progress, Unmodelled, gap_of
+from .execution import (
+    Checkpoint,
+    Execution,
+    Obligation,
+    Progress,
+    Unmodelled,
+    gap_of,
+    parameter_symbol,
+)
 from .failures import FallibleInterpreter, WorkflowExecution
 from .functions import is_time
 from .input_checks import passes_checks
@@ -267,7 +275,7 @@ def _call(body: Body, is_typed: bool, code: Interpreter) -> list[Value]:
     assert body.handler is not None
     program, run, args = code.context.program, code.run, []
     for param in body.handler.params:
-        name = run.parameter(param.name)
+        name = parameter_symbol(run.name, param.name)
         if param.name in program.requests(body.handler):
             args.append(request_to(run, program, body.handler))
             continue
@@ -295,7 +303,7 @@ def wake_up(wake: Body, code: Interpreter) -> list[Value]:
     assert wake.handler is not None
     program, run, (run_id,) = code.context.program, code.run, wake.handler.params
     run.is_job, run.caller = True, job_caller(run, program, wake)
-    args = [argument(program, run.parameter(run_id.name), run_id.type)]
+    args = [argument(program, parameter_symbol(run.name, run_id.name), run_id.type)]
     code.call(wake, args, wake.root)
     return args
 

@@ -150,9 +150,7 @@ def test_a_job_ends_a_state_only_if_it_keeps_the_right_to_its_row(tmp_path, caps
     assert ("may lose access" in "".join(capsys.readouterr())) == bool(code)
 
 
-def test_a_check_without_a_proof_is_one_note_however_many_policies_may_switch_it_off(
-    tmp_path, capsys
-):
+def test_a_check_without_a_proof_is_one_note_for_all_its_policies(tmp_path, capsys):
     more = """policy "titled" [read] for d in docs { d.title != "" }
         on pin(id: Int) [POST "/pins", user] { later note(docs.has(id)) }
         on note(exists: Bool) { print(exists) }"""
