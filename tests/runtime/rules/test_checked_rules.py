@@ -75,7 +75,7 @@ def test_a_violation_is_a_bug_unless_the_rule_is_enforced(annotation, kind):
             trio.run(app.invoke, "Shop", handler, args)
         assert caught.value.status == 409 or handler != "sell"
     bug = 'bug: it would have violated rule "sum", and was rolled back'
-    line = f"error: Shop.%s: {bug}" if kind == "bug" else 'info: Shop.%s: rejected by rule "sum"'
+    line = f"error: Shop.%s: {bug}" if kind == "bug" else 'Shop.%s: rejected by rule "sum"'
     assert lines == [line % "sell", line % "sell_in_batches"]
     samples = next(rule_metrics(app)).samples
     assert [(x.labels["rule"], x.labels["kind"], x.value) for x in samples] == [

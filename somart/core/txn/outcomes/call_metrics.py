@@ -302,7 +302,7 @@ class CallMetrics:
         self.violations[name, rule] += 1
         subject = f"{name.cell}.{name.handler}"
         if not rule.is_bug:
-            self.log(printable(f"info: {labelled(subject)}: rejected by {rule.title}"))
+            self.log(printable(f"{labelled(subject)}: rejected by {rule.title}"))
             return ""
         bug = f"bug: it would have violated {rule.title}, and was rolled back"
         self.log(printable(f"error: {labelled(subject)}: {bug}"))
