@@ -17,8 +17,17 @@ pytestmark = pytest.mark.slow
 
 SEEDS = {"postgres-1": 7, "postgres-3": 19, "postgres-sharded": 19}
 """On PostgreSQL, seeds without an outage of all nodes, which can outlast a run in real time."""
+
+
+def marks(backend):
+    """Several nodes on PostgreSQL run in real time, and take up to half a minute."""
+    if not backend.on_postgres:
+        return []
+    return [needs_postgres, pytest.mark.soak] if backend.nodes > 1 else [needs_postgres]
+
+
 NAMES = [
-    pytest.param(name, marks=needs_postgres if backend.on_postgres else ())
+    pytest.param(name, marks=marks(backend))
     for name, backend in BACKENDS.items()
     if backend.supports(Quotas)
 ]
