@@ -91,6 +91,9 @@ def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -
     diagnostics = [d for d in diagnostics if d.code != "A516" or _line(d) not in errors]
     if any(d.code == "E201" for d in diagnostics):
         diagnostics = [d for d in diagnostics if d.code != "W129"]
+    if any(d.code in ("E201", "E202") for d in diagnostics):
+        # What a rule reads is unknown until its slots and helpers are.
+        diagnostics = [d for d in diagnostics if d.code not in ("E115", "E571")]
     if not context.types.mismatches:
         return diagnostics
     consequences = {

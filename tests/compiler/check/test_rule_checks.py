@@ -86,6 +86,8 @@ def test_a_costly_rule_is_an_error_that_names_the_choices(rule, reason):
         (f"[enforced, proved] {COSTLY}", CommitCheck.SCAN, ["E571"]),
         (f"[enforced, unchecked] {COSTLY}", CommitCheck.NONE, ["E572"]),
         ("[proved] for q in quotas { q.taken >= 0 }", CommitCheck.CHEAP, []),
+        ("(qoutas.get(_id) ?? 0) >= 0", CommitCheck.NONE, ["E201"]),
+        ("nothing(_id)", CommitCheck.NONE, ["E202"]),
         (IMPOSSIBLE, CommitCheck.NONE, ["E114"]),
         (f"[scan] {IMPOSSIBLE}", CommitCheck.NONE, ["E114"]),
         (f"[proved] {IMPOSSIBLE}", CommitCheck.BY_PROOF, []),

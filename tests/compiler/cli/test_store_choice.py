@@ -187,7 +187,7 @@ def test_a_directory_beside_a_database_holds_only_local_slots(project, database_
 
 @pytest.mark.slow
 def test_checking_commands_and_their_calls_leave_the_configured_store_alone(project):
-    rule = 'rule "once" for n in counts { n < 2 }\n    on bump'
+    rule = 'rule "once" [unchecked] for n in counts { n < 2 }\n    on bump'
     test = 'cell test T { test "t" { assert Counter.region() == "none" } }'
     (project / "main.cell").write_text(COUNTER.replace("on bump", rule) + test)
     (project / ".env").write_text(f"SOMA_DATABASE_URL={CLOSED}\nREGION=north")

@@ -334,7 +334,7 @@ def test_a_variable_that_is_computed_differently_gets_a_warning(tmp_path, capsys
 @pytest.mark.parametrize("is_screened", [False, True])
 def test_a_proof_is_tested_on_the_runs_that_continue(tmp_path, capsys, is_screened):
     slots = "memory { screened: Map<Int, Bool> [persistent]  sent: Map<Int, Int> [persistent] }"
-    rule = 'rule "screened" [proved] for parcel in sent { screened.has(parcel) }'
+    rule = 'rule "screened" [proved, unchecked] for parcel in sent { screened.has(parcel) }'
     screen, send = "screened.set(id, true)\n", f"{W} sent.set(id, id)"
     old, new = screen + send if is_screened else send, source(B + screen + send, slots + rule)
     begin(spec(old, slots), tmp_path / "data")

@@ -79,7 +79,6 @@ class _NotesBase(Cell):
                         RuleRead("Notes.notes", uses=("", "id")),
                     ),
                     over="keys",
-                    measure="_rule_2",
                 ),
             ),
             enforced=False,
@@ -90,7 +89,7 @@ class _NotesBase(Cell):
             "76a9df03d312",
             (
                 RulePart(
-                    "_rule_3",
+                    "_rule_2",
                     reads=(
                         RuleRead("Notes.notes", uses=()),
                         RuleRead("Notes.notes", uses=("", "author")),
@@ -107,7 +106,7 @@ class _NotesBase(Cell):
             "cdee52981897",
             (
                 RulePart(
-                    "_rule_4",
+                    "_rule_3",
                     reads=(
                         RuleRead("Notes.notes", uses=("org",)),
                         RuleRead(
@@ -129,7 +128,7 @@ class _NotesBase(Cell):
             "2cdeb6361b85",
             (
                 RulePart(
-                    "_rule_5",
+                    "_rule_4",
                     reads=(
                         RuleRead("Notes.notes", uses=()),
                         RuleRead("Notes.notes", uses=("", "org")),
@@ -329,18 +328,7 @@ class _NotesBase(Cell):
 
         return await std.all_async(_soma_rows, Lambda("id", _step, batched=True))
 
-    async def _rule_2(self: Notes, _soma_rows: list[Value], _soma_probe: Value) -> Value:
-        async def _step_2(id_: Value) -> Value:
-            note = await self.notes.get(id_)
-            _holds = note is None
-            if not _holds:
-                _id_2 = note["id"]
-                _holds = bool(_soma_probe.compares(0, _id_2, "==", id_)) or _id_2 == id_
-            return _holds
-
-        return await std.all_async(_soma_rows, Lambda("id", _step_2, batched=True))
-
-    async def _rule_3(self: Notes, _soma_rows: list[Value], _soma_old: Value) -> Value:
+    async def _rule_2(self: Notes, _soma_rows: list[Value], _soma_old: Value) -> Value:
         async def _step(_row_key: Value) -> Value:
             old: Value = _soma_old
             new = await self.notes.get(_row_key)
@@ -350,13 +338,13 @@ class _NotesBase(Cell):
             _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_1])
         )
 
-    async def _rule_4(self: Notes, _soma_rows: list[Value]) -> Value:
+    async def _rule_3(self: Notes, _soma_rows: list[Value]) -> Value:
         async def _step(orgs_referrer: Value) -> Value:
             return await self.app.Orgs.orgs.has(orgs_referrer["org"])
 
         return await std.all_async(_soma_rows, Lambda("orgs_referrer", _step, batched=True))
 
-    async def _rule_5(self: Notes, _soma_rows: list[Value], _soma_old: Value) -> Value:
+    async def _rule_4(self: Notes, _soma_rows: list[Value], _soma_old: Value) -> Value:
         async def _step(_row_key: Value) -> Value:
             _old_row: Value = _soma_old
             _own_row = await self.notes.get(_row_key)

@@ -184,7 +184,6 @@ class _OrgsBase(Cell):
                     "_rule_1",
                     reads=(RuleRead("Orgs.orgs", uses=()), RuleRead("Orgs.orgs", uses=("", "id"))),
                     over="keys",
-                    measure="_rule_2",
                 ),
             ),
             enforced=False,
@@ -195,7 +194,7 @@ class _OrgsBase(Cell):
             "e900a5038087",
             (
                 RulePart(
-                    "_rule_3",
+                    "_rule_2",
                     reads=(
                         RuleRead("Orgs.members", uses=()),
                         RuleRead("Orgs.members", uses=("", "org", "user")),
@@ -211,7 +210,7 @@ class _OrgsBase(Cell):
             "d368cb56d5aa",
             (
                 RulePart(
-                    "_rule_4",
+                    "_rule_3",
                     reads=(
                         RuleRead("Orgs.orgs", uses=()),
                         RuleRead("Orgs.orgs", uses=("", "owner")),
@@ -234,7 +233,7 @@ class _OrgsBase(Cell):
             "f3268e3b8c3e",
             (
                 RulePart(
-                    "_rule_5",
+                    "_rule_4",
                     reads=(
                         RuleRead("Orgs.orgs", uses=("owner",)),
                         RuleRead(
@@ -255,7 +254,7 @@ class _OrgsBase(Cell):
             "a71081fb65a8",
             (
                 RulePart(
-                    "_rule_6",
+                    "_rule_5",
                     reads=(
                         RuleRead("Orgs.members", uses=("org",)),
                         RuleRead("Orgs.orgs", parent=0, via=".org:Int", uses=(), needs_row=True),
@@ -270,7 +269,7 @@ class _OrgsBase(Cell):
             "5666e088f6ee",
             (
                 RulePart(
-                    "_rule_7",
+                    "_rule_6",
                     reads=(
                         RuleRead("Orgs.members", uses=("user",)),
                         RuleRead(
@@ -292,7 +291,7 @@ class _OrgsBase(Cell):
             "7d911d9ad7e4",
             (
                 RulePart(
-                    "_rule_8",
+                    "_rule_7",
                     reads=(
                         RuleRead("Orgs.invitations", uses=()),
                         RuleRead("Orgs.invitations", uses=("", "org")),
@@ -308,13 +307,12 @@ class _OrgsBase(Cell):
             "d923357160e1",
             (
                 RulePart(
-                    "_rule_9",
+                    "_rule_8",
                     reads=(
                         RuleRead("Orgs.members", uses=()),
                         RuleRead("Orgs.members", uses=("", "org")),
                     ),
                     over="keys",
-                    measure="_rule_10",
                 ),
             ),
         ),
@@ -930,25 +928,14 @@ class _OrgsBase(Cell):
 
         return await std.all_async(_soma_rows, Lambda("id", _step, batched=True))
 
-    async def _rule_2(self: Orgs, _soma_rows: list[Value], _soma_probe: Value) -> Value:
-        async def _step_2(id_: Value) -> Value:
-            o = await self.orgs.get(id_)
-            _holds = o is None
-            if not _holds:
-                _id_2 = o["id"]
-                _holds = bool(_soma_probe.compares(0, _id_2, "==", id_)) or _id_2 == id_
-            return _holds
-
-        return await std.all_async(_soma_rows, Lambda("id", _step_2, batched=True))
-
-    async def _rule_3(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_2(self: Orgs, _soma_rows: list[Value]) -> Value:
         async def _step(key: Value) -> Value:
             m = await self.members.get(key)
             return m is None or ops.eq(key, [m["org"], m["user"]])
 
         return await std.all_async(_soma_rows, Lambda("key", _step, batched=True))
 
-    async def _rule_4(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_3(self: Orgs, _soma_rows: list[Value]) -> Value:
         async def _step(id_: Value) -> Value:
             o = await self.orgs.get(id_)
             return o is None or (
@@ -959,7 +946,7 @@ class _OrgsBase(Cell):
             _soma_rows, Lambda("id", _step, batched=True, keys=[self.soma_keys_1_2])
         )
 
-    async def _rule_5(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_4(self: Orgs, _soma_rows: list[Value]) -> Value:
         async def _step(accounts_referrer: Value) -> Value:
             return ops.entry(
                 accounts_referrer, "owner"
@@ -967,19 +954,19 @@ class _OrgsBase(Cell):
 
         return await std.all_async(_soma_rows, Lambda("accounts_referrer", _step, batched=True))
 
-    async def _rule_6(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_5(self: Orgs, _soma_rows: list[Value]) -> Value:
         async def _step(orgs_referrer: Value) -> Value:
             return await self.orgs.has(orgs_referrer["org"])
 
         return await std.all_async(_soma_rows, Lambda("orgs_referrer", _step, batched=True))
 
-    async def _rule_7(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_6(self: Orgs, _soma_rows: list[Value]) -> Value:
         async def _step(accounts_referrer: Value) -> Value:
             return await self.app.Accounts.accounts.has(accounts_referrer["user"])
 
         return await std.all_async(_soma_rows, Lambda("accounts_referrer", _step, batched=True))
 
-    async def _rule_8(self: Orgs, _soma_rows: list[Value], _soma_old: Value) -> Value:
+    async def _rule_7(self: Orgs, _soma_rows: list[Value], _soma_old: Value) -> Value:
         async def _step(_row_key: Value) -> Value:
             _old_row: Value = _soma_old
             _own_row = await self.invitations.get(_row_key)
@@ -989,24 +976,12 @@ class _OrgsBase(Cell):
             _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_6])
         )
 
-    async def _rule_9(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_8(self: Orgs, _soma_rows: list[Value]) -> Value:
         async def _step(_own_key: Value) -> Value:
             _own_row = await self.members.get(_own_key)
             return _own_row is None or _own_row["org"] == ops.index(_own_key, 0)
 
         return await std.all_async(_soma_rows, Lambda("_own_key", _step, batched=True))
-
-    async def _rule_10(self: Orgs, _soma_rows: list[Value], _soma_probe: Value) -> Value:
-        async def _step_2(_own_key: Value) -> Value:
-            _own_row = await self.members.get(_own_key)
-            _holds = _own_row is None
-            if not _holds:
-                _org = _own_row["org"]
-                _own_key_2 = ops.index(_own_key, 0)
-                _holds = bool(_soma_probe.compares(0, _org, "==", _own_key_2)) or _org == _own_key_2
-            return _holds
-
-        return await std.all_async(_soma_rows, Lambda("_own_key", _step_2, batched=True))
 
     @handler("_tenant_role", "caller: Request", "org: Int")
     async def _tenant_role(self: Orgs, caller: Value, org: int) -> Value:
