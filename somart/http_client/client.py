@@ -7,10 +7,12 @@ from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any
 
 from ..core.base import limits
 from ..core.base.error_tracking import guard_sentry_events
+from ..core.base.name_lookups import untrusted_addresses
 from ..core.base.url_credentials import redacted, without_userinfo
 from ..core.context.external_effects import SAFE_METHODS, begin_effect, end_request, rule_out_effect
 from ..core.context.job_context import ATTEMPT
@@ -24,7 +26,7 @@ from .file_bodies import FileSink
 from .multipart import Part
 from .pool import client, port_of, ready, untrusted_client
 from .proxies import proxy_for
-from .public_addresses import NotPublic, may_be_public
+from .public_addresses import NotPublic, is_public, may_be_public
 from .response_body import BodySink, BodyTooLarge
 from .streaming import LambdaFailed, StreamSink
 from .tracing import client_span
@@ -43,6 +45,14 @@ _HEADERS_FOR_ANY_ORIGIN = frozenset(
     }
 )
 """Headers that are forwarded on a cross-origin redirect. Any other may be a credential."""
+
+
+class Reach(Enum):
+    """The addresses to which a request may connect."""
+
+    PUBLIC = auto()  # `untrusted: true`: someone other than the operator has chosen the URL
+    OWN = auto()  # its own host, from which a redirect never leads from public to private
+    ANY = auto()  # `untrusted: false`
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,8 +77,11 @@ class ClientRequest:
     """Receives the body of a successful response as it arrives, if it accepts its type."""
     as_file: bool = False
     """Whether the body of a successful response becomes a `File`."""
-    is_untrusted: bool = False
-    """Whether someone other than the operator has chosen the URL, which must then be public."""
+    reach: Reach = Reach.OWN
+
+    @property
+    def is_untrusted(self) -> bool:
+        return self.reach is Reach.PUBLIC
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,10 +192,14 @@ async def _follow_redirects(request: ClientRequest, timer: trio.CancelScope) -> 
         files=request.files,
         timeout=httpx.Timeout(None, connect=request.connect_seconds),
     )
+    must_be_public = request.is_untrusted
     for hops in range(request.redirects + 1):
         url = outgoing.url
         _check_target(url)
-        sender = _client_for(outgoing, request.is_untrusted)
+        if must_be_public and not may_be_public(url.host):  # before the stubs, so tests see it
+            raise NotPublic(url.host)
+        stub = _stub_for(outgoing)
+        sender = stub or _client_for(url, request, must_be_public)
         with client_span(outgoing, request.headers, hops) as note_response:
             async with connection_limits().admit((url.host, port_of(url)), timer):
                 response = await _exchange(sender, outgoing)
@@ -193,6 +210,9 @@ async def _follow_redirects(request: ClientRequest, timer: trio.CancelScope) -> 
                     outgoing = response.next_request
                 finally:
                     await response.aclose()
+        if request.reach is Reach.OWN and not must_be_public and outgoing.url.host != url.host:
+            # A client may have chosen the target, if the host redirects wherever a path says.
+            must_be_public = may_be_public(url.host) and (bool(stub) or await _is_public(url))
         if not _keeps_credentials(url, outgoing.url):
             for name in set(outgoing.headers) - _HEADERS_FOR_ANY_ORIGIN:
                 del outgoing.headers[name]
@@ -238,15 +258,26 @@ async def _exchange(sender: httpx.AsyncClient, request: httpx.Request) -> httpx.
     return response
 
 
-def _client_for(request: httpx.Request, is_untrusted: bool) -> httpx.AsyncClient:
+def _stub_for(request: httpx.Request) -> httpx.AsyncClient | None:
     transaction: Any = CURRENT.get(None)
-    doubles, url = transaction and transaction.app.doubles, request.url
-    if is_untrusted and not may_be_public(url.host):  # before the stubs, so that tests see it
-        raise NotPublic(url.host)
-    stubbed = doubles and doubles.http_client(request)
-    if is_untrusted:
-        return stubbed or untrusted_client()
-    return stubbed or client(proxy_for(url.scheme, url.host, port_of(url), os.environ))
+    doubles = transaction and transaction.app.doubles
+    return doubles.http_client(request) if doubles else None
+
+
+def _client_for(url: httpx.URL, request: ClientRequest, must_be_public: bool) -> httpx.AsyncClient:
+    if request.is_untrusted:
+        return untrusted_client()
+    proxy = proxy_for(url.scheme, url.host, port_of(url), os.environ)
+    return untrusted_client() if must_be_public and proxy is None else client(proxy)
+
+
+async def _is_public(url: httpx.URL) -> bool:
+    """Return whether a host has a public address, or is known only to a proxy."""
+    try:
+        addresses = await untrusted_addresses(url.raw_host.decode(), port_of(url))
+    except OSError:
+        return True
+    return any(is_public(ip_address(address)) for address in addresses)
 
 
 def _parse_url(url: str) -> httpx.URL:

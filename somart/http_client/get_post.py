@@ -26,6 +26,7 @@ _MESSAGES = {
     Cause.TOO_LARGE: "response too big",
     Cause.INCOMPLETE: "connection closed before the response was complete",
     Cause.HEADERS: "{}",
+    Cause.NOT_PUBLIC: "{}",
     Cause.NETWORK: "Network Error: {}",
 }
 """These messages must not change, because programs compare them."""

@@ -29,7 +29,7 @@ from ..core.values.media_types import is_json
 from ..core.values.string_format import text
 from ..core.values.value_types import Value
 from .attempts import interruptible, note_body
-from .client import Cause, ClientRequest, HTTPFailure, send
+from .client import Cause, ClientRequest, HTTPFailure, Reach, send
 from .decoding import body_text
 from .file_bodies import FileSink, outgoing_content
 from .multipart import parts_of
@@ -132,8 +132,14 @@ def client_request(method: str, url: str, given: Value) -> ClientRequest:
         file=file,
         stream=_stream(given),
         as_file=as_file,
-        is_untrusted=_flag(given, "untrusted"),
+        reach=_reach(given),
     )
+
+
+def _reach(given: Mapping[str, Any]) -> Reach:
+    if "untrusted" not in given:
+        return Reach.OWN
+    return Reach.PUBLIC if _flag(given, "untrusted") else Reach.ANY
 
 
 def _wants_file(given: Mapping[str, Any]) -> bool:

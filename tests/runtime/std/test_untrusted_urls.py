@@ -90,6 +90,22 @@ def test_a_redirect_is_checked_too(internet, host):
     assert internet.connections == [PUBLIC]
 
 
+@pytest.mark.parametrize("host", ["inside.test", "127.0.0.1"])
+def test_a_public_host_cannot_redirect_to_a_private_one_by_default(internet, host):
+    internet.records["inside.test"] = [["10.0.0.1"]]
+    url = f"http://a.test/302?http://b.test/302?http://{host}/200"
+    for builtin, *args in ((std.http_request, "GET", url), (std.http_get, url)):
+        assert internet.run(builtin, *args)["error"].endswith(f"{host} is not a public address")
+    assert set(internet.connections) == {"a.test", PUBLIC}
+    assert internet.run(std.http_request, "GET", url, {"untrusted": False})["status"] == 200
+
+
+def test_a_private_host_of_the_program_may_redirect_to_another(internet):
+    internet.records = {"inside.test": [["10.0.0.1"]], "other.test": [["10.0.0.2"]]}
+    reply = internet.run(std.http_request, "GET", "http://inside.test/302?http://other.test/200")
+    assert (reply["status"], internet.connections) == (200, ["inside.test", "other.test"])
+
+
 def test_the_connection_of_a_trusted_request_is_not_reused(internet):
     async def statuses():
         url = "http://inside.test/200"
