@@ -33,7 +33,7 @@ from .wording import argument_text, conjuncts, one_line
 
 
 @dataclass
-class _Frame:
+class Frame:
     """One call of a body or a lambda, which began after `depth` conditions.
 
     Each variable has its value and the number of conditions at its declaration. `words` has the
@@ -68,7 +68,7 @@ class Evaluator:
     if one of them fails.
     """
 
-    _frame: _Frame
+    _frame: Frame
 
     def __init__(
         self,
@@ -111,8 +111,8 @@ class Evaluator:
         trace.as_system = outer_rights
         return result
 
-    def _new_frame(self, body: Body, args: Sequence[Value], written: Sequence[n.Node]) -> _Frame:
-        frame = _Frame(body, self._resolution.scopes(body), len(self._trace.path))
+    def _new_frame(self, body: Body, args: Sequence[Value], written: Sequence[n.Node]) -> Frame:
+        frame = Frame(body, self._resolution.scopes(body), len(self._trace.path))
         params = body.handler.params if body.handler else ()
         variables = [var for var in frame.scopes.function.variables if var.origin == "param"]
         for at, var in enumerate(variables):
@@ -128,7 +128,7 @@ class Evaluator:
                 frame.words[name] = text
         return frame
 
-    def _enter(self, frame: _Frame, root: n.Node) -> Value:
+    def _enter(self, frame: Frame, root: n.Node) -> Value:
         outer, path = getattr(self, "_frame", frame), self._trace.path
         self._frame = frame
         result = self.value(root)
@@ -154,7 +154,7 @@ class Evaluator:
         def call(argument: Value) -> Value:
             depth = len(self._trace.path)
             variables = {**captured, frame.scopes.variables[id(node)]: (argument, depth)}
-            return self._enter(_Frame(frame.body, frame.scopes, depth, variables, words), node.body)
+            return self._enter(Frame(frame.body, frame.scopes, depth, variables, words), node.body)
 
         return call
 

@@ -51,8 +51,7 @@ EXCEPTIONS = {
         data/exposed_fields._SENT_ARGUMENT plan/scan_advice._TEXT_TESTS
         rules/literal_parsers._ENCODERS storage/id_uses._FROM_THE_END storage/id_uses._NEW_ITEMS
         storage/streamed_files._implicit_reads traps/calls._MISREAD traps/calls.check_calls
-        traps/misread_values._NEED_STRINGS traps/untrusted_urls._COMBINING
-        traps/untrusted_urls._URL_POSITIONS types/time_units._TAKE_COUNTS
+        traps/misread_values._NEED_STRINGS types/time_units._TAKE_COUNTS
         web/download_checks._ADD_HEADERS""",
 }
 """The constants and functions that may have a list, by the reason."""

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.source import Source, Span
 from ..context import CheckContext
+from .addresses import check_connections, check_paths, check_redirects
 from .calls import check_calls, hidden_handler
 from .constant_conditions import check_constant_conditions
 from .deprecations import check_deprecations
@@ -16,7 +17,6 @@ from .misread_literals import check_misread_literals
 from .misread_values import check_misread_values
 from .missing_arguments import check_missing_arguments
 from .propagation import check_propagation
-from .redirects import check_redirects
 from .responses import check_responses, check_searched_messages
 from .rollbacks import check_rollbacks
 from .slot_kinds import check_slot_kinds
@@ -24,7 +24,6 @@ from .statements import check_statements
 from .strings import check_strings
 from .syntax import check_syntax
 from .undone_writes import check_undone_writes
-from .untrusted_urls import check_untrusted_paths, check_untrusted_urls
 from .unused_values import check_unused_values
 from .unvalidated_input import check_stored_input
 from .variables import check_variables
@@ -39,15 +38,15 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
         if not body.native:
             yield from check_calls(context, body)
             yield from check_missing_arguments(context, body)
-            yield from check_stored_input(context, body)
+    yield from check_stored_input(context)
     yield from check_slot_kinds(context)
     yield from check_propagation(context)
     yield from check_responses(context)
     yield from check_undone_writes(context)
     yield from check_searched_messages(context)
     yield from check_redirects(context)
-    yield from check_untrusted_urls(context)
-    yield from check_untrusted_paths(context)
+    yield from check_connections(context)
+    yield from check_paths(context)
     yield from check_misread_values(context)
     for body in context.bodies:
         yield from check_variables(context, body)

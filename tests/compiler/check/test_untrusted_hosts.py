@@ -1,4 +1,4 @@
-"""The warning about a request whose host a client can choose. No program here is run."""
+"""The errors about a connection whose host a client can choose. No program here is run."""
 
 import pytest
 
@@ -21,6 +21,11 @@ cell A {
     on add(req: Request, text: Url, hook: Hook, id: Int, target: Target) [POST "/"] { BODY }
     on send(url: String) [outside] { http_request("POST", url, { json: 1 }) }
     on stored(id: Int) -> Hook { hooks[id] ?? fail(404, "no hook") }
+    on linked(base: String, path: String) -> String { base + path }
+    on applied(f: Any, value: Any) { f(value) }
+    on recursive(a: String, b: String, c: String, n: Int) -> String {
+        if n == 0 { a } else { recursive(b, c, a, n - 1) }
+    }
     on options() { { untrusted: true } }
     workflow ping(id: String, url: String) {
         step first: send(API)
@@ -52,12 +57,40 @@ REPORTED = [
     "hooks.set(id, hook); for url in hooks.values |> map(h => h.url) { later send(url) }",
     'urls.set("a", text); for url in urls.values |> filter(u => u != "") { later send(url) }',
     'urls.set(text, "a"); for url in urls.keys { later send(url) }',
+    'http_request("GET", text, if id > 1 { { untrusted: true } } else { { timeout: 1s } })',
+    'http_request("GET", text, { untrusted: true, ...from_json(text) })',
+    'http_request("GET", text, without(options(), "untrusted"))',
+    "http_get(external_url(text))",
+    'http_get("https://{req.user}/")',
+    "later send(substring(ITEMS + text, 26, 99))",
+    'later send(replace("https://HOST/a", "HOST", text))',
+    'later send(linked("https://", text))',
+    "applied(url => http_get(url), text)",
+    "later send(applied(url => url, text))",
+    "later send(reduce([text], API, (last, next) => next))",
+    "later send(recursive(API, API, text, 2))",
+    "let a = API; let b = API; let c = API; for i in [1, 2] { a = b; b = c; c = text }; http_get(a)",
+    'print(write_file("config/url.txt", text)); later send(read_file("config/url.txt"))',
+    "later send(try { stored(to_int(text) ?? fail(400, text)) }.error ?? API)",
+]
+SOCKETS = ["ws_connect(text)", 'subscribe("wss://{text}/")', 'link("{text}:7000")']
+UNKNOWN = [
+    'later send(http_request("GET", ITEMS + text).body.next)',
+    'http_request("GET", API, { on_event: event => http_get(event.data) })',
+    'later send(job_status("a")?.result ?? API)',
 ]
 SILENT = [
     'let base = "https://api.example/u/"; later send(base + text)',
     'let url = "{API}/?a=1"; url = url + "&q={text}"; later send(url)',
     'later send(join([API, "users", text], "/"))',
-    'later send(http_request("GET", ITEMS + text).body.next)',
+    'ws_connect("wss://feed.example/{text}")',
+    "subscribe(external_url(text))",
+    'later send(replace("https://api.example/ID", "ID", text))',
+    'later send(linked(ITEMS, text)); print(linked(text, "a"))',
+    "let (own, other) = (API, text); later send(own); print(other)",
+    "for (own, other) in [(API, text)] { later send(own); print(other) }",
+    "let get = url => http_get(url); get(API); applied(x => x, text)",
+    'later send(read_file("config/url.txt"))',
     'http_request("GET", text, { untrusted: true })',
     'let given = { untrusted: false }; http_request("GET", text, given)',
     'http_request("GET", text, { ...options(), timeout: 1s })',
@@ -71,10 +104,23 @@ SILENT = [
 ]
 
 
-@pytest.mark.parametrize("body", REPORTED + SILENT)
-def test_a_host_from_a_client_is_reported(body):
+def errors_of(body):
     text = PROGRAM.replace("BODY", body.replace("; ", "\n"))
     diagnostics = check(load_text(text, "app.cell").program, Manifest())
-    messages = [error.message for error in diagnostics if error.severity is Severity.ERROR]
+    return [error for error in diagnostics if error.severity is Severity.ERROR]
+
+
+@pytest.mark.parametrize("body", REPORTED + SILENT)
+def test_a_host_from_a_client_is_reported(body):
     expected = ["a client of 'add' can choose the host to which this sends a request"]
-    assert messages == (expected if body in REPORTED else [])
+    assert [error.message for error in errors_of(body)] == (expected if body in REPORTED else [])
+
+
+@pytest.mark.parametrize("body", SOCKETS)
+def test_each_builtin_that_connects_is_checked(body):
+    assert [error.code for error in errors_of(body)] == ["A520"]
+
+
+@pytest.mark.parametrize("body", UNKNOWN)
+def test_a_host_that_cannot_be_traced_to_the_program_is_reported(body):
+    assert [error.code for error in errors_of(body)] == ["E580"]

@@ -1,0 +1,149 @@
+"""Redirects and connections whose host, and files whose folder, a client can choose.
+
+The beginning of an address decides both. Each check asks which sources may come before the literal
+text that fixes it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+
+from somart.core.values.response_marker import REDIRECT_STATUSES
+
+from ...flow.builtin_terms import BASE64URL
+from ...flow.term_graph import address_of, term_graph
+from ...flow.terms import OWN, Provider, Source, Term
+from ...flow.texts import Reading, TextFinder
+from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Effect, builtins_marked
+from ...frontend.diagnostics import Diagnostic
+from ...resolve.code.effects import Operation
+from ..context import CheckContext, error
+from .findings import BuiltinUse, builtin_uses, trap
+
+_DIGESTS = builtins_marked("one-way") | builtins_marked("pathless")
+_URL = Reading(_DIGESTS, end=re.compile(r"[?#]|[^/:\\]/"), word=re.compile(r"[^/:\\?#\s]+"))
+_CHECKED_URL = replace(_URL, cleaners=_DIGESTS | {"external_url"})
+_REDIRECT = replace(_URL, cleaners=_CHECKED_URL.cleaners | {"url_encode"})
+_PATH = Reading(_DIGESTS | {BASE64URL}, end=re.compile(r"[^./\\]"), word=re.compile(r"[^./\\]+"))
+
+_FIXES_HOST = re.compile(r"/[^/\\\s]|[^/]*[?#]|[^/]*[^/:]/|(?:x:)?//[^/]+[/?#]")
+"""Matches a beginning after which nothing can change the host."""
+_FIXES_SERVER = re.compile(f"/|{_FIXES_HOST.pattern}")
+"""The same for a connection, which fails without a scheme."""
+_FIXES_FOLDER = re.compile(r"[./\\]*[^./\\]")
+"""Matches the beginning of a path that has a name. The runtime rejects any later `..`."""
+
+_CALLERS = (Provider.CLIENT, Provider.COMMAND_LINE)
+_OPTION = "untrusted"
+
+
+def _deciders(finder: TextFinder, address: Term, fixed: re.Pattern[str]) -> dict[Provider, str]:
+    """Return who may provide a part of an address before it is `fixed`, each with a name."""
+    deciders: dict[Provider, str] = {}
+    for text in finder.texts(address):
+        beginning = ""
+        for piece in text:
+            if fixed.match(beginning):
+                break
+            if isinstance(piece, Source):
+                deciders.setdefault(piece.provider, piece.name)
+            beginning += piece if isinstance(piece, str) else OWN.text
+    return deciders
+
+
+# --- Redirects ------------------------------------------------------------------------------------
+
+
+def check_redirects(context: CheckContext) -> Iterator[Diagnostic]:
+    """Yield each redirect without a fallback whose address may come from a request."""
+    graph, finder = term_graph(context.program), TextFinder(_REDIRECT)
+    for body in graph.bodies:
+        if body.native:
+            continue
+        for use in builtin_uses(context, body):
+            addresses = (graph.term(body, address) for address in _unchecked_addresses(use))
+            if any(_deciders(finder, x, _FIXES_HOST).keys() & _CALLERS for x in addresses):
+                message = "a client can choose the site to which this redirects"
+                fix = (
+                    'write `redirect(…, "/")`, which uses "/" for an address on another site; if'
+                    " you have checked it against a list of your own, wrap it in `external_url(…)`"
+                )
+                # No edit: it would break a redirect to another site that the program has checked.
+                yield trap("A496", message, use.node, fix)
+
+
+def _unchecked_addresses(use: BuiltinUse) -> list[n.Expr]:
+    """Return the address of `redirect(address)` or of `response(302, …, "Location", address)`."""
+    if use.name == "redirect":
+        is_status = len(use.args) == 2 and any(x.kind == "Int" for x in use.type(1).options)
+        return [use.args[0]] if len(use.args) == 1 or is_status else []
+    if use.name != "response" or use.integer(0) not in REDIRECT_STATUSES:
+        return []
+    names = range(2, len(use.args) - 1, 2)
+    return [use.args[at + 1] for at in names if (use.string(at) or "").lower() == "location"]
+
+
+# --- Connections ----------------------------------------------------------------------------------
+
+
+def check_connections(context: CheckContext) -> Iterator[Diagnostic]:
+    """Yield each connection to a host that is not the program's own, unless the call says so."""
+    graph = term_graph(context.program)
+    of_requests, of_sockets = TextFinder(_URL), TextFinder(_CHECKED_URL)
+    for use in context.effects.in_bodies(graph.bodies, Effect.NETWORK):
+        if (address := address_of(use)) is None or _states_trust(context, of_requests, use):
+            continue
+        is_request = use.name.startswith("http_")
+        finder = of_requests if is_request else of_sockets
+        deciders = _deciders(finder, graph.term(use.body, address), _FIXES_SERVER)
+        action = "sends a request" if is_request else "connects"
+        # No edit: it would break a request to an internal host that the program has checked.
+        if entry := next(filter(None, map(deciders.get, (*_CALLERS, Provider.SERVER))), None):
+            message = f"a client of '{entry}' can choose the host to which this {action}"
+            yield trap("A520", message, use.node, _connection_fix(is_request))
+        elif origin := deciders.get(Provider.OUTSIDE):
+            message = f"this {action} to a host from {origin}, which a client may have chosen"
+            yield trap("E580", message, use.node, _connection_fix(is_request))
+
+
+def _states_trust(context: CheckContext, finder: TextFinder, request: Operation) -> bool:
+    """Return whether the program always gives a request the option `untrusted`, true or false."""
+    if request.name != "http_request" or len(request.args) < 3:
+        return False
+    options = term_graph(context.program).term(request.body, request.args[2])
+    return not finder.sources(options, (_OPTION,))  # an absent option has a source too
+
+
+def _connection_fix(is_request: bool) -> str:
+    if is_request:
+        return (
+            "call `http_request` with `untrusted: true`, which reaches only public addresses; if"
+            " you have checked the host against a list of your own, write `untrusted: false`"
+        )
+    return (
+        "take the host from a setting; if you have checked it against a list of your own, wrap the"
+        " address in `external_url(…)`"
+    )
+
+
+# --- Files ----------------------------------------------------------------------------------------
+
+
+def check_paths(context: CheckContext) -> Iterator[Diagnostic]:
+    """Yield each use of a file whose path may begin with a client's value."""
+    graph, finder = term_graph(context.program), TextFinder(_PATH)
+    for use in context.effects.in_bodies(graph.bodies, Effect.READ_FILE | Effect.WRITE_FILE):
+        if not use.args:
+            continue
+        deciders = _deciders(finder, graph.term(use.body, use.args[0]), _FIXES_FOLDER)
+        # Whoever runs a script from the command line may name any file.
+        if entry := deciders.get(Provider.CLIENT):
+            message = f"a client of '{entry}' can choose the folder that `{use.name}` uses"
+            fix = (
+                'begin the path with a folder of its own, as in `"uploads/{name}"`, even if you'
+                ' have checked the value against a list; a default of `""` or `"."` is no folder'
+            )
+            yield error("E570", "untrusted_path", message, use.node, fix)

@@ -1,0 +1,148 @@
+"""The terms of the builtins that have no effect, as far as they keep the structure of a value.
+
+    pluck(hooks, "url")     →     list_of(Part(item_of(hooks), "url"))
+
+Any other result is `Derived` from all arguments, so a new builtin cannot hide a client's text.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+
+from ..frontend import nodes as n
+from ..frontend.catalogue.builtins import HIGHER_ORDER, Builtin, Items
+from . import terms as t
+from .terms import ABSENT, Step, Term, item_of, list_of
+
+Apply = Callable[[Term, Term], Term]
+"""Returns the result of a lambda for an argument."""
+
+BASE64URL = "base64url"
+"""The operation of `base64_encode` with this alphabet, which has no slash."""
+
+
+def pure_result(builtin: Builtin, node: n.Call, args: Sequence[Term], apply: Apply) -> Term:
+    """Return the result of a call of a builtin."""
+    if isinstance(node, n.RecordBuilder):
+        base = args[0] if node.base else None
+        return _entries(args[1:] if node.base else args, base)
+    if not args:
+        return t.OWN
+    if builtin.name == "reduce" and len(args) == 3:
+        total = t.Choice([args[1]])
+        item = item_of(args[0])
+        total.options.append(
+            apply(args[2], t.Entries({0: total, 1: item, "acc": total, "val": item}))
+        )
+        return total
+    takes_lambda = builtin.name in HIGHER_ORDER or builtin.items is not Items.NONE
+    results = [
+        apply(arg, item_of(args[0])) if takes_lambda and _may_be_lambda(builtin, arg) else arg
+        for arg in args[1:]
+    ]
+    term = _of_collections(builtin, args[0], results) or _of_strings(builtin.name, args)
+    return term or t.Derived(builtin.name, [args[0], *results])
+
+
+def _may_be_lambda(builtin: Builtin, argument: Term) -> bool:
+    return isinstance(argument, t.Function) or builtin.name in HIGHER_ORDER
+
+
+def _entries(pairs: Sequence[Term], base: Term | None) -> Term:
+    known: dict[str | int, Term] = {}
+    keys, others = [], []
+    for key, value in zip(pairs[::2], pairs[1::2], strict=False):
+        if isinstance(key, t.Literal):
+            known[key.text] = value
+        else:
+            keys.append(key)
+            others.append(value)
+    return t.Entries(known, others, keys, base)
+
+
+def _of_collections(builtin: Builtin, first: Term, rest: Sequence[Term]) -> Term | None:
+    """`rest` has the results of the arguments that are lambdas."""
+    item = item_of(first)
+    match builtin.name, rest:
+        case "map", [result]:
+            return list_of(result)
+        case "pluck" | "distinct", [t.Literal(name)]:
+            return list_of(t.Part(item, name))
+        case ("select" | "shuffle", _) | ("distinct", []):
+            return list_of(item)
+        case "push", _:
+            return list_of(item, *rest)
+        case "list", _:  # which extends a List that comes first
+            return list_of(first, item, *rest)
+        case "flatten", _:
+            return list_of(item, item_of(item))
+        case "enumerate", _:
+            return list_of(t.Entries({0: t.OWN, 1: item, "index": t.OWN, "value": item}))
+        case "zip", [other]:
+            right = item_of(other)
+            return list_of(t.Entries({0: item, 1: right, "left": item, "right": right}))
+        case "inner_join" | "left_join", [other, _]:
+            return list_of(item, item_of(other))
+        case "group_by", [key]:
+            keys = [t.Part(item, key.text) if isinstance(key, t.Literal) else key]
+            return t.Entries(others=[list_of(item)], keys=keys)
+        case "merge", [second]:
+            return t.Merged(first, second)
+        case "without", _ if all(isinstance(key, t.Literal) for key in rest):
+            names = [key.text for key in rest if isinstance(key, t.Literal)]
+            return t.Entries(dict.fromkeys(names, ABSENT), base=first)
+        case "slice", _:  # of a String, it may cut off the part that fixes a host
+            return None
+    if builtin.items is Items.SOME:
+        return list_of(item)
+    return item if builtin.items is Items.ONE else None
+
+
+def _of_strings(name: str, args: Sequence[Term]) -> Term | None:
+    match name, args:
+        case "concat", _:
+            return t.Joined(args)
+        case "join", [items, *separator] if len(separator) < 2:
+            beginning = (t.Part(items, 0), *separator, t.Part(items, 1), *separator)
+            return t.Joined([*beginning, item_of(items)])
+        case "replace", [template, t.Literal(old), new]:
+            return t.Replaced(template, re.compile(re.escape(old)), new)
+        case "regex_replace", [template, t.Literal(pattern), new] if _is_plain(new):
+            try:
+                return t.Replaced(template, re.compile(pattern), new)
+            except re.error:
+                return None
+        case "render", [template, *pairs]:
+            for key, value in zip(pairs[::2], pairs[1::2], strict=False):
+                placeholder = f"{{{key.text}}}" if isinstance(key, t.Literal) else "{"
+                template = t.Replaced(template, re.compile(re.escape(placeholder)), value)
+            return template
+        case "base64_encode", [text, t.Literal("base64url")]:
+            return t.Derived(BASE64URL, [text])
+    return None
+
+
+def _is_plain(replacement: Term) -> bool:
+    """Return whether a replacement names no group, which would move a part of the text."""
+    return not (isinstance(replacement, t.Literal) and re.search(r"[$\\]", replacement.text))
+
+
+def member(target: Term, node: n.Field | n.Method, args: Sequence[Term]) -> Term:
+    """Return a field or the result of a method, of a value that is no slot."""
+    match node, args:
+        case n.Method(_, n.INDEX | "get" | n.ARGUMENT, (n.Int(position), *_)), _:
+            return t.Part(target, position)
+        case n.Method(_, n.INDEX | "get"), [t.Literal(name)]:
+            return t.Part(target, name)
+        case n.Method(_, n.INDEX | "get"), [_]:
+            return item_of(target)
+        case ((n.Field(_, "values") | n.Method(_, "values")), _):
+            return list_of(item_of(target))
+        case ((n.Field(_, "keys") | n.Method(_, "keys")), _):
+            return list_of(t.Part(target, Step.KEY))
+        case n.Field(_, "first" | "last" as name), _:
+            return t.Choice([t.Part(target, name), t.Part(target, -1)])
+        case n.Field(_, name), _:
+            return t.Part(target, name)
+    return t.Derived(node.name, [target, *args])

@@ -1,0 +1,206 @@
+"""Evaluates one body to terms. Each node is evaluated once, and no call is entered."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import cache, partial
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.program import Program
+from ..resolve.code.bodies import Body
+from ..typecheck.model import Type
+from . import terms as t
+from . import values as v
+from .evaluator import Evaluator, Frame, Operations
+from .terms import ABSENT, OWN, Term
+from .trace import Trace
+from .values import Value
+
+_SCALARS = frozenset({"Int", "Nat", "Float", "Decimal", "Bool"})
+_FORMATS = ("Date", "DateTime", "UUID")
+_ERROR_FIELDS = ("error", "detail", "message", "reason")
+
+
+@dataclass(frozen=True, eq=False, slots=True)
+class _TermValue(Value):
+    term: Term = OWN
+
+
+def value_of(term: Term) -> Value:
+    """Return the value that stands for a term. It has no digest, as nothing stores or sorts it."""
+    return _TermValue("term", (), "", "", frozenset(), frozenset(), term=term)
+
+
+class TermEvaluator(Evaluator):
+    """The terms of one body.
+
+    `indirect_calls` has the callee and the argument of each call of a computed lambda, and
+    `all_indirect_calls` returns those of the whole program.
+    """
+
+    def __init__(
+        self,
+        program: Program,
+        operations: Callable[[TermEvaluator], Operations],
+        function_of: Callable[[Body], t.Function],
+        all_indirect_calls: Callable[[], list[tuple[Term, Term]]],
+    ) -> None:
+        super().__init__(program, Trace(), lambda _: operations(self))
+        self._function_of = function_of
+        self._all_indirect_calls = all_indirect_calls
+        self._of_nodes: dict[int, list[Term]] = {}
+        self._of_values: dict[Value, Term] = {}
+        self._arguments: dict[Term, list[Term]] = {}
+        self._evaluated: list[Term] = []
+        self.indirect_calls: list[tuple[Term, Term]] = []
+
+    def evaluate(self, body: Body, parameters: Sequence[t.Parameter]) -> t.Function:
+        frame = self._new_frame(body, [value_of(parameter) for parameter in parameters], ())
+        return t.Function(parameters, self.term_of(self._enter(frame, body.root)))
+
+    def term_at(self, node: n.Node) -> Term:
+        """Return the term that a node has had. One that cannot be reached has no options."""
+        terms = self._of_nodes.get(id(node), [])
+        return terms[0] if len(terms) == 1 else t.Choice(terms)
+
+    def term(self, node: n.Node) -> Term:
+        """Evaluate a node."""
+        return self.term_of(self.value(node))
+
+    def applied(self, callee: Term, argument: Term) -> Term:
+        """Return the result of a lambda, and note its argument."""
+        if isinstance(callee, t.Function):
+            self._arguments[callee].append(argument)
+            return t.Invocation(lambda: callee, [argument])
+        self.indirect_calls.append((callee, argument))
+        return t.Part(callee, t.Step.RESULT)
+
+    # --- What differs from the evaluation of a whole route ----------------------------------------
+
+    def text(self, node: n.Node) -> str:
+        return ""
+
+    def value(self, node: n.Node) -> Value:
+        value = self._unconverted(node)
+        if value is v.NEVER or isinstance(node, n.Bool):  # these decide which code is reached
+            return value
+        term = self.term_of(value)
+        if isinstance(node, n.Name | n.Call | n.Field | n.Method | n.Binary):
+            if self._is_scalar(self._types.of(node)):
+                term = t.Scalar(term)
+            self._evaluated.append(term)
+        self._of_nodes.setdefault(id(node), []).append(term)
+        return value_of(term)
+
+    def call(self, body: Body, args: Sequence[Value], written: Sequence[n.Node] = ()) -> Value:
+        terms = [self.term_of(arg) for arg in args]
+        if body.native:  # its buffers change in place
+            return value_of(t.Derived(body.name, terms))
+        return value_of(t.Invocation(partial(self._function_of, body), terms))
+
+    def _converted(self, node: n.Node, value: Value) -> Value:
+        return value
+
+    def _lambda(self, node: n.Lambda) -> Value:
+        arguments: list[Term] = []
+
+        def all_arguments() -> Term:
+            calls = dict.fromkeys((*self.indirect_calls, *self._all_indirect_calls()))
+            indirect = (t.IndirectArgument(given, callee, function) for callee, given in calls)
+            return t.Choice([*arguments, *indirect])
+
+        parameter = t.Parameter(t.Shared(cache(all_arguments)))
+        function = t.Function([parameter], self.term_of(self.function(node)(value_of(parameter))))
+        self._arguments[function] = arguments
+        return value_of(function)
+
+    def _loop(self, node: n.For | n.While, items: Value, text: str) -> None:
+        """Evaluate one iteration, in which a variable may have any value that it has after one."""
+        frame = self._frame
+        assigned = (frame.scopes.var(x) for x in walk(node.body) if isinstance(x, n.Assign))
+        carried = {var: t.Choice([]) for var in assigned if var}
+        for var, choice in carried.items():
+            before, depth = frame.variables.get(var, (v.NEVER, frame.depth))
+            choice.options.append(self.term_of(before))
+            frame.variables[var] = value_of(choice), depth
+        self._iterate(node, items, v.UNIT, text)
+        for var, choice in carried.items():
+            choice.options.append(self.term_of(self._variable(var)))
+
+    def _try(self, attempt: n.Node) -> Value:
+        """Return the outcome of a `try`, whose error may quote any value in it."""
+        first = len(self._evaluated)
+        with self._trace.inside(v.UNIT):
+            value = self.term(attempt)
+        self._has_left = False
+        error = t.Derived("an error", self._evaluated[first:])
+        return value_of(t.Entries({"value": value, **dict.fromkeys(_ERROR_FIELDS, error)}))
+
+    def _propagate(self, result: Value) -> Value:
+        outcome = self.term_of(result)
+        failure = t.Entries({name: t.Part(outcome, name) for name in _ERROR_FIELDS})
+        self._frame.returns.append((self._trace.path[self._frame.depth :], value_of(failure)))
+        payload = t.Part(outcome, "value")
+        is_try = isinstance(outcome, t.Entries) and "error" in outcome.known
+        return value_of(payload if is_try else t.Choice([payload, outcome]))
+
+    def _enter(self, frame: Frame, root: n.Node) -> Value:
+        outer, path = getattr(self, "_frame", frame), self._trace.path
+        self._frame = frame
+        results = [self.value(root), *(value for _, value in frame.returns)]
+        self._frame, self._trace.path, self._has_left = outer, path, False
+        return value_of(t.Choice([self.term_of(result) for result in results]))
+
+    # --- The values that the evaluator makes itself -----------------------------------------------
+
+    def term_of(self, value: Value) -> Term:
+        if isinstance(value, _TermValue):
+            return value.term
+        if value not in self._of_values:
+            self._of_values[value] = self._translated(value)
+        return self._of_values[value]
+
+    def _translated(self, value: Value) -> Term:
+        """Translate a value by its operator. Those are fixed, since access files depend on them."""
+        if value.literal is not None:
+            return t.Literal(value.literal)
+        operator, operands = value.operator, value.operands
+        if operator == "if":
+            return t.Choice([self.term_of(branch) for branch in operands[1:]])
+        if operator == "item":
+            number = operands[1].operator.removeprefix("number ")
+            return t.Part(
+                self.term_of(operands[0]), int(number) if number.isdigit() else t.Step.ANY
+            )
+        if value.fields is not None:  # a record, or a variant that has fields
+            whole = value if operator == "record" else operands[0]
+            return t.Entries({name: self.term_of(x) for name, x in (whole.fields or {}).items()})
+        terms = [self.term_of(operand) for operand in operands]
+        match operator:
+            case "()":
+                return ABSENT
+            case "never":
+                return t.Choice([])
+            case "interpolation" | "+":
+                return t.Joined(terms)
+            case "list" | "arguments":
+                return t.Entries(dict(enumerate(terms)))
+            case _ if operator.startswith("."):
+                return t.Part(terms[0], operator[1:])
+            case _ if operator.startswith("from "):  # the rest of a List pattern
+                return t.list_of(t.item_of(terms[0]))
+        return t.Derived(operator, terms)
+
+    def _is_scalar(self, given: Type) -> bool:
+        present = [option for option in given.options if option.kind != "Unit"]
+        return bool(present) and all(map(self._has_no_text, present))
+
+    def _has_no_text(self, given: Type) -> bool:
+        if given.kind == "Variant":
+            variants = self._program.sums.get(given.name, {}).values()
+            return bool(variants) and all(variant.shape == "unit" for variant in variants)
+        if given.kind == "List":
+            return self._is_scalar(given.element)
+        return given.kind in _SCALARS or (given.kind == "String" and given.name in _FORMATS)

@@ -1,0 +1,283 @@
+"""The terms of a whole program, linked through calls, jobs and slots.
+
+A body is evaluated when a question first reaches it, and at most once.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from functools import cache, cached_property, partial
+
+from somart.core.model.http_options import STREAM_OPTIONS
+
+from ..frontend import nodes as n
+from ..frontend.catalogue.builtins import Builtin, Effect
+from ..frontend.declarations.settings import setting_read
+from ..frontend.program import Program, per_program
+from ..resolve.access.rights import client_handlers
+from ..resolve.code.bodies import Body
+from ..resolve.code.effects import Operation, effects_of
+from ..resolve.code.jobs import JobCall, job_calls
+from ..resolve.web.served_handlers import is_served
+from . import terms as t
+from .builtin_terms import member, pure_result
+from .term_evaluator import TermEvaluator, value_of
+from .terms import OWN, Provider, Source, Step, Term
+from .values import Value
+
+_FROM_SERVER = ("user", "ip", "url")
+"""The fields of a request that its node has filled in."""
+
+
+@per_program
+def term_graph(program: Program) -> TermGraph:
+    return TermGraph(program)
+
+
+def address_of(use: Operation) -> n.Expr | None:
+    """Return the argument that says where a builtin connects, if it does."""
+    if not use.effects & Effect.NETWORK or use.name == "ws_send":
+        return None
+    position = 1 if use.name == "http_request" else 0
+    return use.args[position] if position < len(use.args) else None
+
+
+class TermGraph:
+    """The terms of one program. The calls and writes of its tests do not count."""
+
+    def __init__(self, program: Program) -> None:
+        self.program = program
+        self.effects = effects_of(program)
+        self.bodies = [body for body in self.effects.graph.bodies if not _is_test(body)]
+        self._evaluations: dict[int, tuple[TermEvaluator, t.Function]] = {}
+        self._stores: dict[Hashable, Term] = {}
+
+    def term(self, body: Body, node: n.Node) -> Term:
+        """Return the term of an expression in a body."""
+        return self._evaluation(body)[0].term_at(node)
+
+    def function(self, body: Body) -> t.Function:
+        """Return the parameters and the result of a body."""
+        return self._evaluation(body)[1]
+
+    def _evaluation(self, body: Body) -> tuple[TermEvaluator, t.Function]:
+        if id(body.root) not in self._evaluations:
+            operations = partial(_Operations, self)
+            code = TermEvaluator(self.program, operations, self.function, self._indirect_calls)
+            parameters = [
+                t.Parameter(t.Shared(cache(partial(self._arguments, body, at))), _default(body, at))
+                for at in range(len(body.params))
+            ]
+            self._evaluations[id(body.root)] = code, code.evaluate(body, parameters)
+        return self._evaluations[id(body.root)]
+
+    def _indirect_calls(self) -> list[tuple[Term, Term]]:
+        callers = self._indirect_callers
+        return [call for body in callers for call in self._evaluation(body)[0].indirect_calls]
+
+    @cached_property
+    def _indirect_callers(self) -> list[Body]:
+        return [body for body in self.bodies if self.effects.own(body, Effect.INDIRECT_CALL)]
+
+    # --- Parameters -------------------------------------------------------------------------------
+
+    def _arguments(self, body: Body, position: int) -> Term:
+        """Return all that clients, callers and jobs pass for a parameter."""
+        if body.handler is None:
+            is_id = body.params[position] == "_id"
+            return self.stored(Effect.TRANSITION, self._entity_ids) if is_id else OWN
+        options = list(self._client_input(body, body.handler, position))
+        calls = [(x.caller, x.args) for x in self.effects.graph.callers(body)]
+        for job in self._jobs[id(body.root)]:
+            if job.callee and job.callee.root is not body.root and position == len(job.node.args):
+                options.append(self._outcome(job, job.callee, body))
+            else:
+                calls.append((job.caller, job.node.args))
+        for caller, args in calls:
+            if not _is_test(caller):
+                is_passed = position < len(args)
+                given = self.term(caller, args[position]) if is_passed else _default(body, position)
+                options.append(given)
+        return t.Choice(options)
+
+    def _client_input(self, body: Body, handler: n.Handler, position: int) -> Iterator[Term]:
+        if id(body.root) not in self._entries:
+            return
+        provider = Provider.CLIENT if is_served(self.program, handler) else Provider.COMMAND_LINE
+        source = Source(provider, body.name)
+        if body.params[position] in self.program.requests(handler):
+            added = Source(Provider.SERVER, body.name)
+            yield t.Entries(dict.fromkeys(_FROM_SERVER, added), base=source)
+        else:
+            yield source
+
+    def _outcome(self, job: JobCall, callee: Body, callback: Body) -> Term:
+        """Return the last argument of a callback: the job's result, or its error."""
+        args = [self.term(job.caller, arg) for arg in job.node.args]
+        result = t.Invocation(partial(self.function, callee), args)
+        if job.done and job.done.root is callback.root:
+            return result
+        return t.Derived("an error", [*args, result, Source(Provider.OUTSIDE, "a job's error")])
+
+    @cached_property
+    def _entries(self) -> set[int]:
+        return {id(body.root) for body in client_handlers(self.program)}
+
+    @cached_property
+    def _jobs(self) -> defaultdict[int, list[JobCall]]:
+        """The calls that enqueue each job handler or lead to each callback."""
+        jobs: defaultdict[int, list[JobCall]] = defaultdict(list)
+        for job in job_calls(self.program):
+            if not job.cancels:
+                for handler in filter(None, (job.callee, job.done, job.failed)):
+                    jobs[id(handler.root)].append(job)
+        return jobs
+
+    # --- Stored values ----------------------------------------------------------------------------
+
+    def stored(self, key: Hashable, load: Callable[[], Term]) -> Term:
+        """Return the one term of a store, which is loaded when a question reaches it."""
+        if key not in self._stores:
+            self._stores[key] = t.Shared(cache(load))
+        return self._stores[key]
+
+    def rows(self, slot: n.Slot) -> Term:
+        """Return all that the program writes to a slot."""
+        keys, rows = [], []
+        for write in self.effects.on_slot(slot):
+            if write.name in ("set", "append") and write.args and not _is_test(write.body):
+                *key, row = (self.term(write.body, arg) for arg in write.args)
+                keys += key
+                rows.append(row)
+        return t.Entries(others=rows, keys=keys) if rows else Source(Provider.IMPORT)
+
+    def operands(self, wanted: Callable[[Operation], bool], position: int) -> Term:
+        """Return one argument of all operations of some kind."""
+        uses = (use for use in self.effects.in_bodies(self.bodies) if wanted(use))
+        return t.Choice([self.term(x.body, x.args[position]) for x in uses if x.args[position:]])
+
+    def _entity_ids(self) -> Term:
+        return self.operands(lambda use: bool(use.effects & Effect.TRANSITION), 0)
+
+
+def _is_test(body: Body) -> bool:
+    return body.is_test or body.cell.kind == "test"
+
+
+def _default(body: Body, position: int) -> Term:
+    default = body.handler.params[position].default if body.handler else None
+    if isinstance(default, n.Str):
+        return t.Literal(default.value)
+    return t.ABSENT if default is None else t.Derived("a default", [])
+
+
+class _Operations:
+    """What slots and builtins give. A write needs no note, since a read looks for its operands."""
+
+    def __init__(self, graph: TermGraph, code: TermEvaluator) -> None:
+        self._graph = graph
+        self._code = code
+
+    def _terms(self, nodes: Sequence[n.Node]) -> list[Term]:
+        return [self._code.term(node) for node in nodes]
+
+    def _rows(self, slot: n.Slot) -> Term:
+        return self._graph.stored(id(slot), partial(self._graph.rows, slot))
+
+    def name(self, node: n.Name) -> Value:
+        use = self._graph.effects.at(self._code.body, node)
+        return value_of(self._rows(use.slot[1]) if use and use.slot else OWN)
+
+    def member(self, node: n.Field | n.Method) -> Value:
+        use = self._graph.effects.at(self._code.body, node)
+        if use is None or use.slot is None:
+            target = self._code.term(node.target)
+            return value_of(member(target, node, self._terms(getattr(node, "args", ()))))
+        args, rows = self._terms(use.args), self._rows(use.slot[1])
+        match use.name:
+            case "keys":
+                return value_of(t.list_of(t.Part(rows, Step.KEY)))
+            case "values" | "list":
+                return value_of(t.list_of(t.item_of(rows)))
+            case "set" | "append":
+                return value_of(t.ABSENT)
+            case "len" | "has" | "delete" | "backend":
+                return value_of(t.Scalar(t.Derived(use.name, args)))
+        return value_of(t.Choice([t.item_of(rows), t.ABSENT]))
+
+    def builtin(self, node: n.Call) -> Value:
+        graph, body = self._graph, self._code.body
+        if setting := setting_read(node):
+            # Its default shows whether a setting ends in a host or in a path.
+            default = graph.program.settings[setting].field.default
+            return value_of(t.Literal(default.value) if isinstance(default, n.Str) else OWN)
+        args = self._terms(node.args)
+        builtin = graph.effects.resolution.builtin(body, node)
+        if builtin is None:  # a variant, or an undefined name
+            return value_of(t.Entries(dict(enumerate(args))))
+        use = graph.effects.at(body, node)
+        result = self._with_effects(builtin, use, args) if use else None
+        result = result or pure_result(builtin, node, args, self._code.applied)
+        is_scalar = builtin.format or builtin.result in ("Int", "Float", "Bool")
+        return value_of(t.Scalar(result) if is_scalar else result)
+
+    def _with_effects(self, builtin: Builtin, use: Operation, args: list[Term]) -> Term | None:
+        graph = self._graph
+        if (address := address_of(use)) is not None:
+            return self._response(use, self._code.term_at(address), args)
+        if use.effects & Effect.DELEGATE:
+            edges = graph.effects.graph.edges_at(use.body, use.node)
+            values = [value_of(arg) for arg in args[2:]]
+            return t.Choice([self._code.term_of(self._code.call(x.callee, values)) for x in edges])
+        if use.effects & Effect.READ_FILE:
+            # The path only selects a file. Its content is the operator's, or the program's own.
+            written = partial(graph.operands, lambda x: bool(x.effects & Effect.WRITE_FILE), 1)
+            return t.Derived(use.name, [graph.stored(Effect.WRITE_FILE, written), *args[1:]])
+        if use.effects & Effect.READ_JOBS:
+            return t.Derived(use.name, [*args, Source(Provider.OUTSIDE, "a job's status")])
+        if use.effects & Effect.READ_STATE:  # the names of states are in the source
+            return OWN
+        return self._of_run(use, args) if builtin.convention == "run" else None
+
+    def _response(self, use: Operation, address: Term, args: list[Term]) -> Term:
+        response = t.Response(address, args)
+        for option in STREAM_OPTIONS if use.name == "http_request" and args[2:] else ():
+            self._code.applied(t.Part(args[2], option), response)
+        return response
+
+    def _of_run(self, use: Operation, args: list[Term]) -> Term | None:
+        """Return what the runtime gives back to a lowered workflow."""
+        graph, machine = self._graph, getattr(use.node, "machine", "")
+
+        def noted(name: str, variable: n.Node | None = None) -> Term:
+            def is_note(note: Operation) -> bool:
+                is_own = note.name == name and getattr(note.node, "machine", "") == machine
+                return is_own and variable in (None, note.args[1])
+
+            return graph.stored((machine, name, variable), partial(graph.operands, is_note, 2))
+
+        match use.name:
+            case "run assigned":
+                return t.Choice([noted("run assign", use.args[1]), args[2]])
+            case "run results":
+                return t.list_of(noted("run report"))
+            case "run with_parts":
+                return t.Derived(use.name, [*args, Source(Provider.OUTSIDE, "a job's error")])
+        return None
+
+    def python(self, node: n.PythonCall) -> Value:
+        args = self._terms(node.args)
+        outside = [] if node.pure else [Source(Provider.OUTSIDE, "Python code")]
+        return value_of(t.Derived(node.target, [*args, *outside]))
+
+    def unfollowed(self, bodies: list[Body], args: Sequence[Value], node: n.Node) -> Value:
+        callee, *given = map(self._code.term_of, args)
+        argument = given[0] if len(given) == 1 else t.Entries(dict(enumerate(given)))
+        return value_of(self._code.applied(callee, argument))
+
+    def emit(self, node: n.Emit) -> None:
+        self._terms(node.args)
+
+    def later(self, node: n.Later) -> None:
+        self._terms([*node.args, *(option.value for option in node.options)])

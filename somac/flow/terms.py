@@ -1,0 +1,183 @@
+"""Terms, which say how a value is put together from other values.
+
+    on hook_url(path: String) { { url: "{API}/{path}" }.url }
+
+    Part(Entries({"url": Joined([Literal("https://…"), Literal("/"), Parameter(…)])}), "url")
+
+Terms form a graph, which has cycles for loops, recursion and slots. `term_graph.py` builds it, and
+`texts.py` answers questions about it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+
+
+class Step(Enum):
+    """A selector other than the name of a field or the position of an item."""
+
+    ANY = auto()  # any item of a List, or any value of a Map
+    KEY = auto()  # any key of a Map
+    RESULT = auto()  # the result of a lambda
+    CONTENT = auto()  # ends a path: all text at any depth, in any order
+    SPELLING = auto()  # ends a path: the text with its literals as they are written
+
+
+Selector = str | int | Step
+
+
+class Term:
+    """A node of the graph. Only a `Source` is equal to another term than itself."""
+
+
+class Provider(Enum):
+    CLIENT = auto()  # an argument of a served handler
+    COMMAND_LINE = auto()  # an argument of another entry point, as for `soma run`
+    SERVER = auto()  # what a node adds to a request: its user, its IP address and its own URL
+    IMPORT = auto()  # the rows of a slot that no handler writes
+    OUTSIDE = auto()  # a system whose code the compiler cannot read
+    NOBODY = auto()  # `()`, or an absent field
+
+
+@dataclass(frozen=True)
+class Source(Term):
+    """A value that the program has not made. A message needs only one `name` of each provider."""
+
+    provider: Provider
+    name: str = field(default="", compare=False)
+
+
+ABSENT = Source(Provider.NOBODY)
+
+
+@dataclass(eq=False)
+class Literal(Term):
+    text: str
+
+
+OWN = Literal("x")
+"""Stands for text that the program or its operator provides, but does not spell out."""
+
+
+@dataclass(eq=False)
+class Scalar(Term):
+    """A value whose type has no room for arbitrary text, such as a number or a date."""
+
+    value: Term
+
+
+@dataclass(eq=False)
+class Choice(Term):
+    options: list[Term]
+
+
+@dataclass(eq=False)
+class Joined(Term):
+    """Strings or Lists, one after the other."""
+
+    parts: Sequence[Term]
+
+
+@dataclass(eq=False)
+class Replaced(Term):
+    """A String that has `new` in place of each match of a pattern."""
+
+    template: Term
+    pattern: re.Pattern[str]
+    new: Term
+
+
+@dataclass(eq=False)
+class Derived(Term):
+    """The result of an operation that may put any text of its operands anywhere."""
+
+    operation: str
+    operands: Sequence[Term]
+
+
+@dataclass(eq=False)
+class Response(Term):
+    """What the host at `address` returns. It is that host's choice, and may quote the `request`."""
+
+    address: Term
+    request: Sequence[Term]
+
+
+RESPONSE = Source(Provider.OUTSIDE, "a response")
+
+
+@dataclass(eq=False)
+class Entries(Term):
+    """A record, a Map or a List, which also has those entries of `base` that it does not replace.
+
+    `others` are the values at unknown positions, or under one of the computed `keys`.
+    """
+
+    known: Mapping[str | int, Term] = field(default_factory=dict)
+    others: Sequence[Term] = ()
+    keys: Sequence[Term] = ()
+    base: Term | None = None
+
+
+@dataclass(eq=False)
+class Merged(Term):
+    """The entries of `second`, and those of `first` that it may lack."""
+
+    first: Term
+    second: Term
+
+
+@dataclass(eq=False)
+class Part(Term):
+    whole: Term
+    selector: Selector
+
+
+@dataclass(eq=False)
+class Shared(Term):
+    """What any call may have stored. `load` evaluates the code that stores it."""
+
+    load: Callable[[], Term]
+
+
+@dataclass(eq=False)
+class Parameter(Term):
+    """A parameter of a body or a lambda. `arguments` is what all of its callers pass."""
+
+    arguments: Shared
+    default: Term = ABSENT
+
+
+@dataclass(eq=False)
+class Function(Term):
+    parameters: Sequence[Parameter]
+    result: Term
+
+
+@dataclass(eq=False)
+class Invocation(Term):
+    """The result of one call of a known function, which `load` evaluates."""
+
+    load: Callable[[], Function]
+    arguments: Sequence[Term]
+
+
+@dataclass(eq=False)
+class IndirectArgument(Term):
+    """The argument of a call of a computed lambda, provided that `callee` may be `function`."""
+
+    argument: Term
+    callee: Term
+    function: Function
+
+
+def list_of(*items: Term) -> Term:
+    """Return a List that has any number of such items, in any order."""
+    return Entries(others=items)
+
+
+def item_of(items: Term) -> Term:
+    return Part(items, Step.ANY)

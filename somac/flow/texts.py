@@ -1,0 +1,298 @@
+"""Finds the texts that a term may have, as sequences of literals and sources.
+
+    on _link(path: String) { "https://api.example" + path }         x://x, the parameter `path`
+    on fetch(name: String) [GET "/"] { _link(name) }                x://x, a client of `fetch`
+    on list_all() [GET "/all"] { _link("/items") }                  x://x/
+
+The texts of a function's result are found once, with its parameters in them, and each call puts its
+own arguments there. The work therefore grows with the program, and not with its paths of calls.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import groupby
+from typing import NamedTuple
+
+from ..frontend.catalogue.builtins import has_trait
+from . import terms as t
+from .limits import LITERAL_LENGTH, PATH_DEPTH, PIECES_PER_TEXT, TEXTS_PER_VALUE
+from .terms import ABSENT, Selector, Source, Step, Term
+
+Path = tuple[Selector, ...]
+CONTENT: Path = (Step.CONTENT,)
+_SPELLING: Path = (Step.SPELLING,)
+
+
+@dataclass(frozen=True)
+class Argument:
+    """The part at `path` of what a caller passes for a parameter."""
+
+    parameter: t.Parameter
+    path: Path
+
+
+Piece = str | Source | Argument | t.Function
+Text = tuple[Piece, ...]
+_OWN: Text = (t.OWN.text,)
+
+
+@dataclass(frozen=True)
+class Reading:
+    """What matters about a text to the checks of one kind of sink.
+
+    * The results of the builtins in `cleaners` are harmless.
+    * Nothing matters after a match of `end`, whatever precedes it.
+    * Each match of `word` counts as one letter, so that similar literals are the same text.
+    * An `is_exact` reading follows only unchanged values, and those of any type.
+    """
+
+    cleaners: frozenset[str] = frozenset()
+    end: re.Pattern[str] = re.compile(r"(?!)")
+    word: re.Pattern[str] = re.compile(r".+", re.DOTALL)
+    is_exact: bool = False
+
+
+class _Question(NamedTuple):
+    """Asks for the texts at `path` in a term. If it `is_closed`, they contain no `Argument`."""
+
+    term: Term
+    path: Path
+    is_closed: bool
+
+
+class TextFinder:
+    """Answers questions under one reading, by iterating to a fixed point.
+
+    Dicts serve as ordered sets, so that a message names the same source in each run.
+    """
+
+    def __init__(self, reading: Reading) -> None:
+        self._reading = reading
+        self._answers: dict[_Question, dict[Text, None]] = {}
+        self._readers: dict[_Question, dict[_Question, None]] = {}
+        self._pending: dict[_Question, None] = {}
+        self._empty_parts: list[_Question] = []
+        self._current: _Question | None = None
+
+    def texts(self, term: Term, path: Path = (), is_closed: bool = True) -> list[Text]:
+        """Return the texts of a term for all callers, or else with its function's parameters."""
+        question = _Question(term, path, is_closed)
+        self._ask(*question)
+        while self._pending or self._empty_parts:
+            if self._pending:
+                self._current = self._pending.popitem()[0]
+                self._add(self._current, list(self._find(*self._current)))
+            elif not self._present(part := self._empty_parts.pop()):
+                # A part without any value, such as an unused parameter, must not hide the others.
+                self._add(part, [_OWN])
+        self._current = None
+        return list(self._answers[question])
+
+    def sources(self, term: Term, path: Path = CONTENT) -> list[Source]:
+        """Return the sources of a term, wherever they are in its texts."""
+        texts = self.texts(term, path)
+        return [piece for text in texts for piece in text if isinstance(piece, Source)]
+
+    def _ask(self, term: Term, path: Path, is_closed: bool) -> list[Text]:
+        """Return the texts that are known so far. The current question is repeated for others."""
+        question = _Question(term, path, is_closed)
+        if question not in self._answers:
+            self._answers[question], self._readers[question] = {}, {}
+            self._pending[question] = None
+        if self._current is not None:
+            self._readers[question][self._current] = None
+        return list(self._answers[question])
+
+    def _add(self, question: _Question, texts: list[Text]) -> None:
+        answer = self._answers[question]
+        count = len(answer)
+        new = [text for text in texts if text not in answer]
+        answer.update(dict.fromkeys(_scattered(new) if count + len(new) > TEXTS_PER_VALUE else new))
+        if len(answer) > count:
+            self._pending.update(self._readers[question])
+
+    def _present(self, question: _Question) -> list[Text]:
+        return [text for text in self._ask(*question) if text != (ABSENT,)]
+
+    # --- Terms ------------------------------------------------------------------------------------
+
+    def _find(self, term: Term, path: Path, is_closed: bool) -> Iterable[Text]:
+        match term:
+            case Source():
+                return [(term,)]
+            case t.Literal(text):
+                return [self._normalized((text,), path)] if _is_ordered(path) else [_OWN, (ABSENT,)]
+            case t.Scalar(value):
+                return self._ask(value, path, is_closed) if self._reading.is_exact else [_OWN]
+            case t.Choice(options):
+                return self._any_of(options, path, is_closed)
+            case t.Part(whole, selector):
+                return self._ask(whole, _within(selector, path), is_closed)
+            case t.Entries():
+                return self._in_entries(term, path, is_closed)
+            case t.Merged(first, second):
+                texts = self._ask(second, path, is_closed)
+                is_field = bool(path) and isinstance(path[0], str)
+                if is_field and all(isinstance(piece, str) for text in texts for piece in text):
+                    return texts
+                own = (text for text in texts if text != (ABSENT,))
+                return [*own, *self._ask(first, path, is_closed)]
+            case t.Joined(parts) if _is_ordered(path):
+                return self._joined([_Question(part, path, is_closed) for part in parts], path)
+            case t.Joined(parts):
+                moved = (Step.ANY, *path[1:]) if isinstance(path[0], int) else path
+                return self._any_of(parts, moved, is_closed)
+            case t.Replaced():
+                return self._replaced(term, path, is_closed)
+            case t.Response(address, request):
+                # Whoever chooses the host also chooses the response.
+                if path[-1:] == CONTENT:
+                    return [(t.RESPONSE,), *self._any_of(request, CONTENT, is_closed)]
+                return [(t.RESPONSE,), *self._ask(address, (), is_closed)]
+            case t.Derived():
+                return self._derived(term, path, is_closed)
+        return self._across_calls(term, path, is_closed)
+
+    def _across_calls(self, term: Term, path: Path, is_closed: bool) -> Iterable[Text]:
+        match term:
+            case t.Shared(load):
+                return self._ask(load(), path, is_closed=True)
+            case t.Parameter(arguments):
+                return self._ask(arguments, path, True) if is_closed else [(Argument(term, path),)]
+            case t.Function(_, result) if path[:1] == (Step.RESULT,):
+                return self._ask(result, path[1:], is_closed)
+            case t.Function(_, result):
+                return self._ask(result, path, is_closed) if path == CONTENT else [(term,)]
+            case t.IndirectArgument(argument, callee, function):
+                # A lambda that has passed through an operation of unknown effect may be any.
+                callees = self._ask(callee, (), True)
+                is_called = (function,) in callees or _OWN in callees
+                return self._ask(argument, path, True) if is_called else []
+        assert isinstance(term, t.Invocation)
+        return self._invoked(term, path, is_closed)
+
+    def _any_of(self, terms: Iterable[Term], path: Path, is_closed: bool) -> list[Text]:
+        return [text for term in terms for text in self._ask(term, path, is_closed)]
+
+    def _in_entries(self, entries: t.Entries, path: Path, is_closed: bool) -> list[Text]:
+        if _is_ordered(path) or path[0] is Step.RESULT:
+            return [_OWN]
+        selector, known = path[0], entries.known
+        inherited = [] if entries.base is None else [entries.base]
+        if selector is Step.CONTENT:
+            parts = [*known.values(), *entries.others, *entries.keys, *inherited]
+            return self._any_of(parts, path, is_closed)
+        if selector is Step.KEY:
+            values = [t.OWN, *entries.keys]
+        elif selector is Step.ANY or (isinstance(selector, int) and selector < 0):
+            values = [*known.values(), *entries.others]
+        elif selector in known:
+            assert not isinstance(selector, Step)
+            values, inherited = [known[selector], *entries.others], []
+        else:
+            values = [*entries.others] if inherited else [*entries.others, ABSENT]
+        return self._any_of(values, path[1:], is_closed) + self._any_of(inherited, path, is_closed)
+
+    def _derived(self, term: t.Derived, path: Path, is_closed: bool) -> list[Text]:
+        if self._reading.is_exact and path != CONTENT:
+            return [_OWN]
+        if has_trait(term.operation, "keeps") and _is_ordered(path):
+            return self._any_of(term.operands, path, is_closed)
+        texts = [_OWN] if _is_ordered(path) else [_OWN, (ABSENT,)]
+        if term.operation not in self._reading.cleaners:
+            content = self._any_of(term.operands, CONTENT, is_closed)
+            texts += (text for text in content if text != (ABSENT,))
+        return texts
+
+    def _replaced(self, term: t.Replaced, path: Path, is_closed: bool) -> list[Text]:
+        """Return the template's own texts, and those with the first match replaced."""
+        if not _is_ordered(path):
+            return self._any_of([term.template, term.new], CONTENT, is_closed)
+        if self._reading.is_exact:
+            return [_OWN]
+        texts = self._ask(term.template, path, is_closed)
+        for template in self._ask(term.template, _SPELLING, is_closed=True):
+            spelled = "".join(x if isinstance(x, str) else t.OWN.text for x in template)
+            new = _Question(term.new, path, is_closed)
+            if not template:  # there were too many to keep
+                texts += self._ask(*new)
+            elif match := term.pattern.search(spelled):
+                texts += self._joined([spelled[: match.start()], new, spelled[match.end() :]], path)
+        return texts
+
+    def _invoked(self, call: t.Invocation, path: Path, is_closed: bool) -> Iterator[Text]:
+        function = call.load()
+        passed: dict[Term, Term] = {x: x.default for x in function.parameters}
+        passed.update(zip(function.parameters, call.arguments, strict=False))
+        for text in self._ask(function.result, path, is_closed=False):
+            parts: list[Piece | _Question] = []
+            for piece in text:
+                if isinstance(piece, Argument):  # perhaps of the function around a lambda
+                    given = passed.get(piece.parameter, piece.parameter)
+                    parts.append(_Question(given, piece.path, is_closed))
+                else:
+                    parts.append(piece)
+            match parts:
+                case [_Question() as only]:
+                    yield from self._ask(*only)
+                case _:
+                    yield from self._joined(parts, path)
+
+    # --- Concatenation ----------------------------------------------------------------------------
+
+    def _joined(self, parts: Sequence[Piece | _Question], path: Path) -> list[Text]:
+        """Return the concatenations of some parts. What follows the end is not even evaluated."""
+        ended: list[Text] = []
+        texts: list[Text] = [()]
+        for part in parts:
+            endings = self._present(part) if isinstance(part, _Question) else [(part,)]
+            if isinstance(part, _Question) and not endings:
+                self._empty_parts.append(part)
+            longer = [self._normalized(text + end, path) for text in texts for end in endings]
+            texts = list(dict.fromkeys(longer))
+            if len(texts) > TEXTS_PER_VALUE or any(len(x) > PIECES_PER_TEXT for x in texts):
+                texts = _scattered(texts)
+            ended += (text for text in texts if self._has_ended(text, path))
+            texts = [text for text in texts if not self._has_ended(text, path)]
+            if not texts:
+                break
+        return ended + texts
+
+    def _has_ended(self, text: Text, path: Path) -> bool:
+        last = text[-1] if text else None
+        return path != _SPELLING and isinstance(last, str) and bool(self._reading.end.search(last))
+
+    def _normalized(self, text: Text, path: Path) -> Text:
+        pieces: list[Piece] = []
+        for is_literal, group in groupby(text, lambda piece: isinstance(piece, str)):
+            if not is_literal:
+                pieces += group
+                continue
+            literal = "".join(map(str, group))
+            if path != _SPELLING:
+                end = self._reading.end.search(literal)
+                literal = self._reading.word.sub(t.OWN.text, literal[: end and end.end()])
+                if end:
+                    return (*pieces, literal)
+            if literal:
+                pieces.append(literal[:LITERAL_LENGTH])
+        return tuple(pieces)
+
+
+def _is_ordered(path: Path) -> bool:
+    """Return whether a path asks for the pieces of a String in their order."""
+    return path in ((), _SPELLING)
+
+
+def _within(selector: Selector, path: Path) -> Path:
+    longer = (selector, *path)
+    return longer if len(longer) <= PATH_DEPTH else (*longer[: PATH_DEPTH - 1], Step.CONTENT)
+
+
+def _scattered(texts: Iterable[Text]) -> list[Text]:
+    """Return few texts in place of many. Each source may then come first, as may what follows."""
+    pieces = (piece for text in texts for piece in text if not isinstance(piece, str))
+    return [(), *((piece,) for piece in dict.fromkeys(pieces))]

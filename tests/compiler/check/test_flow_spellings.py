@@ -1,0 +1,116 @@
+"""A law: how a value gets to its use changes no diagnostic and no verdict."""
+
+from functools import cache
+from unittest.mock import patch
+
+import pytest
+
+from somac.check import check
+from somac.flow.term_graph import term_graph
+from somac.flow.texts import TextFinder
+from somac.load import load_text
+from somac.manifest import Manifest
+
+WAYS = {  # statements that get `x` to USE as `y`
+    "let": "let y = x; USE",
+    "assignment": 'let y = ""; y = x; USE',
+    "if": "let y = if n > 0 { x } else { x }; USE",
+    "match": "let y = match n { 0 -> x, _ -> x }; USE",
+    "record": "let r = { a: x }; let y = r.a; USE",
+    "record beside a client's text": "let r = { a: x, b: other }; let y = r.a; USE",
+    "update": "let r = { ...{ a: other }, a: x }; let y = r.a; USE",
+    "destructuring": "let { y } = { y: x }; USE",
+    "tuple": "let (y, _) = (x, other); USE",
+    "variant": "let y = match Boxed(x) { Boxed(inner) -> inner }; USE",
+    "try": "let y = try { x }.value ?? x; USE",
+    "loop": 'let y = ""; for v in [x] { y = v }; USE',
+    "shadowing": "for other in [x] { let y = other; USE }",
+    "lambda": "let f = v => v; print(f(other)); let y = f(x); USE",
+    "map": "let y = first([x] |> map(v => v)) ?? x; USE",
+    "helper": "print(_same(other)); let y = _same(x); USE",
+    "helper with return": "let y = _returned(x); USE",
+    "helper that tests another value": "let y = _guarded(x, n); USE",
+    "helper that counts": "let y = _counted(x); USE",
+    "helper with a record": "let y = _wrapped(x, other).a; USE",
+}
+DISTANT_WAYS = {  # A485 is advice about a route's own writes, so it does not follow these
+    "use in a lambda": "let f = y => { USE }; f(x)",
+    "use in a helper": "_use@(x, n) }; on _use@(y: String, n: Int) { USE",
+    "job": "later _use@(x, n) }; on _use@(y: String, n: Int) { USE",
+    "job with a record": "later _use@({ a: x, b: other }) }; on _use@(r: Pair) { let y = r.a; USE",
+    "slot": 'kept@.set(n, { a: x, b: other }) }; on _use@() { let y = kept@[1]?.a ?? ""; USE',
+}
+USES = {
+    "A496": "print(redirect(y))",
+    "A520": 'print(http_request("GET", y).status)',
+    "A320": 'print(html("<p>{y}</p>"))',
+    "E570": "print(read_file(y))",
+    "A485": "rows.set(n, { name: y })",
+}
+PROGRAM = """cell type Row { name: String [max_length(9)] }
+cell type Pair { a: String, b: String }
+cell type Box { variants { Boxed(String) } }
+cell A {
+    memory { rows: Map<Int, Row>  hits: Map<String, Int>  %s }
+    on _same(s: String) -> String { s }
+    on _returned(s: String) -> String { return s }
+    on _guarded(s: String, n: Int) -> String { require n > 0 else 400 "no"  s }
+    on _counted(s: String) -> String { hits.set("all", 1)  s }
+    on _wrapped(a: String, b: String) -> Pair { { a, b } }
+"""
+VALUES = {"tainted": "given", "harmless": '"docs/a"'}
+
+
+@cache
+def codes_by_way(value, code):
+    """Check one program that has a route for each way, and return the codes of each."""
+    ways = WAYS if code == "A485" else WAYS | DISTANT_WAYS
+    text = PROGRAM % f"kept{len(ways) - 1}: Map<Int, Pair>"
+    lines = {}
+    for at, (way, statements) in enumerate(ways.items()):
+        head = f'on h{at}(given: String, other: String, n: Int) [POST "/{at}", effects]'
+        body = statements.replace("USE", USES[code]).replace("@", str(at))
+        first = text.count("\n") + 1
+        text += f"{head} {{; let x = {VALUES[value]}; {body} }}\n".replace("; ", "\n")
+        lines[way] = range(first, text.count("\n") + 1)
+    diagnostics = check(load_text(text + "}", "app.cell").program, Manifest())
+    return {way: [d.code for d in diagnostics if d.span.line in own] for way, own in lines.items()}
+
+
+@pytest.mark.parametrize("code", USES)
+@pytest.mark.parametrize("value", VALUES)
+def test_no_spelling_changes_a_diagnostic(value, code):
+    codes = codes_by_way(value, code)
+    assert codes == dict.fromkeys(codes, [code] if value == "tainted" else [])
+
+
+def work_for(depth):
+    """Count the questions about helpers of which each calls the next twice."""
+    helpers = "\n".join(
+        f"on _h{at}(s: String) -> String {{ _h{at + 1}(s) + _h{at + 1}(s + s) }}"
+        for at in range(depth)
+    )
+    text = f"""cell A {{
+        on go(s: String) [GET "/"] {{ redirect(_h0(s)) }}
+        {helpers}
+        on _h{depth}(s: String) -> String {{ s }}
+    }}"""
+    program = load_text(text, "app.cell").program
+    with patch.object(TextFinder, "_find", autospec=True, side_effect=TextFinder._find) as find:
+        assert [d.code for d in check(program, Manifest())] == ["A496"]
+    return find.call_count
+
+
+def test_the_work_grows_with_the_program_and_not_with_its_paths():
+    assert work_for(30) < 2.2 * work_for(15)
+
+
+def test_only_the_bodies_that_can_reach_a_use_are_evaluated():
+    text = """cell A {
+        on go(s: String) [GET "/"] { redirect("/a/" + _other(s)) }
+        on _other(s: String) -> String { s }
+        on unrelated(s: String) [GET "/b"] { s }
+    }"""
+    program = load_text(text, "app.cell").program
+    assert check(program, Manifest()) == ()
+    assert len(term_graph(program)._evaluations) == 1
