@@ -10,6 +10,7 @@ from somac.flow.term_graph import term_graph
 from somac.flow.texts import TextFinder
 from somac.load import load_text
 from somac.manifest import Manifest
+from tests.compiler.prove.shop_rules import finding_on
 
 WAYS = {  # statements that get `x` to USE as `y`
     "let": "let y = x; USE",
@@ -114,3 +115,28 @@ def test_only_the_bodies_that_can_reach_a_use_are_evaluated():
     program = load_text(text, "app.cell").program
     assert check(program, Manifest()) == ()
     assert len(term_graph(program)._evaluations) == 1
+
+
+COUNTER = """cell type Pair { a: Int, b: Int }
+cell C {
+    memory { counts: Map<String, Int>  kept: Map<String, Pair> }
+    rule "r" for count in counts { count >= 0 }
+    on _same(value: Int) -> Int { value }
+    on put(given: Int [ge(0)], other: Int) { let x = %s; %s }
+}"""
+WAYS_TO_A_RULE = {
+    "variable": "let y = x; USE",
+    "record": "let r = { x }; let y = r.x; USE",
+    "lambda": "let f = v => v; let y = f(x); USE",
+    "helper": "let y = _same(x); USE",
+    "job": "later _use(x) }; on _use(y: Int) { USE",
+    "slot": 'kept.set("a", { a: x, b: other }) }; on use() { let y = kept["a"]?.a ?? 0; USE',
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way", WAYS_TO_A_RULE)
+@pytest.mark.parametrize(("value", "verdict"), [("given", "proved"), ("given - 1", "violated")])
+def test_no_spelling_changes_a_verdict(way, value, verdict):
+    statements = WAYS_TO_A_RULE[way].replace("USE", 'counts.set("a", y)')
+    assert finding_on((COUNTER % (value, statements)).replace("; ", "\n")).verdict == verdict

@@ -36,10 +36,10 @@ cell Up {
 DOWN = """
 cell Down {
     memory { heard: List<String> }
-    on sub(url: String) { subscribe(url) }
-    on con(url: String) { ws_connect(url) }
+    on sub(url: String) { subscribe(external_url(url)) }
+    on con(url: String) { ws_connect(external_url(url)) }
     on send(t: String) { ws_send(t) }
-    on lnk(peer: String) { try { link(peer) } }
+    on lnk(peer: String) { try { link(external_url(peer)) } }
     on said(d: String) { heard.append(d) }
     on told() { heard.list }
 }
