@@ -1,4 +1,5 @@
 """Follows values through a program, for the checks and for the access table.
 
-`evaluator` runs code on the symbolic `values`, and records a `trace`. See design/compiler.md.
+`evaluator` runs code on the symbolic `values`, and records a `trace`. For the checks, `term_graph`
+turns its results into `terms`, in which `texts` finds the sources. See design/compiler.md.
 """

@@ -145,4 +145,4 @@ def member(target: Term, node: n.Field | n.Method, args: Sequence[Term]) -> Term
             return t.Choice([t.Part(target, name), t.Part(target, -1)])
         case n.Field(_, name), _:
             return t.Part(target, name)
-    return t.Derived(node.name, [target, *args])
+    return t.Derived("a method", [target, *args])

@@ -310,13 +310,13 @@ class Evaluator:
                 self._assign(node)
             case n.For(name, iterable):
                 names = self.text(node.pattern) if node.pattern else name
-                self._loop(node, self.value(iterable), f"for {names} in {self.text(iterable)}")
+                self._loop(node, self._items(iterable), f"for {names} in {self.text(iterable)}")
             case n.While(test):
                 self._loop(node, UNIT, f"while {self.text(test)}")
             case n.Each(_, iterable, step, rest):
                 self._trace.has_commits = True
                 self._trace.commits += 1
-                self.function(step)(self.value(iterable))
+                self.function(step)(self._items(iterable))
                 return self.function(rest)(UNIT) if rest else UNIT
             case n.Emit():
                 self._operations.emit(node)
@@ -480,6 +480,10 @@ class Evaluator:
             new = v.apply(node.op[0], old, new)
         new = v.choice(all_hold(self._trace.path[depth:]), self._converted(node, new), old)
         self._frame.variables[var] = new, depth
+
+    def _items(self, iterable: n.Expr) -> Value:
+        """Evaluate what a loop iterates over."""
+        return self.value(iterable)
 
     def _loop(self, node: n.For | n.While, items: Value, text: str) -> None:
         """Evaluate any iteration of a loop, in which each variable may have any of its values.

@@ -10,7 +10,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.program import Program
 from ..resolve.code.bodies import Body
-from ..typecheck.model import Type
+from ..typecheck.model import MAPS, Type
 from . import terms as t
 from . import values as v
 from .evaluator import Evaluator, Frame, Operations
@@ -20,6 +20,7 @@ from .values import Value
 
 _SCALARS = frozenset({"Int", "Nat", "Float", "Decimal", "Bool"})
 _FORMATS = ("Date", "DateTime", "UUID")
+_LENGTHS = ("len", "length", "size")
 _ERROR_FIELDS = ("error", "detail", "message", "reason")
 
 
@@ -88,7 +89,9 @@ class TermEvaluator(Evaluator):
             return value
         term = self.term_of(value)
         if isinstance(node, n.Name | n.Call | n.Field | n.Method | n.Binary):
-            if self._is_scalar(self._types.of(node)):
+            given = self._types.of(node)
+            is_length = isinstance(node, n.Field) and node.name in _LENGTHS and given.kind == "Any"
+            if is_length or self._is_scalar(given):
                 term = t.Scalar(term)
             self._evaluated.append(term)
         self._of_nodes.setdefault(id(node), []).append(term)
@@ -97,24 +100,47 @@ class TermEvaluator(Evaluator):
     def call(self, body: Body, args: Sequence[Value], written: Sequence[n.Node] = ()) -> Value:
         terms = [self.term_of(arg) for arg in args]
         if body.native:  # its buffers change in place
-            return value_of(t.Derived(body.name, terms))
+            return value_of(t.Derived("native code", terms))
         return value_of(t.Invocation(partial(self._function_of, body), terms))
 
     def _converted(self, node: n.Node, value: Value) -> Value:
         return value
 
+    def _string(self, node: n.Str) -> Value:
+        parts = self._frame.scopes.parts(node)
+        if all(isinstance(part, str) for part in parts):
+            return value_of(t.Literal("".join(map(str, parts)) or node.value))
+        terms = [t.Literal(x) if isinstance(x, str) else self.term(x.expr or x) for x in parts]
+        return value_of(t.Joined(terms))
+
     def _lambda(self, node: n.Lambda) -> Value:
-        arguments: list[Term] = []
-
-        def all_arguments() -> Term:
-            calls = dict.fromkeys((*self.indirect_calls, *self._all_indirect_calls()))
-            indirect = (t.IndirectArgument(given, callee, function) for callee, given in calls)
-            return t.Choice([*arguments, *indirect])
-
-        parameter = t.Parameter(t.Shared(cache(all_arguments)))
-        function = t.Function([parameter], self.term_of(self.function(node)(value_of(parameter))))
-        self._arguments[function] = arguments
+        function = t.Function([], OWN)
+        parameter = t.Parameter(t.Shared(cache(partial(self._arguments_of, function))))
+        function.parameters = [parameter]
+        function.result = self.term_of(self.function(node)(value_of(parameter)))
+        self._arguments[function] = []
         return value_of(function)
+
+    def _arguments_of(self, function: t.Function) -> Term:
+        calls = dict.fromkeys((*self.indirect_calls, *self._all_indirect_calls()))
+        indirect = (t.IndirectArgument(given, callee, function) for callee, given in calls)
+        return t.Choice([*self._arguments[function], *indirect])
+
+    def _assign(self, node: n.Assign) -> None:
+        """Translate each new value at once, as a long chain of them would overflow the stack."""
+        super()._assign(node)
+        if var := self._frame.scopes.var(node):
+            value, depth = self._frame.variables[var]
+            self._frame.variables[var] = value_of(self.term_of(value)), depth
+
+    def _items(self, iterable: n.Expr) -> Value:
+        """A loop over a Map visits its entries. A value of an unknown type may be a List too."""
+        whole, kind = self.term(iterable), self._types.of(iterable).present.kind
+        if kind in ("List", "String"):
+            return value_of(whole)
+        key, item = t.Part(whole, t.Step.KEY), t.item_of(whole)
+        entries = t.list_of(t.Entries({0: key, 1: item, "key": key, "value": item}))
+        return value_of(entries if kind in MAPS else t.Choice([whole, entries]))
 
     def _loop(self, node: n.For | n.While, items: Value, text: str) -> None:
         """Evaluate one iteration, in which a variable may have any value that it has after one."""
@@ -135,7 +161,7 @@ class TermEvaluator(Evaluator):
         with self._trace.inside(v.UNIT):
             value = self.term(attempt)
         self._has_left = False
-        error = t.Derived("an error", self._evaluated[first:])
+        error = t.Derived("an error", [*self._evaluated[first:], t.ERROR])
         return value_of(t.Entries({"value": value, **dict.fromkeys(_ERROR_FIELDS, error)}))
 
     def _propagate(self, result: Value) -> Value:
@@ -164,8 +190,6 @@ class TermEvaluator(Evaluator):
 
     def _translated(self, value: Value) -> Term:
         """Translate a value by its operator. Those are fixed, since access files depend on them."""
-        if value.literal is not None:
-            return t.Literal(value.literal)
         operator, operands = value.operator, value.operands
         if operator == "if":
             return t.Choice([self.term_of(branch) for branch in operands[1:]])
@@ -183,7 +207,7 @@ class TermEvaluator(Evaluator):
                 return ABSENT
             case "never":
                 return t.Choice([])
-            case "interpolation" | "+":
+            case "+":
                 return t.Joined(terms)
             case "list" | "arguments":
                 return t.Entries(dict(enumerate(terms)))

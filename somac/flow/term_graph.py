@@ -118,7 +118,7 @@ class TermGraph:
         result = t.Invocation(partial(self.function, callee), args)
         if job.done and job.done.root is callback.root:
             return result
-        return t.Derived("an error", [*args, result, Source(Provider.OUTSIDE, "a job's error")])
+        return t.Derived("an error", [*args, result, t.ERROR])
 
     @cached_property
     def _entries(self) -> set[int]:
@@ -263,13 +263,13 @@ class _Operations:
             case "run results":
                 return t.list_of(noted("run report"))
             case "run with_parts":
-                return t.Derived(use.name, [*args, Source(Provider.OUTSIDE, "a job's error")])
+                return t.Derived(use.name, [*args, t.ERROR])
         return None
 
     def python(self, node: n.PythonCall) -> Value:
         args = self._terms(node.args)
         outside = [] if node.pure else [Source(Provider.OUTSIDE, "Python code")]
-        return value_of(t.Derived(node.target, [*args, *outside]))
+        return value_of(t.Derived("Python code", [*args, *outside]))
 
     def unfollowed(self, bodies: list[Body], args: Sequence[Value], node: n.Node) -> Value:
         callee, *given = map(self._code.term_of, args)

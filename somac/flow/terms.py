@@ -38,7 +38,7 @@ class Provider(Enum):
     COMMAND_LINE = auto()  # an argument of another entry point, as for `soma run`
     SERVER = auto()  # what a node adds to a request: its user, its IP address and its own URL
     IMPORT = auto()  # the rows of a slot that no handler writes
-    OUTSIDE = auto()  # a system whose code the compiler cannot read
+    OUTSIDE = auto()  # something that the compiler cannot follow, such as another system
     NOBODY = auto()  # `()`, or an absent field
 
 
@@ -107,6 +107,8 @@ class Response(Term):
 
 
 RESPONSE = Source(Provider.OUTSIDE, "a response")
+ERROR = Source(Provider.OUTSIDE, "an error")
+"""An error may quote any value of the code that has failed."""
 
 
 @dataclass(eq=False)

@@ -46,7 +46,7 @@ class Reading:
     * The results of the builtins in `cleaners` are harmless.
     * Nothing matters after a match of `end`, whatever precedes it.
     * Each match of `word` counts as one letter, so that similar literals are the same text.
-    * An `is_exact` reading follows only unchanged values, and those of any type.
+    * An `is_exact` reading follows unchanged values of any type, within one call.
     """
 
     cleaners: frozenset[str] = frozenset()
@@ -159,7 +159,7 @@ class TextFinder:
     def _across_calls(self, term: Term, path: Path, is_closed: bool) -> Iterable[Text]:
         match term:
             case t.Shared(load):
-                return self._ask(load(), path, is_closed=True)
+                return [_OWN] if self._reading.is_exact else self._ask(load(), path, True)
             case t.Parameter(arguments):
                 return self._ask(arguments, path, True) if is_closed else [(Argument(term, path),)]
             case t.Function(_, result) if path[:1] == (Step.RESULT,):

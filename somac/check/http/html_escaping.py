@@ -73,7 +73,9 @@ def _template(context: CheckContext, body: Body, text: n.Expr) -> Iterator[Diagn
 def _unescaped(graph: TermGraph, finder: TextFinder, body: Body, page: n.Expr) -> n.Node | None:
     """Return the first interpolation of a page that may have a client's text, or else the page."""
     parts = graph.effects.resolution.scopes(body).parts(page) if isinstance(page, n.Str) else ()
-    holes = [(part, part.expr) for part in parts if isinstance(part, n.Hole) and part.expr]
+    holes: list[tuple[n.Node, n.Node]] = [
+        (part, part.expr) for part in parts if isinstance(part, n.Hole) and part.expr
+    ]
     for location, value in holes or [(page, page)]:
         if any(x.provider in _UNTRUSTED for x in finder.sources(graph.term(body, value))):
             return location
