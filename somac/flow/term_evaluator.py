@@ -76,7 +76,7 @@ class TermEvaluator(Evaluator):
             self._arguments[callee].append(argument)
             return t.Invocation(lambda: callee, [argument])
         self.indirect_calls.append((callee, argument))
-        return t.Part(callee, t.Step.RESULT)
+        return t.Part(callee, t.Applied(argument))
 
     # --- What differs from the evaluation of a whole route ----------------------------------------
 

@@ -21,16 +21,26 @@ class Step(Enum):
 
     ANY = auto()  # any item of a List, or any value of a Map
     KEY = auto()  # any key of a Map
-    RESULT = auto()  # the result of a lambda
     CONTENT = auto()  # ends a path: all text at any depth, in any order
     SPELLING = auto()  # ends a path: the text with its literals as they are written
 
 
-Selector = str | int | Step
-
-
 class Term:
     """A node of the graph. Only a `Source` is equal to another term than itself."""
+
+
+@dataclass(frozen=True)
+class Applied:
+    """Selects the result of a lambda for an argument, or without one for any of its arguments.
+
+    If the lambda was passed to a helper, `argument` is a term of that helper in its `call`.
+    """
+
+    argument: Term | None = None
+    call: Invocation | None = None
+
+
+Selector = str | int | Step | Applied
 
 
 class Provider(Enum):

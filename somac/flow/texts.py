@@ -19,7 +19,7 @@ from typing import NamedTuple
 from ..frontend.catalogue.builtins import has_trait
 from . import terms as t
 from .limits import LITERAL_LENGTH, PATH_DEPTH, PIECES_PER_TEXT, TEXTS_PER_VALUE
-from .terms import ABSENT, Selector, Source, Step, Term
+from .terms import ABSENT, Applied, Selector, Source, Step, Term
 
 Path = tuple[Selector, ...]
 CONTENT: Path = (Step.CONTENT,)
@@ -75,6 +75,7 @@ class TextFinder:
         self._readers: dict[_Question, dict[_Question, None]] = {}
         self._pending: dict[_Question, None] = {}
         self._empty_parts: list[_Question] = []
+        self._results: dict[tuple[Term, Applied], Term] = {}
         self._current: _Question | None = None
 
     def texts(self, term: Term, path: Path = (), is_closed: bool = True) -> list[Text]:
@@ -162,8 +163,8 @@ class TextFinder:
                 return [_OWN] if self._reading.is_exact else self._ask(load(), path, True)
             case t.Parameter(arguments):
                 return self._ask(arguments, path, True) if is_closed else [(Argument(term, path),)]
-            case t.Function(_, result) if path[:1] == (Step.RESULT,):
-                return self._ask(result, path[1:], is_closed)
+            case t.Function() if path and isinstance(path[0], Applied):
+                return self._ask(self._result(term, path[0]), path[1:], is_closed)
             case t.Function(_, result):
                 return self._ask(result, path, is_closed) if path == CONTENT else [(term,)]
             case t.IndirectArgument(argument, callee, function):
@@ -178,7 +179,7 @@ class TextFinder:
         return [text for term in terms for text in self._ask(term, path, is_closed)]
 
     def _in_entries(self, entries: t.Entries, path: Path, is_closed: bool) -> list[Text]:
-        if _is_ordered(path) or path[0] is Step.RESULT:
+        if _is_ordered(path) or isinstance(path[0], Applied):
             return [_OWN]
         selector, known = path[0], entries.known
         inherited = [] if entries.base is None else [entries.base]
@@ -190,7 +191,7 @@ class TextFinder:
         elif selector is Step.ANY or (isinstance(selector, int) and selector < 0):
             values = [*known.values(), *entries.others]
         elif selector in known:
-            assert not isinstance(selector, Step)
+            assert not isinstance(selector, Step | Applied)
             values, inherited = [known[selector], *entries.others], []
         else:
             values = [*entries.others] if inherited else [*entries.others, ABSENT]
@@ -223,16 +224,26 @@ class TextFinder:
                 texts += self._joined([spelled[: match.start()], new, spelled[match.end() :]], path)
         return texts
 
+    def _result(self, function: t.Function, applied: Applied) -> Term:
+        argument, call = applied.argument, applied.call
+        if argument is None:
+            return function.result
+        if call is not None:
+            inside = t.Function(call.load().parameters, argument)
+            argument = t.Invocation(lambda: inside, call.arguments)
+        result = t.Invocation(lambda: function, [argument])
+        return self._results.setdefault((function, applied), result)
+
     def _invoked(self, call: t.Invocation, path: Path, is_closed: bool) -> Iterator[Text]:
         function = call.load()
         passed: dict[Term, Term] = {x: x.default for x in function.parameters}
         passed.update(zip(function.parameters, call.arguments, strict=False))
-        for text in self._ask(function.result, path, is_closed=False):
+        for text in self._ask(function.result, _moved(path, None), is_closed=False):
             parts: list[Piece | _Question] = []
             for piece in text:
                 if isinstance(piece, Argument):  # perhaps of the function around a lambda
                     given = passed.get(piece.parameter, piece.parameter)
-                    parts.append(_Question(given, piece.path, is_closed))
+                    parts.append(_Question(given, _moved(piece.path, call), is_closed))
                 else:
                     parts.append(piece)
             match parts:
@@ -290,6 +301,16 @@ def _is_ordered(path: Path) -> bool:
 def _within(selector: Selector, path: Path) -> Path:
     longer = (selector, *path)
     return longer if len(longer) <= PATH_DEPTH else (*longer[: PATH_DEPTH - 1], Step.CONTENT)
+
+
+def _moved(path: Path, leaving: t.Invocation | None) -> Path:
+    """Return a path as it enters or leaves a call. A lambda's argument survives leaving one."""
+
+    def moved(applied: Applied) -> Applied:
+        survives = leaving and applied.argument and not applied.call
+        return Applied(applied.argument, leaving) if survives else Applied()
+
+    return tuple(moved(x) if isinstance(x, Applied) else x for x in path)
 
 
 def _scattered(texts: Iterable[Text]) -> list[Text]:

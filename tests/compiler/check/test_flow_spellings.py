@@ -32,6 +32,7 @@ WAYS = {  # statements that get `x` to USE as `y`
     "helper with return": "let y = _returned(x); USE",
     "helper that tests another value": "let y = _guarded(x, n); USE",
     "helper that counts": "let y = _counted(x); USE",
+    "helper with a lambda": "print(_applied(v => v, other)); let y = _applied(v => v, x); USE",
     "helper with a record": "let y = _wrapped(x, other).a; USE",
 }
 DISTANT_WAYS = {  # A485 is advice about a route's own writes, so it does not follow these
@@ -57,6 +58,7 @@ cell A {
     on _returned(s: String) -> String { return s }
     on _guarded(s: String, n: Int) -> String { require n > 0 else 400 "no"  s }
     on _counted(s: String) -> String { hits.set("all", 1)  s }
+    on _applied(f: Any, s: String) -> String { f(s) }
     on _wrapped(a: String, b: String) -> Pair { { a, b } }
 """
 VALUES = {"tainted": "given", "harmless": '"docs/a"'}
