@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from somart.core.base.lazy_dataclass import Frozen
 
+from .catalogue.operators import MAP_LITERAL as MAP_LITERAL
 from .source import NOWHERE, Span
 
 if TYPE_CHECKING:
@@ -187,9 +188,6 @@ class RecordBuilder(Call):
         """The keys and their values."""
         written = self.args if self.base is None else self.args[1:]
         return list(zip(written[::2], written[1::2], strict=True))
-
-
-MAP_LITERAL = "map literal"  # no program can write this name
 
 
 class MapLit(RecordBuilder):

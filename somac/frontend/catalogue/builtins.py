@@ -17,7 +17,7 @@ from typing import Any, get_args
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.values.scalars import FORMATS
 
-from .. import nodes as n
+from . import operators
 from .builtin_signatures import Signature, parse_signature
 from .builtin_table import (
     FURTHER_FORM_ROWS,
@@ -282,7 +282,7 @@ _FURTHER_FUNCTIONS = {
 
 MAP_LITERAL = replace(
     BUILTINS["map"],
-    name=n.MAP_LITERAL,
+    name=operators.MAP_LITERAL,
     min_args=0,
     returns="Map",
     signatures=BUILTINS["map"].signatures[1:],
@@ -334,7 +334,7 @@ HIGHER_ORDER: frozenset[str] = frozenset(
 
 def builtin_named(name: str) -> Builtin | None:
     """Return the builtin that a call with this name may resolve to, or that of a literal."""
-    return MAP_LITERAL if name == n.MAP_LITERAL else BUILTINS.get(name)
+    return MAP_LITERAL if name == operators.MAP_LITERAL else BUILTINS.get(name)
 
 
 def further_form(name: str, count: int) -> Builtin | None:

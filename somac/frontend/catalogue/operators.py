@@ -15,3 +15,6 @@ PRECEDENCE = {
     **dict.fromkeys("*/%", 6),
 }
 """An operator with a higher number binds more tightly."""
+
+MAP_LITERAL = "map literal"
+"""The name of the operation of `{ a: 1 }`. No program can write it."""
