@@ -30,7 +30,7 @@ from somac.prove.memory_model.state import BEFORE, WRITTEN, Layer, State, writte
 from somac.prove.smt import terms as t
 from somac.prove.smt.solver import Solver
 from somac.prove.symbolic.axioms import axioms
-from somac.prove.symbolic.execution import stored_row
+from somac.prove.symbolic.execution import parameter_symbol, stored_row
 from somac.prove.symbolic.functions import is_time, rank
 from somac.prove.symbolic.keys import tuple_of
 from somac.prove.symbolic.steps import Step
@@ -214,7 +214,9 @@ class RandomRun:
             for key, value in keys.items():
                 row = stored_row(types, result.state, table, key)
                 claims += (result.state.has(table.name, key), _matches(row, value, table.kind))
-        inputs = {f"{step.run.name} {name}": _value(value) for name, value in args.items()}
+        inputs = {
+            parameter_symbol(step.run.name, name): _value(value) for name, value in args.items()
+        }
         inputs |= {f"{name} user": v.field_of(value, "user") for name, value in inputs.items()}
         # The axioms about stored rows and inputs must hold for the real ones.
         closed = [x for x in t.subterms(claims) if not (x.free or x.height)]
