@@ -19,6 +19,7 @@ from .contracts.policies import check_policies
 from .contracts.promise_checks import check_promises
 from .contracts.route_access import check_route_access
 from .contracts.settings import check_settings
+from .contracts.tenant_jobs import check_tenant_jobs
 from .contracts.tenants import check_tenant, without_tenant_handlers
 from .contracts.user_names import check_user_names
 from .contracts.verify_settings import check_verify_config
@@ -165,6 +166,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_enforced_rules,
     check_policies,
     check_tenant,
+    check_tenant_jobs,
     check_read_policies,
     check_settings,
 )

@@ -19,7 +19,7 @@ from ...resolve.annotations.access_control import PUBLIC
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import calls
 from ...resolve.code.effects import Operation, effects_of
-from ...resolve.code.jobs import JobCall, is_unique
+from ...resolve.code.jobs import JobCall, is_unique, tenant_of_job
 from ...resolve.web.event_offers import socket_handler
 from ...resolve.web.progress_streams import stream_calls
 from ..context import CheckContext, diagnose, error
@@ -81,7 +81,8 @@ def check_missing_audiences(context: CheckContext) -> Iterator[Diagnostic]:
     jobs = [call for call in flow.jobs.values() if not call.cancels and call.callee]
     for call in jobs:
         is_written = not (call.caller.is_test or call.node.site in program.generated_spans)
-        if is_written and not call.node.audience and (risk := _job_risk(context, call)):
+        has_owner = call.node.audience or tenant_of_job(call.node)
+        if is_written and not has_owner and (risk := _job_risk(context, call)):
             message = f"job '{call.node.name}' names no audience, so {risk}"
             yield _missing(call.node, message, _job_audience(context, call))
     in_jobs = effects.graph.reachable(body for call in jobs for body in job_bodies(call))

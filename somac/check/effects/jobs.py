@@ -204,6 +204,7 @@ _VALUE_CHECKS: dict[str, Callable[[n.Option], bool]] = {
     "priority": _is_count,
     "fair": _is_computed,
     "unique": _is_computed,
+    "tenant": _is_computed,
 }
 
 

@@ -11,6 +11,7 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ...frontend.declarations.absent_callers import claim_name
+from ...frontend.declarations.tenant_slots import tenant_path
 from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.program import Program, per_program, slots_of
 from ...resolve.access.audiences import named_slot
@@ -61,7 +62,14 @@ def policy_specs(routines: Routines, cell: n.Cell) -> Iterator[PolicySpec]:
             id(policy.slot) in _slots_named_by_jobs(program),
             clauses_of(program, policy),
             _is_fixed(graph, policy),
+            _tenant_path(policy.slot),
         )
+
+
+def _tenant_path(slot: n.Slot) -> tuple[str, ...]:
+    """Return `PolicySpec.tenant`."""
+    path = tenant_path(slot)
+    return tuple(path.split(".")) if path else ()
 
 
 def _is_fixed(graph: CallGraph, policy: RowPolicy) -> bool:

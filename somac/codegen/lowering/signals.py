@@ -22,7 +22,14 @@ from ..python.py_expr import (
 from .audiences import audiences_at
 from .state import Lowering
 
-_WHEN = {"in": "after", "at": "at", "by": "by", "fair": "fair", "unique": "unique"}
+_WHEN = {
+    "in": "after",
+    "at": "at",
+    "by": "by",
+    "fair": "fair",
+    "unique": "unique",
+    "tenant": "tenant",
+}
 """The runtime keyword for each `later` option whose value is computed at run time."""
 
 

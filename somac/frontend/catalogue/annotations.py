@@ -216,10 +216,13 @@ job-options#rate-limits-and-concurrency-limits
     rate 100 per 1min       JOB            the rate limit
     by customer             JOB            the limits apply to each value of this key
     priority 5              JOB            its rank among the jobs that are due
-    fair tenant             JOB            the values of this key take turns
+    fair customer           JOB            the values of this key take turns
 
 job-options#unique-jobs-and-their-status
     unique id               JOB            at most one job with this key is pending
+
+tenants#jobs-within-a-tenant
+    tenant org              JOB            the job can use only the rows of this tenant
 
 audiences#naming-an-audience
     row orders[id]          AUDIENCE       visible to those who may read this row

@@ -11,7 +11,7 @@ from ..annotations.access_control import access_of
 from ..annotations.routes import ERROR_HANDLER, START_HOOKS, is_published
 from ..code.bodies import Body
 from ..code.callgraph import call_graph
-from ..code.jobs import internal_handlers, job_calls, job_targets
+from ..code.jobs import internal_handlers, job_calls, job_targets, tenant_of_job
 from .audiences import named_row
 from .policies import bypasses, policies_of
 
@@ -65,6 +65,20 @@ class ProgramRights:
     def is_restricted(self, body: Body) -> bool:
         """Return whether a body may run under policies."""
         return id(body.root) in self._restricted
+
+    def is_confined(self, body: Body) -> bool:
+        """Return whether a body may run within one tenant, as `later … [tenant key]` makes it.
+
+        It then has the system's rights to that tenant's rows, and is anonymous in other slots.
+        """
+        return id(body.root) in self._confined
+
+    @cached_property
+    def _confined(self) -> set[int]:
+        calls = (call for call in job_calls(self._graph.program) if tenant_of_job(call.node))
+        jobs = (job for call in calls for job in (call.callee, call.done, call.failed) if job)
+        entries = [job for job in jobs if not is_exempt(job)]
+        return {id(x.root) for x in self._graph.reachable(entries, self.restricted_successors)}
 
     def may_be_system(self, body: Body) -> bool:
         """Return whether the program itself may run a body as the system."""

@@ -61,6 +61,12 @@ def is_unique(node: n.Node) -> bool:
     return isinstance(node, n.Later) and any(option.word == "unique" for option in node.options)
 
 
+def tenant_of_job(node: n.Later) -> n.Expr | None:
+    """Return the key in `later … [tenant key]`, which confines the job to that tenant."""
+    values = (option.value for option in node.options if option.word == n.TENANT)
+    return next((value for value in values if not isinstance(value, n.Forever)), None)
+
+
 @per_program
 def job_calls(program: Program) -> tuple[JobCall, ...]:
     """Return every `later` and `cancel` in the program, body by body."""

@@ -9,6 +9,7 @@ from ...frontend.catalogue.builtins import BUILTINS, ROW_STREAMS, has_trait
 from ...frontend.declarations.migrations import result_label
 from ...frontend.program import REQUEST
 from ...resolve.access.audiences import options_of
+from ...resolve.access.tenants import tenant_of
 from ...resolve.annotations.routes import ERROR_HANDLER
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
@@ -182,6 +183,9 @@ def later(context: BodyContext, node: n.Later) -> Type:
         context.infer(option.value)
         if option.word in ("in", "at"):
             _check_due_time(context, option)
+        elif option.word == n.TENANT and (tenant := tenant_of(context.resolution.program)):
+            key = context.declarations.slot_key(tenant.slot)
+            context.expect(option.value, key, "option `tenant`")
     return t.UNIT
 
 

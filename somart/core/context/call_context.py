@@ -61,19 +61,22 @@ SYSTEM = Identity()
 
 
 _CLAIMS = "claims "
+TENANT = "tenant"
+"""The field of a stored caller that confines it to a tenant."""
 
 
 class JobAudience(NamedTuple):
     """To whom a job belongs. It is stored with the job.
 
     * `user`: for whom it was enqueued. That is "" for an anonymous caller, and None for the system.
+      For a tenant it is the key as Bytes, which is the name of no user.
     * `table`, `key` and `token`: the row that it names. Without a token, the program has named
       none, and the row only decides who shares the job's `unique` key.
     * `kept`: the operations and policies that its caller passed on that row, as `read NAME`.
       It also holds the `claims`, because version 0.4 would fail on another field.
     """
 
-    user: str | None = None
+    user: str | bytes | None = None
     public: bool = False
     table: str = ""
     key: str = ""
@@ -93,9 +96,13 @@ class JobAudience(NamedTuple):
 
 
 class JobIdentity(Identity):
-    """The caller of a job, who keeps the rights that its `audience` lists."""
+    """The caller of a job, who keeps the rights that its `audience` lists.
+
+    With the key of a `tenant`, it is no user, and has the system's rights to that tenant's rows.
+    """
 
     audience: JobAudience
+    tenant: str | None
 
 
 def job_identity(caller: Mapping[str, Any] | None, audience: JobAudience) -> Identity:
@@ -104,7 +111,19 @@ def job_identity(caller: Mapping[str, Any] | None, audience: JobAudience) -> Ide
         return SYSTEM
     identity = JobIdentity(*Identity.of(caller))
     identity.audience = audience
+    identity.tenant = caller.get(TENANT)
     return identity
+
+
+def tenant_of(caller: CallerIdentity) -> str | None:
+    """Return the key of the tenant within which a caller acts, if it is such a job."""
+    return caller.tenant if isinstance(caller, JobIdentity) else None
+
+
+def stored_fields(caller: CallerIdentity) -> dict[str, Any]:
+    """Return what a job or a run stores of its caller, and `job_identity` reads."""
+    tenant = tenant_of(caller)
+    return fields_of(caller) if tenant is None else {**fields_of(caller), TENANT: tenant}
 
 
 def fields_of(caller: CallerIdentity | None) -> dict[str, Any]:

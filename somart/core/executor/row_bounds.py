@@ -9,6 +9,7 @@ from math import ceil, prod
 from types import MethodType
 from typing import TYPE_CHECKING, Any
 
+from ..context.call_context import tenant_of
 from ..model.program_spec import HandlerInfo
 from ..policies.rights import current_caller, is_restricted
 from ..txn.transaction import CURRENT
@@ -51,7 +52,10 @@ def _asserting(
     info: HandlerInfo, method: Callable[..., Any], rows_read: Callable[[], int]
 ) -> Callable[..., Any]:
     def check(args: Sequence[Value], before: int) -> None:
-        if info.runs_as == "caller" and not is_restricted(current_caller()):
+        caller = current_caller()
+        if info.runs_as == "caller" and (
+            not is_restricted(caller) or tenant_of(caller) is not None
+        ):
             return  # The bound may rely on a policy, which selects the rows of the caller.
         rows, bound = rows_read() - before, _value_of(info, args)
         if bound is not None and rows > bound:

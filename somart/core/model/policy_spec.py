@@ -49,6 +49,7 @@ class PolicySpec(NamedTuple):
     * `clauses`: the parts of the condition that must all hold, by which versions are compared.
     * `fixed`: whether it restricts reading by the row and the user's name alone, so that its
       verdict on a row never changes.
+    * `tenant`: where the slot's rows have their tenant, if they do, as a `RuleSpec.referring_path`.
     """
 
     name: str
@@ -69,3 +70,4 @@ class PolicySpec(NamedTuple):
     jobs: bool = False
     clauses: tuple[Clause, ...] = ()
     fixed: bool = False
+    tenant: tuple[str, ...] = ()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ..context.call_context import CallerIdentity, JobAudience
+from ..context.call_context import CallerIdentity, JobAudience, tenant_of
 from ..model.policy_spec import CALLER, PUBLIC, ROW, UNPROTECTED, AudienceSpec
 from ..txn.outbox.job_outbox import Job
 from ..txn.transaction import CURRENT
@@ -29,6 +29,8 @@ class JobOwners:
 
     def user_of(self, caller: CallerIdentity) -> JobAudience:
         """Return the audience that consists of a caller."""
+        if (tenant := tenant_of(caller)) is not None:
+            return JobAudience(tenant.encode(), kept=[])
         claims = self.claims.of(caller.claims) if caller.user else ""
         return JobAudience(caller.user or "").keeping([], claims)
 
@@ -75,7 +77,7 @@ class JobOwners:
 
     def is_user(self, caller: CallerIdentity, owner: JobAudience) -> bool:
         """Return whether a job was enqueued for a caller."""
-        return owner.user == (caller.user or "") and have_same_user(self.user_of(caller), owner)
+        return have_same_user(self.user_of(caller), owner)
 
     def may_see(self, caller: CallerIdentity, owner: JobAudience) -> bool:
         """Return whether a caller may see the result and the progress of a job."""

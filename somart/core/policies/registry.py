@@ -8,10 +8,20 @@ from functools import partial
 from types import MethodType
 
 from ..base import limits
-from ..context.call_context import SYSTEM, CallerIdentity, Identity, fields_of
+from ..context.call_context import (
+    SYSTEM,
+    TENANT,
+    CallerIdentity,
+    Identity,
+    JobAudience,
+    job_identity,
+    stored_fields,
+    tenant_of,
+)
 from ..model.policy_spec import AudienceSpec
 from ..model.program_spec import HandlerInfo
 from ..model.rule_spec import FOREIGN_KEY
+from ..ops import rejected
 from ..storage.fetching import gather
 from ..txn.cell import Cell, CellHost
 from ..txn.loop_extension import LoopExtension, Stage
@@ -26,7 +36,7 @@ from .event_audiences import EventAudiences
 from .hidden_targets import HiddenTargets
 from .job_owners import JobOwners
 from .owned_keys import OwnedKeys
-from .rights import CHECKER, current_caller, is_restricted, notes_of, running_as
+from .rights import CHECKER, call_as, current_caller, is_restricted, notes_of, running_as
 from .slot_policy import TRACKED, Denial, SlotPolicy
 
 
@@ -94,10 +104,19 @@ class Policies(LoopExtension):
         """Whether any policy restricts reading."""
         return any(policy.read_specs for policy in self.slots.values())
 
-    def owned(self, job: Job, audience: AudienceSpec) -> Job | None:
+    def owned(self, job: Job, audience: AudienceSpec, tenant: str | None = None) -> Job | None:
         """See `PolicyHost`."""
-        caller, owner = current_caller(), self.owners.audience(audience, bool(job.unique))
-        stored = self._callers.stored(fields_of(caller) if is_restricted(caller) else None)
+        caller = current_caller()
+        if tenant is not None and tenant != tenant_of(caller):
+            if is_restricted(caller):
+                raise rejected(403, "forbidden: only the system can enqueue a job within a tenant")
+            caller = job_identity({TENANT: tenant}, JobAudience())
+        owned: Job | None = call_as(caller, CURRENT.get().cause, self._owned, caller, job, audience)
+        return owned
+
+    def _owned(self, caller: CallerIdentity, job: Job, audience: AudienceSpec) -> Job | None:
+        owner = self.owners.audience(audience, bool(job.unique))
+        stored = self._callers.stored(stored_fields(caller) if is_restricted(caller) else None)
         job = replace(job, caller=stored, audience=list(owner))
         return self._keys.claim(job, owner) if job.unique else job
 

@@ -35,7 +35,7 @@ def is_restricted(caller: CallerIdentity) -> bool:
 
 
 def call_as(
-    identity: Identity, cause: CallContext | None, function: Callable[..., Any], /, *args: Any
+    identity: CallerIdentity, cause: CallContext | None, function: Callable[..., Any], /, *args: Any
 ) -> Any:
     """Call a synchronous function with other rights."""
     if cause is None or cause.caller is CHECKER:

@@ -9,7 +9,7 @@ from operator import not_
 from typing import NamedTuple, Protocol, cast
 
 from ..base.key_digest import key_digest
-from ..context.call_context import CallerIdentity, JobIdentity
+from ..context.call_context import CallerIdentity, JobIdentity, tenant_of
 from ..errors import REQUIRE_FAILED, SomaError
 from ..model.policy_spec import DELETE, INSERT, READ, UPDATE, PolicySpec
 from ..storage.cursor import Cursor
@@ -26,6 +26,7 @@ from .denials import FAULT, HIDDEN, REJECTED, DenialLog
 from .predicate import Predicate
 from .rights import CHECKER, current_caller, is_restricted, notes_of
 from .row_lifetime import RowLifetime
+from .tenant_predicate import WithinTenant
 from .visible_rows import NO_VALUE, RowsWithoutValues, VisibleCursor, VisibleRows, without_values
 
 TRACKED = "tracked"
@@ -71,6 +72,7 @@ class SlotPolicy:
             own = [Predicate(spec, slot, cell)] if spec.method else []
             for operation in spec.operations:
                 self._predicates.setdefault(operation, []).extend(own)
+        self._within_tenant = [WithinTenant(slot, specs[0].tenant)] if specs[0].tenant else []
         self._readers = self._predicates[READ]
         self.read_specs = [predicate.spec for predicate in self._readers]
         self.has_fixed_readers = all(spec.fixed for spec in self.read_specs)
@@ -83,6 +85,13 @@ class SlotPolicy:
         if self._readers:
             slot.view, slot.key_view = self._view, self._key_view
 
+    def _tests(self, caller: CallerIdentity, operation: str) -> Sequence[Predicate]:
+        """Return what a caller must pass. An operation that is open to all needs no tenant."""
+        predicates = self._predicates[operation]
+        if predicates and self._within_tenant and tenant_of(caller) is not None:
+            return self._within_tenant
+        return predicates
+
     # --- reading ----------------------------------------------------------------------------------
 
     def hides_rows(self) -> bool:
@@ -93,12 +102,15 @@ class SlotPolicy:
 
     def needs_values(self, deletes: bool = False) -> bool:
         uses_values = self._deletes_by_value if deletes else self._reads_by_value
-        return (uses_values and is_restricted(current_caller())) or self.tracks_rows()
+        caller = current_caller()
+        uses_values |= tenant_of(caller) is not None
+        return (uses_values and is_restricted(caller)) or self.tracks_rows()
 
     def needs_every_row(self) -> bool:
         caller, is_observed = current_caller(), self._observers.observer is not None
         keeps_row = isinstance(caller, JobIdentity) and caller.audience.table == self.table.name
-        return is_observed or self._log.is_recording or keeps_row
+        # The ranges that the policies select are those of a user, and not of a tenant's job.
+        return is_observed or self._log.is_recording or keeps_row or tenant_of(caller) is not None
 
     def logs_hidden_rows(self) -> bool:
         return self._log.includes(HIDDEN)
@@ -136,7 +148,7 @@ class SlotPolicy:
 
     def readable(self, caller: CallerIdentity, rows: list[Item]) -> list[Item]:
         """Return those of some translated rows that a caller may read."""
-        for predicate in self._readers:
+        for predicate in self._tests(caller, READ):
             if not all(verdicts := predicate.verdicts(caller, rows)):
                 if (kept := self._kept_row(caller, READ, predicate)) is not None:
                     verdicts = [
@@ -178,7 +190,7 @@ class SlotPolicy:
             problem = f"rejected the {operation} of {self.row_text(key)}: there is no such row"
             self._log.explain(REJECTED, self, lambda: problem)
             return
-        for predicate in self._readers:
+        for predicate in self._tests(caller, READ):
             if not predicate.holds(caller, key, row.value):
                 self._explain(caller, predicate, operation, key, row)
 
@@ -247,7 +259,7 @@ class SlotPolicy:
     ) -> Iterator[tuple[str, bool]]:
         """Yield each policy's name and its verdict on a row. An update leaves the row as it is."""
         change = {INSERT: (None, row), UPDATE: (row, row)}.get(operation, (row, None))
-        for predicate in self._predicates[operation]:
+        for predicate in self._tests(caller, operation):
             yield predicate.spec.name, self._passes(caller, predicate, operation, key, change)
 
     def permits(
@@ -272,7 +284,7 @@ class SlotPolicy:
         """
         if (row := self.stored(self.table, key)) is None:
             return False
-        personal = (predicate for predicate in self._readers if predicate.spec.of_caller)
+        personal = (test for test in self._tests(caller, READ) if test.spec.of_caller)
         return not all(predicate.holds(caller, key, row.value) for predicate in personal)
 
     def may_change(self, key: Key) -> bool:
@@ -320,7 +332,7 @@ class SlotPolicy:
     ) -> None:
         if operation not in self._predicates:  # a List slot that is used as a Map
             raise self._rejection("", operation, key)
-        for predicate in self._predicates[operation]:
+        for predicate in self._tests(current_caller(), operation):
             if not self._passes(current_caller(), predicate, operation, key, (old, new)):
                 self._explain(
                     current_caller(), predicate, operation, key, *filter(None, (old, new))

@@ -16,7 +16,14 @@ from typing import Any, ClassVar, Literal, NoReturn, Protocol, TypeVar
 
 from ..base.limits import DELEGATE_PREFIXES
 from ..context import trace_context
-from ..errors import FAILURES, as_soma_error, delegation_failed, several_transactions, type_error
+from ..errors import (
+    FAILURES,
+    as_soma_error,
+    delegation_failed,
+    invalid_value,
+    several_transactions,
+    type_error,
+)
 from ..model.calendar_schedule import Calendar
 from ..model.migration_spec import MigrationSpec
 from ..model.policy_spec import PROTECTED, AudienceSpec, PolicySpec
@@ -70,6 +77,7 @@ Handler = tuple[HandlerInfo, Callable[..., Any]]
 
 _DECLARATION = "_soma_declaration"
 _NOT_UNIQUE: Any = object()
+_NO_TENANT = object()
 _UNNAMED = AudienceSpec(PROTECTED)
 _UNUSED_ID = 2**53 - 1
 """What `next_id` gives a rehearsal. Like a new id, it is unlikely to have rows."""
@@ -467,6 +475,7 @@ class Cell:
         by: Value = None,
         fair: Value = None,
         unique: Value = _NOT_UNIQUE,
+        tenant: Value = _NO_TENANT,
         to: AudienceSpec = _UNNAMED,
         **policy: int,
     ) -> None:
@@ -494,7 +503,7 @@ class Cell:
         )
         call = self.app.job_conversions.stamped(call)
         if self.app.policies is not None:
-            if (owned := self.app.policies.owned(call, to)) is None:
+            if (owned := self.app.policies.owned(call, to, _tenant_key(tenant))) is None:
                 return
             call = owned
         elif call.unique and is_key_taken(self.app, call):
@@ -641,6 +650,13 @@ def handler_info(body: Callable[..., Any]) -> HandlerInfo | None:
 
 CELL_ATTRIBUTES = frozenset({*dir(Cell), *Cell.__annotations__})
 """Names that the members of a generated cell must not use."""
+
+
+def _tenant_key(tenant: Value) -> str | None:
+    """Return the key in a job's option `tenant`. A missing one must not mean the whole system."""
+    if tenant is None:
+        raise invalid_value("later: `tenant` needs the key of a tenant, got ()")
+    return None if tenant is _NO_TENANT else text(tenant)
 
 
 def _check_call(info: HandlerInfo, args: tuple[Value, ...]) -> None:

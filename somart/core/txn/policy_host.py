@@ -12,8 +12,11 @@ from .outbox.job_outbox import Job
 class PolicyHost(Protocol):
     """The audiences of the running call's jobs and events. Methods may raise `NotFetched`."""
 
-    def owned(self, job: Job, audience: AudienceSpec) -> Job | None:
-        """Return a new job with its caller and owner, or None if its `unique` key is taken."""
+    def owned(self, job: Job, audience: AudienceSpec, tenant: str | None = None) -> Job | None:
+        """Return a new job with its caller and owner, or None if its `unique` key is taken.
+
+        With the key of a `tenant`, that is its caller. Raises SomaError if a user asks for this.
+        """
 
     def job_status(self, key: str) -> Value:
         """Return the status of the latest job with a key that the caller may see."""

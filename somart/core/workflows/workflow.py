@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol, cast
 
 from ..base import limits
-from ..context.call_context import BY_HAND, SYSTEM, Identity, JobAudience, fields_of
+from ..context.call_context import BY_HAND, SYSTEM, Identity, JobAudience, fields_of, stored_fields
 from ..context.external_effects import OUTCOME_UNKNOWN
 from ..errors import REQUIRE_FAILED, SomaError, error_status
 from ..model import workflow_spec as w
@@ -157,7 +157,7 @@ class Workflow:
         if self._owners:
             caller = current_caller()
             record = record._replace(
-                caller=fields_of(caller) if is_restricted(caller) else None,
+                caller=stored_fields(caller) if is_restricted(caller) else None,
                 claims=self._owners.starter_claims(),
             )
             if may_precede_row and self._owners.lacks_row(run):

@@ -16,7 +16,7 @@ from ...base import limits
 from ...base.key_digest import key_digest
 from ...base.secret_text import mask_text
 from ...base.url_credentials import without_url_paths
-from ...context.call_context import Identity, JobAudience, job_identity
+from ...context.call_context import TENANT, Identity, JobAudience, job_identity
 from ...context.external_effects import OUTCOME_UNKNOWN
 from ...errors import CONCEALED, SomaError, UnreadFile, without_database
 from ...model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
@@ -64,7 +64,8 @@ WITHDRAWN = 3
 UNNUMBERED = -1
 """The `sequence` of an ordered job until its transaction commits."""
 
-_FORMAT = 1
+_FORMAT, _TENANT_FORMAT = 1, 2
+"""A job within a tenant has the second, so that version 0.8 leaves it to other nodes."""
 _OPTIONAL = frozenset(
     {"unique", "fair", "params", "callbacks", "crashes", "delay", "attempts", "caller", "audience"}
     | {"rejected", "sequence", "endpoint_failed", "has_secrets"}
@@ -107,6 +108,7 @@ class Job:
     * `delay`: the backoff in ms that the handler or a server has demanded.
     * `attempts`: how many attempts it took to get its result.
     * `caller`: the user, roles and claims that it runs with, unless the system has enqueued it.
+      A job within a tenant has no user, but that `tenant`.
     * `audience`: the fields of its `JobAudience`. Version 0.3 ignores and drops them.
     * `rejected`: whether all attempts so far are known to have had no effect. Version 0.3 drops it,
       so the outcome of its attempts is unknown.
@@ -321,7 +323,8 @@ class Job:
 
     def row(self) -> dict[str, Value]:
         """Return the job as a stored row."""
-        found: dict[str, Value] = {"format": _FORMAT}
+        has_tenant = self.caller is not None and TENANT in self.caller
+        found: dict[str, Value] = {"format": _TENANT_FORMAT if has_tenant else _FORMAT}
         for name in self.__slots__:
             value = getattr(self, name)
             if value or name not in _OPTIONAL:
@@ -407,7 +410,7 @@ def requeued_fields(now: int) -> dict[str, Value]:
 
 def decode_job(row: Mapping[str, Any]) -> Job:
     """Decode a row. Raises SomaError if a later version of Soma wrote it."""
-    if row.get("format") != _FORMAT:
+    if row.get("format") not in (_FORMAT, _TENANT_FORMAT):
         raise SomaError(
             "this job was enqueued by a newer version of Soma, and requires that version"
         )

@@ -20,7 +20,7 @@ CONSTRUCTS = {}
 """Each construct and the share of programs that have it, by name, in the order of application."""
 DRAWN_IDS = "tickets"
 """The slot whose keys come from `next_id()`, which may skip numbers."""
-PROTECTED_SLOTS = {"items", "teams", "seats", "chores"}
+PROTECTED_SLOTS = {"items", "teams", "seats", "chores", "tallies"}
 OWNERS = "row.owner == caller.user"
 REQUEST = {"req": "Request"}
 EXISTING = '(items[$key] ?? fail(404, "no such item"))'
@@ -695,7 +695,10 @@ def visits(program, rng):
 
 @construct(share=0.5)
 def tenants(program, rng):
-    """Teams whose chores refer to each other. Calls also try to move a chore to another team."""
+    """Teams whose chores refer to each other. Calls also try to move a chore to another team.
+
+    A job within one team counts its chores.
+    """
     if "policies" not in program.traits:  # the other constructs would lack their audiences
         program.traits.discard("tenants")
         return
@@ -719,3 +722,14 @@ def tenants(program, rng):
     options = {"access": "user, bypass_policies", "cell": "Teams"}
     program.add_route("PUT found_team", {**REQUEST, "team": kind}, body, **options)
     program.add_route("GET team_rows", {}, "return [«teams.keys», «chores.values»]")
+    program.add_slot("tallies", f"Map<{kind}, Int>", "tenant(_key)")
+    program.add_slot("tallying", "Map<String, Bool>")
+    program.add_section(
+        f"""on _tally(team: {kind}) {{
+            tallies.set(team, «len(chores.values)»)
+            tallying.delete("now")
+        }}"""
+    )
+    program.pending.append("tallying.len > 0")
+    body = 'tallying.set("now", true)\nlater _tally(team) [tenant team]\ntallies.values'
+    program.add_route("POST tally", {"team": kind}, body, access="user, bypass_policies")
