@@ -7,7 +7,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
 from operator import attrgetter
@@ -59,10 +59,10 @@ def _program_of(constant: n.Expr, program: Program) -> Program:
     return replace(program.with_cells((*types, cell)), workflows=(), sequential=None)
 
 
-def _escaped(part: Interpolation, value: Value) -> str:
+def _escaped(part: Interpolation, value: Value, encoded: Container[int]) -> str:
     from somart.core import std
 
-    escape: Callable[[Value], str] = getattr(std, part.context)
+    escape: Callable[[Value], str] = getattr(std, part.escaping(id(part.hole.expr) in encoded))
     if not part.opening:
         return escape(value)
     if part.is_boolean:
@@ -126,7 +126,9 @@ class CheckedConstant:
         if template.problems:
             raise NotConstant(template.problems[0].message)
         texts = [
-            part if isinstance(part, str) else _escaped(part, value(part.hole))
+            part
+            if isinstance(part, str)
+            else _escaped(part, value(part.hole), self._types.facts.encoded)
             for part in template.parts
         ]
         return std.markup("".join(texts))

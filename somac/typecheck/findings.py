@@ -87,6 +87,7 @@ class NodeFacts:
     properties: dict[int, str] = field(default_factory=dict)  # see `ProgramTypes.field_access`
     computed_names: dict[int, ComputedName] = field(default_factory=dict)
     stored_calls: set[int] = field(default_factory=set)  # of lambdas that a step has stored
+    encoded: set[int] = field(default_factory=set)  # in a URL of `markup`; see `encoded_urls.py`
     too_deep: set[int] = field(default_factory=set)  # nested too deeply to be typed
 
     def reset(self, node: n.Node) -> None:

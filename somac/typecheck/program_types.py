@@ -19,6 +19,7 @@ from . import model as t
 from .body_checker import BodyChecker
 from .context import BodyContext
 from .conversions import Conversion
+from .encoded_urls import note_url_values
 from .findings import (
     INVALID_LITERAL,
     MISMATCH,
@@ -111,6 +112,8 @@ class ProgramTypes:
                 result = self.result(job.callee).only(lambda one: not one.is_error)
                 self.mismatches += self._callback(job.callee, job.done, result)
                 self.mismatches += self._callback(job.callee, job.failed, t.MAP)
+        if only is None:
+            note_url_values(self.signatures, self.facts)
         if program.sequential is not None:
             self.mismatches += (x for x in reading.mismatches if program.is_in_workflow(x.span))
 

@@ -53,9 +53,8 @@ def _escaped(lowering: Lowering, part: Interpolation, ex: PyExpr) -> list[str | 
     if opening and ex.kind not in (*INTS, k.STRING):
         call = f"{std}.optional_attribute({string(opening)}, {std}.{part.context}, {ex.text})"
         return [PyExpr(call, form=Form.TO_STRING)]
-    value = (
-        ex if ex.kind in INTS else PyExpr(f"{std}.{part.context}({ex.text})", form=Form.TO_STRING)
-    )
+    escape = part.escaping(id(part.hole.expr) in lowering.types.facts.encoded)
+    value = ex if ex.kind in INTS else PyExpr(f"{std}.{escape}({ex.text})", form=Form.TO_STRING)
     return [opening, value, opening[-1:]]
 
 

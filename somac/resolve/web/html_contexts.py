@@ -33,6 +33,11 @@ REQUESTS = re.compile(r"(?:(?:data-)?hx-(?:get|post|put|patch|delete)|(?:sse|ws)
 _CODE_SCHEME = lazy_pattern(
     r"(?:javascript|vbscript|data(?!:image/(?:avif|gif|jpeg|png|webp)[;,])):", re.IGNORECASE
 )
+_PARAMETER_START = lazy_pattern(r"[^?]*\?|[^#]*#|.*&", re.DOTALL)
+
+PATH, PARAMETERS, VALUE = "in_path", "in_parameters", "in_query"
+"""The contexts inside a URL: its path, where a parameter begins, and the rest of a parameter."""
+_KEEPING_ESCAPES = {PATH: "encoded_path", PARAMETERS: "encoded_parameters", VALUE: "encoded_value"}
 
 QUOTES = "quote the attribute value"
 CHOOSE = 'choose between whole tags: `if done { markup("<li class=…>") } else { … }`'
@@ -63,6 +68,10 @@ class Interpolation(NamedTuple):
     is_boolean: bool = False
     is_custom: bool = False
 
+    def escaping(self, is_encoded: bool) -> str:
+        """Return the function for a value, which the program may have percent-encoded already."""
+        return _KEEPING_ESCAPES[self.context] if is_encoded else self.context
+
 
 class MarkupTemplate(NamedTuple):
     """The literal text and the interpolations of a template, in order."""
@@ -91,6 +100,8 @@ def read_template(parts: Sequence[str | n.Hole]) -> MarkupTemplate:
             problems.append(context._replace(interpolation=hole))
             reader.read("x")  # A stand-in for the value, so that the rest tokenizes correctly.
         else:
+            is_name = context == PARAMETERS and after.startswith("=")
+            context = VALUE if is_name else context
             opening = _opening(before, attribute, after[1:]) if attribute else ""
             boolean = reader.state == "quoted" and is_boolean(reader.tag, reader.attribute)
             value = Interpolation(hole, context, opening, boolean, is_custom(reader.tag))
@@ -120,6 +131,7 @@ class _HtmlTokenizer:
         self.written = ""  # the current attribute as it is written, up to the quote of its value
         self.before = ""  # text read so far of the current value, comment or element content
         self.interpolations = 0  # interpolations so far in the current attribute value
+        self.has_literal_start = False  # whether the text before the first decides a URL's scheme
 
     def read(self, part: str) -> None:
         for char in part:
@@ -296,12 +308,16 @@ class _HtmlTokenizer:
         before = re.sub(r"[\t\n\r]", "", unescape(self.before)).lstrip()
         if _CODE_SCHEME.match(before):
             return _code(f"`{before.partition(':')[0]}:` is followed by code", DATA)
-        if self.interpolations and re.match(r"[^/?#]*:", before):
+        if not self.interpolations:
+            self.has_literal_start = re.search(r"[:/?#]", before) is not None
+        elif not self.has_literal_start and re.match(r"[^/?#]*:", before):
             return _code(
                 "the URL scheme is also interpolated", "use a literal scheme: `https://{host}`"
             )
         if before or self.interpolations:
-            return "in_query" if "?" in before or "#" in before else "in_path"
+            if "?" not in before and "#" not in before:
+                return PATH
+            return PARAMETERS if _PARAMETER_START.fullmatch(before) else VALUE
         if self.tag in LOADING_ELEMENTS or REQUESTS.match(self.attribute):
             start = "start the URL with a literal prefix, such as `/static/`"
             return _code(f"`<{self.tag} {self.attribute}=…>` loads the resource at this URL", start)

@@ -185,8 +185,12 @@ from .texts.digests import base64_decode, base64_encode, hmac, md5, sha1, sha256
 from .texts.digests import bytes_ as bytes
 from .texts.markup import (
     boolean_attribute,
+    encoded_parameters,
+    encoded_path,
+    encoded_value,
     in_address,
     in_attribute,
+    in_parameters,
     in_path,
     in_query,
     in_style,

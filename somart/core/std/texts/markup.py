@@ -16,6 +16,7 @@ from ...values.markup import escaped, is_markup, markup_of
 from ...values.response_marker import STATUS, has_marker
 from ...values.string_format import text
 from ...values.value_types import Value
+from .url_encoding import url_encode
 
 BLOCKED = "about:invalid"
 """The replacement for a URL that would run code. Browsers do not navigate to it."""
@@ -26,6 +27,7 @@ _PICTURE = lazy_pattern(r"data:image/(?:avif|gif|jpeg|png|webp)[;,]", re.IGNOREC
 _IGNORED = lazy_pattern(r"^[\x00-\x20]+|[\t\n\r]+")  # browsers ignore these in URLs
 _OFF = frozenset({"", "false", "0", "off", "no"})
 """The Strings that turn a Boolean attribute off. A dynamic value from a form or URL is one."""
+_RESERVED = "%/?#&=:@+,;[]"
 _STYLE = lazy_pattern(r"[\w .,%#+-]*")
 
 
@@ -103,6 +105,28 @@ def in_path(value: Value) -> str:
 def in_query(value: Value) -> str:
     """Percent-encode a name or value in a URL's query, or its fragment."""
     return "" if value is None else quote(text(value), safe="", errors="replace")
+
+
+def in_parameters(value: Value) -> str:
+    """Encode what begins a parameter of a query or a fragment. A Map gives whole parameters."""
+    return escaped(url_encode(value)) if type(value) is dict else in_query(value)
+
+
+def encoded_value(value: Value) -> str:
+    """Keep the escapes in a parameter's value that the program has encoded."""
+    return "" if value is None else quote(text(value), safe="%", errors="replace")
+
+
+def encoded_parameters(value: Value) -> str:
+    """Keep the escapes and the delimiters in parameters that the program has encoded."""
+    return "" if value is None else escaped(quote(text(value), safe=_RESERVED, errors="replace"))
+
+
+def encoded_path(value: Value) -> str:
+    """Escape like `encoded_parameters`, but keep `.` and `..` from changing the path."""
+    path, *rest = re.split(r"(?=[?#])", encoded_parameters(value), maxsplit=1)
+    steps = (in_path(step) if step in (".", "..") else step for step in path.split("/"))
+    return "/".join(steps) + "".join(rest)
 
 
 def in_style(value: Value) -> str:
