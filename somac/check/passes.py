@@ -9,7 +9,7 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
 from ..resolve.access.policies import policies_of
-from ..typecheck.precision.lost_types import lost_types
+from ..typecheck.uses.lost_types import lost_types
 from .context import CheckContext
 from .contracts.enforced_rules import check_enforced_rules
 from .contracts.face_contracts import check_faces, check_interior

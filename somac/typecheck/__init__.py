@@ -7,8 +7,7 @@ Reading order, from the lowest layer up:
 1. `model`, `declarations` and `context`: types, and the state of checking one body.
 2. `rules/`: the typing rules of each kind of expression.
 3. `body_checker` and `program_types`: the traversal of a body and of a program.
-4. `uses/`: traces typed values to their sources and their uses.
-5. `precision/`: finds the code that behaves differently because a type is lost.
+4. `origins` and `uses/`: follow values to their sources and their uses.
 """
 
 from .program_types import ProgramTypes, infer

@@ -76,7 +76,6 @@ class BodyChecker:
         self._discarded: set[int] = set()  # the nodes whose value is not used
         self._closures: dict[str, _Closure] = {}
         self._lambda_calls = 0
-        self.skipped_lambdas: set[int] = set()  # with calls beyond the limit
         self._is_trial = False  # whether the facts about nodes are thrown away
 
     def run(self) -> Type:
@@ -231,7 +230,7 @@ class BodyChecker:
         var = self.context.scopes.var(node)
         if var is not None:
             is_untyped = kind.dynamic and not t.is_headers(kind)
-            self.flow.set(var, t.untyped(kind)._replace(cause=kind.cause) if is_untyped else kind)
+            self.flow.set(var, t.ANY._replace(cause=kind.cause) if is_untyped else kind)
             self.narrowing.invalidate(var)
         return var
 
@@ -241,7 +240,7 @@ class BodyChecker:
             wanted = self.context.declarations.type(node.type)
             self._annotated[self.context.scopes.var(node)] = wanted
             self.context.expect(node.value, wanted, f"variable '{node.name}'")
-            found = self.as_declared(wanted, found)
+            found = wanted
         var = self._write(node, found)
         if var is not None and found.kind == "Bool":
             self.narrowing.name_condition(var, node.value)
@@ -264,13 +263,9 @@ class BodyChecker:
             context.coerce(node, found, how)
             context.fits(value if node.op == "=" else node, found, how)
             may_be_absent = found.absence or found.kind in ("Unit", "Any")
-            found = self.as_declared(wanted if may_be_absent else wanted.present, found)
+            found = wanted if may_be_absent else wanted.present
         self._write(node, found)
         return t.UNIT
-
-    def as_declared(self, declared: Type, value: Type) -> Type:
-        """Return the type of a variable that has a declared type and is given a `value`."""
-        return declared
 
     def _assigned_variable(self, node: n.Assign) -> tuple[Type, Type | None]:
         """Return the type of a variable before an assignment, and its declared type."""
@@ -488,8 +483,7 @@ class BodyChecker:
             for inner in assignments:
                 var = self.context.scopes.var(inner)
                 if not left:
-                    last = t.unsettled(self.flow.get(var) or t.ANY)
-                    self._write(inner, self.as_declared(self._annotated.get(var, last), last))
+                    self._write(inner, self._annotated.get(var, t.ANY))
                 elif var is not None:
                     self.narrowing.invalidate(var)
             loop = _Loop(self.flow.mark())
@@ -568,11 +562,8 @@ class BodyChecker:
         """Check a stored lambda again for the argument of one call, and return its result type."""
         context, closure = self.context, self._closures.get(function.name)
         self._lambda_calls += 1
-        if closure is None:
+        if closure is None or self._lambda_calls > TYPE_SIZE:
             return t.ANY
-        if self._lambda_calls > TYPE_SIZE:
-            self.skipped_lambdas.add(id(closure.node))
-            return t.CUT_OFF
         facts, was_trial, mark = context.facts, self._is_trial, self.flow.mark()
         context.facts, self._is_trial = NodeFacts(), True
         for var, kind in closure.captured.items():
@@ -587,7 +578,7 @@ class BodyChecker:
             context.condition(closure.node.body)
         if any(kind.is_time or kind.key for kind in trial.types.values()):
             self._check_dynamic_meaning(closure.node, trial)
-        return t.untyped(result) if result.dynamic else result
+        return t.ANY if result.dynamic else result
 
     def _check_dynamic_meaning(self, function: n.Lambda, trial: NodeFacts) -> None:
         """Report an operation in a stored lambda that only works on a value of known type."""

@@ -92,6 +92,7 @@ class BodyContext:
         """Give the fields of a value that leaves the program their wire names."""
         self.sends_untyped |= t.has_untyped_part(self.type(node))
         self.untyped_uses.append(self.type(node))
+        self.facts.sent.add(id(node))
         self.convert_last(node, action, self.declarations.layouts.of(self.type(node)))
 
     def note_lost_types(self, whole: n.Node, result: Type, operands: Iterable[n.Node]) -> None:
@@ -346,7 +347,7 @@ class BodyContext:
         for member in owner.options:
             fields = self.declarations.fields(member)
             if fields is None:
-                entries.append(member.element if member.kind == "Map" else t.untyped(member))
+                entries.append(member.element if member.kind == "Map" else t.ANY)
             elif name in fields:
                 return self._common_field(owner, name)
             else:

@@ -87,6 +87,8 @@ class NodeFacts:
     properties: dict[int, str] = field(default_factory=dict)  # see `ProgramTypes.field_access`
     computed_names: dict[int, ComputedName] = field(default_factory=dict)
     stored_calls: set[int] = field(default_factory=set)  # of lambdas that a step has stored
+    named_rows: dict[int, tuple[n.Expr, ...]] = field(default_factory=dict)  # untyped, by a name
+    sent: set[int] = field(default_factory=set)  # the values that leave the program
     encoded: set[int] = field(default_factory=set)  # in a URL of `markup`; see `encoded_urls.py`
     too_deep: set[int] = field(default_factory=set)  # nested too deeply to be typed
 
@@ -96,4 +98,5 @@ class NodeFacts:
         self.last_conversions.pop(id(node), None)
         self.traps.pop(id(node), None)
         self.computed_names.pop(id(node), None)
+        self.named_rows.pop(id(node), None)
         self.total.discard(id(node))

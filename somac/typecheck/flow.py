@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Hashable, Sequence
 
 from . import model as t
 from .model import Type
@@ -24,7 +24,6 @@ class Flow:
         self._known: Changes = {}
         self._log: list[tuple[Hashable, Type | None]] = []
         self.reachable = True
-        self.join: Callable[[list[Type]], Type] = t.join_all  # of a variable after branches
 
     def get(self, key: Hashable) -> Type | None:
         return self._known.get(key)
@@ -83,4 +82,4 @@ class Flow:
         if PRESENT in values:
             return None if None in values else PRESENT
         known = [value for value in values if value is not None]
-        return self.join(known) if known else None
+        return t.join_all(known) if known else None

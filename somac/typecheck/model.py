@@ -44,16 +44,6 @@ class Absence(IntEnum):
     CHECKED = 2
 
 
-class _CutOffName(str):
-    """The empty name of `CUT_OFF`, whose class marks it."""
-
-
-class _MixedName(str):
-    """The empty name of an `Any` that was joined with a `typed` value. It still equals `ANY`."""
-
-    typed: Type
-
-
 class Type(NamedTuple):
     """A type. `kind` is a scalar's name or one of the following.
 
@@ -108,10 +98,6 @@ class Type(NamedTuple):
         return self.name if self.kind == "String" and self.name != JSON_STRING.name else ""
 
     @property
-    def is_cut_off(self) -> bool:
-        return type(self.name) is _CutOffName
-
-    @property
     def is_time(self) -> bool:
         return self.format in ("Date", "DateTime")
 
@@ -150,7 +136,7 @@ class Type(NamedTuple):
     @property
     def element(self) -> Type:
         """The item type of a List or the value type of a Map, and otherwise `Any`."""
-        return untyped(self) if self.item is None else self.item
+        return ANY if self.item is None else self.item
 
     @property
     def options(self) -> tuple[Type, ...]:
@@ -196,8 +182,6 @@ class Type(NamedTuple):
 
 
 ANY = Type("Any")
-CUT_OFF = Type("Any", _CutOffName())
-"""The `Any` that replaces a type at a limit. It equals `ANY`, so no fixpoint takes another pass."""
 NEVER = Type("Never")
 UNIT = Type("Unit")
 LAMBDA = Type("Lambda")
@@ -241,7 +225,7 @@ def tuple_of(parts: Iterable[Type]) -> Type:
     listed = tuple(parts)
     item, size = join_all(listed), _LEVEL + sum(part.size for part in listed)
     if size > TYPE_SIZE:
-        return LIST._replace(item=CUT_OFF)
+        return LIST
     mixed = item.members or item.inexact
     return list_of(ANY if mixed else item)._replace(parts=listed, filled=True, size=size)
 
@@ -262,7 +246,7 @@ def detached(kind: Type) -> Type:
 
 def _collection(kind: Kind, item: Type) -> Type:
     if item.size >= TYPE_SIZE:
-        item = CUT_OFF
+        item = ANY
     return Type(kind, item=item, declared=item.declared, size=item.size + _LEVEL)
 
 
@@ -270,7 +254,7 @@ def shape(fields: Mapping[str, Type], origin: Span | None = None, name: str = ""
     """Return the type of Maps with exactly these fields."""
     size = _LEVEL + sum(field.size for field in fields.values())
     if size > TYPE_SIZE:
-        return MAP._replace(item=CUT_OFF)
+        return MAP
     declared = bool(name) or any(field.declared for field in fields.values())
     return Type("Shape", name, fields=fields, declared=declared, origin=origin, size=size)
 
@@ -295,57 +279,12 @@ def join(a: Type, b: Type) -> Type:
             return a
         return other.optional(Absence.CHECKED if is_specific(other) else Absence.UNCHECKED)
     if "Any" in (a.kind, b.kind):
-        return _mixed(a, b)
+        return ANY
     members = [member.present for member in a.options]
     for new in b.options:
         _add_member(members, new.present)
     cause = (b.cause if b.absence > a.absence else a.cause) or a.cause or b.cause
     return _union(members)._replace(absence=max(a.absence, b.absence), cause=cause)
-
-
-def _mixed(a: Type, b: Type) -> Type:
-    """Return the `Any` that joins two types, which remembers its `typed_alternative`."""
-    if a.is_cut_off or b.is_cut_off:
-        return CUT_OFF
-    options = (*typed_alternative(a).options, *typed_alternative(b).options)
-    # A field of type `Any` has an owner, but no type that could be lost.
-    if not (typed := [x for x in options if x.kind != "Any" and affects_results(x)]):
-        return ANY
-    name = _MixedName()
-    name.typed = typed_alternative(join_all(typed))
-    return Type("Any", name)
-
-
-def affects_results(kind: Type) -> bool:
-    """Return whether a value may be ordered, listed or sent differently without its type."""
-    if kind.kind == "String":
-        return bool(kind.format or kind.ref)
-    if kind.kind in ("Record", "Variant") or kind.key or kind.owner or kind.is_cut_off:
-        return True
-    if not (kind.item or kind.fields or kind.members) or kind.is_response:
-        return False
-    return bool(kind.fields and not kind.is_error) or any(map(affects_results, inner_types(kind)))
-
-
-def typed_alternative(kind: Type) -> Type:
-    """Return a type without the untyped data that it was joined with, or else the same object."""
-    if type(kind.name) is _MixedName:
-        return detached(kind.name.typed)
-    if not (kind.item or kind.fields or kind.members) or kind.is_response:
-        return kind
-    before = list(inner_types(kind))
-    after = list(map(typed_alternative, before))
-    if kind.members and any(map(affects_results, after)):
-        after = [x for x in after if x.kind != "Map" or x.is_response or affects_results(x)]
-    if list(map(id, after)) == list(map(id, before)):
-        return kind
-    if kind.members:
-        return join_all(after)
-    if kind.fields:
-        return shape(dict(zip(kind.fields, after, strict=True)), kind.origin, kind.name)
-    if kind.parts:
-        return tuple_of(after)
-    return _collection(kind.kind, after[0])._replace(key=kind.key)
 
 
 def is_specific(kind: Type) -> bool:
@@ -364,35 +303,9 @@ def has_untyped_part(kind: Type) -> bool:
     return not kind.is_response and any(map(has_untyped_part, inner_types(kind)))
 
 
-def has_cut_off_part(kind: Type) -> bool:
-    """Return whether a type has `CUT_OFF` in it, other than inside a record."""
-    is_simple = not (kind.item or kind.fields or kind.members)
-    return kind.is_cut_off if is_simple else any(map(has_cut_off_part, inner_types(kind)))
-
-
 def inner_types(kind: Type) -> Iterable[Type]:
     """Return the types that a type is made of. A record only has a name."""
     return kind.parts or filter(None, (kind.item, *kind.members, *(kind.fields or {}).values()))
-
-
-def untyped(*sources: Type) -> Type:
-    """Return `Any`, which is cut off if one of the types that it replaces is."""
-    for source in sources:
-        if source.is_cut_off:
-            return CUT_OFF
-    return ANY
-
-
-def unsettled(last: Type) -> Type:
-    """Return the type of an accumulator when no pass is left. A number has no type to lose."""
-    is_plain = last.kind == "Any" or (last.kind in SCALARS and not last.format)
-    return untyped(last) if is_plain else CUT_OFF
-
-
-def fingerprint(kind: Type) -> Hashable:
-    """Return what tells two types apart, whatever is known about one particular value."""
-    own = kind.kind, kind.name, kind.is_cut_off, bool(kind.absence), bool(kind.key)
-    return *own, *(kind.fields or ()), *map(fingerprint, inner_types(kind))
 
 
 def _add_member(members: list[Type], new: Type) -> None:
@@ -409,7 +322,7 @@ def _union(members: list[Type]) -> Type:
         return members[0]
     size = sum(member.size for member in members)
     if len(members) > UNION_MEMBERS or size > TYPE_SIZE:
-        return CUT_OFF
+        return ANY
     declared = any(member.declared for member in members)
     return Type("Union", members=tuple(members), declared=declared, size=size)
 
@@ -418,6 +331,8 @@ def _merge(a: Type, b: Type) -> Type | None:
     """Return one type that covers both, or None if that takes a union."""
     declared = a.declared or b.declared
     if a.kind != b.kind:
+        if (a.key and b.fields == {}) or (b.key and a.fields == {}):  # `{}` has no keys of any type
+            return a if a.key else b
         if "Int" in (a.kind, b.kind) and a.kind in NUMBERS and b.kind in NUMBERS:
             return (b if a.kind == "Int" else a)._replace(declared=declared, inexact=True)
         return None

@@ -84,7 +84,7 @@ class ValueOrigins:
     def _of(self, part: Part) -> Origins:
         match node := part.node:
             case n.Name() | n.Assign():
-                yield from self._variable(part, self._resolution.scopes(part.body).var(node))
+                yield from self.of_variable(part)
             case n.Block((*_, last)) | n.ExprStmt(last) | n.For(body=last):
                 yield from () if isinstance(last, n.Assign) else [part.of(last)]
             case n.If(_, then, otherwise):
@@ -113,6 +113,10 @@ class ValueOrigins:
                 yield None
 
     # --- Variables --------------------------------------------------------------------------------
+
+    def of_variable(self, part: Part) -> Origins:
+        """Yield the origins of the variable that a node reads, writes or calls."""
+        return self._variable(part, self._resolution.scopes(part.body).var(part.node))
 
     def _variable(self, part: Part, var: Var | None) -> Origins:
         scopes = self._resolution.scopes(part.body)
@@ -177,7 +181,7 @@ class ValueOrigins:
                 yield from (Part(job.caller, arg, part.path) for arg in job.node.args[at : at + 1])
                 is_outcome = job.done and job.done.root is body.root and name == body.params[-1]
                 if is_outcome and job.callee:
-                    yield from self._results(Part(job.callee, job.callee.root, part.path))
+                    yield from self.results(Part(job.callee, job.callee.root, part.path))
 
     def _argument(self, part: Part, function: n.Lambda) -> Origins:
         """Yield what a lambda's parameter may be."""
@@ -293,7 +297,7 @@ class ValueOrigins:
         edges = [x for x in self._graph.edges_at(part.body, call) if x.kind in ("call", "delegate")]
         for edge in edges:
             entered = (*part.calls, edge)[-_CALLS_MAX:]
-            yield from self._results(Part(edge.callee, edge.callee.root, part.path, entered))
+            yield from self.results(Part(edge.callee, edge.callee.root, part.path, entered))
         if isinstance(target, LocalCall):
             yield from self._returned(part)
         elif isinstance(target, VariantCall):
@@ -303,7 +307,7 @@ class ValueOrigins:
         elif not edges:
             yield None
 
-    def _results(self, whole: Part) -> list[Part]:
+    def results(self, whole: Part) -> list[Part]:
         """Return the same part of what a handler's or a lambda's code gives, and of its returns."""
         own = walk(whole.node, lambda node: not isinstance(node, n.Lambda))
         return [whole, *(whole.of(node.value) for node in own if isinstance(node, n.Return))]
@@ -311,7 +315,7 @@ class ValueOrigins:
     def _returned(self, function: Part) -> Origins:
         """Yield the same part of the results of a lambda."""
         if isinstance(function.node, n.Lambda):
-            yield from self._results(function.of(function.node.body))
+            yield from self.results(function.of(function.node.body))
             return
         for stored in self._lambdas_of(function):
             yield from self._returned(stored._replace(path=function.path)) if stored else [None]

@@ -158,7 +158,7 @@ class ProgramTypes:
                 results.update((id(body.root), self._check(body)) for body in group)
                 if before == list(map(self.result, group)) and t.NEVER not in before:
                     return
-            results.update(dict.fromkeys(undeclared, t.CUT_OFF))
+            results.update(dict.fromkeys(undeclared, t.ANY))
         for body in group:
             results.setdefault(id(body.root), self._check(body))
 
@@ -190,9 +190,19 @@ class ProgramTypes:
         signatures, facts, generic = copy(self.signatures), NodeFacts(), self.signatures.generic
         signatures.declarations = generic
         context = BodyContext(signatures, body, facts)
-        BodyChecker(context).run()
+        root = id(body.root)
+        result, graph = BodyChecker(context).run(), signatures.graph
+        # Only the compiled results of a recursion are checked until they are stable.
+        is_recursive = any(x.root is body.root for x in graph.reachable(graph.callees(body)))
+        if generic.result_ref(body) or not is_recursive:
+            signatures.generic_results[root] = result
+        for node in context.resolution.nodes(body):
+            if (how := facts.conversions.get(id(node))) and variables(generic, how.wanted):
+                pairs = generic.paired_parts(context.type(node), how.wanted)
+                if any(part.kind == "Any" and variables(generic, wanted) for part, wanted in pairs):
+                    signatures.passed_off[root] = node
         if any(variables(generic, one.wanted) for one in facts.conversions.values()):
-            signatures.unchecked.add(id(body.root))
+            signatures.unchecked.add(root)
         untyped = context.untyped_uses + (context.merged_types if context.sends_untyped else [])
         if any(variables(generic, kind) for kind in untyped):
             signatures.sending.add(id(body.root))
@@ -211,12 +221,6 @@ class ProgramTypes:
         codes = (code for node in operands for code in self.facts.traps.get(id(node), ()))
         return any(code in (UNUSABLE_ARGUMENT, INVALID_LITERAL) for code in codes)
 
-    @cached_property
-    def cut_off(self) -> set[int]:
-        """The nodes whose type a limit has cut off, in whole or in part."""
-        typed = self.facts.types.items()
-        return self.facts.too_deep | {node for node, kind in typed if t.has_cut_off_part(kind)}
-
     @property
     def are_enforced(self) -> bool:
         """Whether values have these types at run time, once the conversions are made."""
@@ -228,7 +232,13 @@ class ProgramTypes:
         for name, table in vars(self.facts).items():
             if name == "traps":
                 tables.append({node: list(by_code) for node, by_code in table.items()})
-            elif name not in ("types", "variables", "expected"):  # for workflows and warnings
+            elif name not in (
+                "types",
+                "variables",
+                "expected",
+                "sent",
+                "named_rows",
+            ):  # for workflows and warnings
                 tables.append(table if isinstance(table, dict) else dict.fromkeys(table))
         return [*tables, self.signatures.layouts]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import cached_property
 
+from ..frontend import nodes as n
 from ..frontend.declarations.absent_callers import has_policy_copy
 from ..frontend.program import Program
 from ..resolve.access.policies import policies_of
@@ -27,6 +28,8 @@ class Signatures:
         self.results: dict[int, Type] = {}
         self.layouts: dict[int, object] = {}  # of the results that no declared type describes
         self.unchecked: set[int] = set()  # generic bodies that may pass off an `Any` as a `T`
+        self.generic_results: dict[int, Type] = {}  # in terms of their type parameters
+        self.passed_off: dict[int, n.Node] = {}  # an untyped value that such a body takes for a `T`
         self.sending: set[int] = set()  # the generic bodies that may send a value as `Any`
         self.responding: set[int] = set()  # the bodies that may build an HTTP response
         self.deleted: dict[int, set[str]] = {}  # the slots from which each body may delete

@@ -35,8 +35,7 @@ EXCEPTIONS = {
         symbolic/builtin_calls._COUNTED symbolic/builtin_calls._STORING""",
     "each has its own rule for types": """
         analysis/native_types.builtin analysis/type_inference._SHAPED
-        analysis/type_inference._collection_type precision/cut_offs._affect_builtin
-        precision/mixed_types._BUILTINS precision/mixed_types._JOINS precision/mixed_types._UPDATES
+        analysis/type_inference._collection_type
         rules/builtin_calls._SPREAD_COUNTS rules/orders.AGGREGATES typecheck/narrowing._TYPE_TESTS
         typecheck/units.SELECTORS typecheck/units._KEEP_UNIT
         uses/result_sources._COMBINING uses/result_sources._reduced_operand""",

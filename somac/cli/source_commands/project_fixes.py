@@ -11,7 +11,6 @@ from ...autofix import Fix
 from ...autofix.diagnostic_fixes import apply_fixes, fix_of, outermost
 from ...autofix.migration_digests import digest_fixes
 from ...autofix.private_names import private_name_fixes
-from ...autofix.typed_helpers import typed_helper_fixes
 from ...check.context import CheckContext
 from ...check.contracts.policies import check_policies
 from ...check.effects.plain_secrets import check_plain_secrets
@@ -37,7 +36,7 @@ _FIXED_TRAPS = ("A484", "A503", "A504", "A505", "A506", "A507", "W420")
 
 def fix_project(folder: FolderPrograms) -> tuple[Fix, ...]:
     """Apply the fixes that add no error to any program of the folder. Raises OSError."""
-    fixes = _fix_private_names(folder) + _fix_generic_helpers(folder)
+    fixes = _fix_private_names(folder)
     for code in ("W434", "W432"):  # in turn, since both may add the brackets of one cell
         fixes += _pin_names(folder, code)
     fixes += _fix_warnings(folder)
@@ -102,20 +101,6 @@ def _pin_names(folder: FolderPrograms, code: str) -> list[Fix]:
 def _served_name(program: Program) -> str:
     served = served_cell(program)
     return served.name if served else ""
-
-
-def _fix_generic_helpers(folder: FolderPrograms) -> list[Fix]:
-    """Specialize the generic handlers that lose a type. A typed copy may call further ones."""
-    applied: list[Fix] = []
-    for main in folder.mains:
-        for _ in range(limits.NESTING):
-            program = folder.load(main).program
-            groups = list(typed_helper_fixes(program)) if program else []
-            attempts = (_apply_together(folder, some) for some in (chain(*groups), *groups))
-            if not (fixes := next(filter(None, attempts), None)):
-                break
-            applied += fixes
-    return applied
 
 
 def _apply_together(folder: FolderPrograms, located: Iterable[tuple[str, Fix]]) -> list[Fix]:

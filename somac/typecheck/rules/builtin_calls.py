@@ -58,7 +58,7 @@ _FIXED = {
     "env": t.STRING.optional(Absence.UNCHECKED),
     **dict.fromkeys(("to_json", "base64_decode"), t.JSON_STRING),
     "split": _STRINGS._replace(filled=True),
-    **dict.fromkeys(("valid_transitions", "regex_split"), _STRINGS),
+    **dict.fromkeys(("valid_transitions", "regex_split", "regex_find_all"), _STRINGS),
     "range": t.list_of(t.INT),
     "bytes": t.BYTES,
     **dict.fromkeys(("http_request", "send_request"), t.REPLY),
@@ -93,7 +93,7 @@ class Call(NamedTuple):
     @property
     def item(self) -> Type:
         item = self.items.element
-        return t.untyped(item, self.type(0)) if item.dynamic else item
+        return t.ANY if item.dynamic else item
 
     def column(self, at: int = 1) -> Type:
         """Return the type of the items' field that an argument names, and check the name."""
@@ -186,8 +186,8 @@ def _reduce(call: Call) -> Type:
         before, total = total, t.join(total, result)
         if total == before:
             return total
-    _applied(call, t.shape({"acc": t.unsettled(total), "val": call.item}))
-    return t.unsettled(total)
+    _applied(call, t.shape({"acc": t.ANY, "val": call.item}))
+    return t.ANY
 
 
 # --- Maps ----------------------------------------------------------------------------------------
@@ -588,9 +588,28 @@ def _distinct(call: Call) -> Type:
 
 
 def _join_rows(call: Call) -> Type:
+    """Type a join, whose rows have the fields of the left row, and the others of the right one."""
     for key in call.args[2:3]:
         note_field_name(call.context, call.name, key, *call.args[:2])
-    return t.LIST
+    rows = call.item, call.type(1).element
+    left, right = (_own_fields(call.context, row) for row in rows)
+    if left is None or right is None or len(call.args) < 3:
+        return t.LIST
+    for name, field in right.items():
+        added = field._replace(omissible=True) if call.name == "left_join" else field
+        if name not in left:
+            left[name] = added
+        elif left[name].omissible:
+            left[name] = t.join(left[name], added)._replace(omissible=True, owner=left[name].owner)
+    return t.list_of(t.shape(left, call.node.site))
+
+
+def _own_fields(context: BodyContext, row: Type) -> dict[str, Type] | None:
+    """Return the fields of a record, which keep their wire names in another one."""
+    fields = None if row.absence else context.declarations.fields(row)
+    if fields is None:
+        return None
+    return {name: field._replace(owner=field.owner or row.name) for name, field in fields.items()}
 
 
 def _length(call: Call) -> Type:
@@ -604,8 +623,7 @@ def _end_item(call: Call) -> Type:
 
 def _first_items(call: Call) -> Type:
     """Type `take`, `top` and `bottom`, which return `()` for a dynamic `()`."""
-    is_unknown = call.type(0).dynamic and not call.type(0).is_cut_off
-    return _same_kind(call) if is_unknown else call.items
+    return _same_kind(call) if call.type(0).dynamic else call.items
 
 
 def _same_kind(call: Call) -> Type:
@@ -706,7 +724,8 @@ def _shifted(call: Call) -> Type:
 
 def _joined(call: Call) -> Type:
     """Type `join`, which also joins rows, and gives markup if an item is markup."""
-    _join_rows(call)
+    if (rows := _join_rows(call)) is not t.LIST:
+        return rows
     return t.STRING if call.item.kind in t.SCALARS and len(call.args) < 3 else t.ANY
 
 

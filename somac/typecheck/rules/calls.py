@@ -125,7 +125,8 @@ def _handler_call(
     found = signatures.result(callee)
     if callee.handler and callee.handler.type_params:
         result = generic_result(context, callee, args)
-        if callee.handler.returns and not found.members:
+        is_inferred = not callee.handler.returns and not result.dynamic
+        if is_inferred or (callee.handler.returns and not found.members):
             found = result
     if found.is_response:
         return found.present if context.body.is_test else found

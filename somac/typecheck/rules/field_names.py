@@ -39,6 +39,7 @@ def note_field_name(
         return
     rows = _common_rows(context, [context.type(items).element for items in lists])
     if rows is None:
+        context.facts.named_rows[id(name)] = lists
         return
     context.facts.computed_names[id(name)] = ComputedName(
         builtin, rows.record, rows.wire_names, is_measure
@@ -56,14 +57,14 @@ def note_field_name(
 def note_looked_up_name(context: BodyContext, name: n.Expr, record: Type) -> None:
     """Let `row[name]` read the field by which `sort_by(name)` sorts, also for a wire name."""
     is_computed = literal_string(name) is None and context.type(name).kind == "String"
-    rows = _declared_rows(context, record) if is_computed else None
+    rows = declared_rows(context, record) if is_computed else None
     if rows is not None and any(field != wire for field, wire in rows.wire_names.items()):
         context.convert_last(name, Action.FIELD_NAME, (LOOKUP, rows.record, rows.wire_names))
 
 
 def _common_rows(context: BodyContext, items: list[Type]) -> _Rows | None:
     """Return the fields that both sides of a join have, or simply those of one List."""
-    first, *others = (_declared_rows(context, item) for item in items)
+    first, *others = (declared_rows(context, item) for item in items)
     if first is None:
         return None
     for other in others:
@@ -74,7 +75,7 @@ def _common_rows(context: BodyContext, items: list[Type]) -> _Rows | None:
     return first
 
 
-def _declared_rows(context: BodyContext, item: Type) -> _Rows | None:
+def declared_rows(context: BodyContext, item: Type) -> _Rows | None:
     """Describe a value whose fields are all known, or a union of those. Return None otherwise."""
     declarations, wire_names = context.declarations, dict[str, str]()
     for option in item.present.options:

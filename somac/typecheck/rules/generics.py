@@ -6,36 +6,44 @@ arguments of each call, which is safe because it has checked that the body works
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 from ...frontend import nodes as n
 from ...frontend.base.limits import RECORD_DEPTH
 from ...resolve.code.bodies import Body
 from .. import model as t
 from ..context import BodyContext
+from ..conversions import action_for
 from ..declarations import Declarations
 from ..model import Type
 
 
-def bound_types(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -> dict[str, Type]:
-    """Return the types that the arguments of a call give the type parameters."""
-    return _bind(context, callee, args, _ExactBinding)[0].types
+def given_types(
+    context: BodyContext, callee: Body, args: Sequence[n.Expr]
+) -> dict[str, list[Type]]:
+    """Return the types that the arguments of a call give each type parameter."""
+    return _bind(context, callee, args)[0].given
 
 
-def exact_result(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -> Type:
-    """Return the result type that the handler would declare if it were written for one call."""
-    assert callee.handler is not None
-    declared = context.signatures.generic.type(callee.handler.response or callee.handler.returns)
-    return _bind(context, callee, args, _ExactBinding)[0].applied(declared)
+def unconverted_record(declarations: Declarations, given: list[Type]) -> Type | None:
+    """Return the record to which some of these would be converted, if a handler declared it."""
+    options = [option for kind in given for option in kind.options]
+    for record in (option for option in options if option.kind == "Record"):
+        wanted = declarations.type(n.TypeRef(record.name, optional=True))
+        fits = not any(declarations.misfit(kind, wanted) for kind in given)
+        if fits and any(action_for(declarations, kind, wanted) for kind in given):
+            return wanted.present
+    items = [option.item for option in options if option.item]
+    return unconverted_record(declarations, items) if items else None
 
 
 def _bind(
-    context: BodyContext, callee: Body, args: Sequence[n.Expr], binding_class: type[_Binding]
+    context: BodyContext, callee: Body, args: Sequence[n.Expr]
 ) -> tuple[_Binding, n.Expr | None]:
     """Return the binding, and the argument that conflicts with the earlier ones, if any."""
     handler, generic = callee.handler, context.signatures.generic
     assert handler is not None
-    binding = binding_class(generic, context.declarations)
+    binding = _Binding(generic, context.declarations)
     for argument, declared in zip(args, generic.accepted(handler), strict=False):
         binding.match(declared, t.detached(context.type(argument)))
         if binding.conflict:
@@ -44,10 +52,10 @@ def _bind(
 
 
 def generic_result(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -> Type:
-    """Return the declared result type with the types that the arguments give its parameters."""
+    """Return the result type with the types that the arguments give its parameters."""
     handler, generic = callee.handler, context.signatures.generic
     assert handler is not None
-    binding, conflicting = _bind(context, callee, args, _Binding)
+    binding, conflicting = _bind(context, callee, args)
     if conflicting is not None:
         fix = "pass values of one type, or declare another type parameter"
         return context.reject(conflicting, f"in '{handler.name}', {binding.conflict}", fix)
@@ -56,26 +64,16 @@ def generic_result(context: BodyContext, callee: Body, args: Sequence[n.Expr]) -
         binding.match(generic.type(param.type), t.ANY)
     if id(callee.root) in context.signatures.unchecked:
         binding.types.clear()
-    return binding.applied(generic.type(handler.response or handler.returns))
+    declared = handler.response or handler.returns
+    inferred = context.signatures.generic_results.get(id(callee.root), t.ANY)
+    return binding.applied(generic.type(declared) if declared else inferred)
 
 
-def key_variable(ref: n.TypeRef | None) -> str | None:
-    """Return the `K` of `Map<K, V>`, if that is a type parameter."""
-    return ref.args[0].variable if ref and ref.name == "Map" and len(ref.args) == 2 else None
-
-
-def has_int_key_variable(ref: n.TypeRef | None, bound: Mapping[str, Type]) -> bool:
-    """Return whether a type is a `Map<K, V>` whose `K` is bound to Int."""
-    return bound.get(key_variable(ref) or "", t.ANY).kind == "Int"
-
-
-def variables(generic: Declarations, declared: Type, with_keys: bool = False) -> set[str]:
-    """Return the type parameters in a type, however deep inside. Keys count only `with_keys`."""
+def variables(generic: Declarations, declared: Type) -> set[str]:
+    """Return the type parameters in a type, however deep inside."""
     pending, records, names = [declared], set(), set()
     while pending:
         kind = pending.pop()
-        if with_keys and (key := key_variable(kind.ref)):
-            names.add(key)
         if kind.kind == "Variable":
             names.add(kind.name)
         elif kind.kind != "Record" or kind.name not in records:
@@ -92,21 +90,20 @@ class _Binding:
         self._generic, self._callers = generic, callers
         self._matched: set[tuple[str, str]] = set()  # records may be recursive
         self.types: dict[str, Type] = {}
+        self.given: dict[str, list[Type]] = {}  # those that were joined for each
         self.conflict = ""
-
-    def _variables(self, declared: Type) -> set[str]:
-        return variables(self._generic, declared)
 
     def match(self, declared: Type, given: Type) -> None:
         if given.kind == "Never" or (given.kind == "Unit" and declared.absence):
             return
         if declared.kind == "Variable":
             self._bind(declared.name, given.present if declared.absence else given)
-        elif names := self._variables(declared):
+        elif names := variables(self._generic, declared):
             for option in given.options:
                 parts = self._parts(declared, option)
                 if parts is None:
-                    self.types |= dict.fromkeys(names, t.untyped(option, option.element))
+                    for name in names:
+                        self._bind(name, t.ANY)
                 for part in parts or ():
                     self.match(*part)
 
@@ -125,6 +122,7 @@ class _Binding:
         return None if values is None else [(fields[x], values[x]) for x in fields if x in values]
 
     def _bind(self, name: str, given: Type) -> None:
+        self.given.setdefault(name, []).append(given)
         earlier = self.types.get(name, t.NEVER)
         both = self.types[name] = t.join(earlier, given)
         is_wider = len(both.options) > max(len(earlier.options), len(given.options))
@@ -133,38 +131,25 @@ class _Binding:
 
     def applied(self, declared: Type, records: tuple[str, ...] = ()) -> Type:
         """Return a type with its parameters replaced. `records` are those around it."""
-        if not self._variables(declared):
+        if not variables(self._generic, declared):
             return declared
         if declared.kind == "Variable":
             result = self.types.get(declared.name, t.ANY)
-        elif declared.is_response:
+        elif declared.is_response and declared.parts:
             result = t.response_of(self.applied(declared.parts[0], records))
+        elif declared.members:
+            result = t.join_all(self.applied(member, records) for member in declared.members)
+        elif declared.parts:
+            result = t.tuple_of(self.applied(part, records) for part in declared.parts)
+        elif declared.fields:
+            own = {name: self.applied(kind, records) for name, kind in declared.fields.items()}
+            result = t.shape(own, name=declared.name)
         elif (fields := self._generic.fields(declared)) is None:
             result = declared._replace(item=self.applied(declared.element, records), ref=None)
         elif declared.name in records or len(records) > RECORD_DEPTH:
-            result = t.CUT_OFF
+            result = t.ANY
         else:
             inside = (*records, declared.name)
             result = t.shape({name: self.applied(kind, inside) for name, kind in fields.items()})
         result = result._replace(omissible=declared.omissible, owner=declared.owner)
         return result.optional() if declared.absence and not result.dynamic else result
-
-
-class _ExactBinding(_Binding):
-    """Also binds the `K` of `Map<K, V>`, for `lost_types.py`.
-
-    Calls are not compiled with it, because released programs use such keys as Strings.
-    """
-
-    def _variables(self, declared: Type) -> set[str]:
-        return variables(self._generic, declared, with_keys=True)
-
-    def match(self, declared: Type, given: Type) -> None:
-        if given.key is not None and (name := key_variable(declared.ref)):
-            self.types.setdefault(name, given.key)
-        super().match(declared, given)
-
-    def applied(self, declared: Type, records: tuple[str, ...] = ()) -> Type:
-        result = super().applied(declared, records)
-        has_int_keys = has_int_key_variable(declared.ref, self.types)
-        return result._replace(key=t.INT) if has_int_keys else result

@@ -15,7 +15,7 @@ from .. import model as t
 from ..context import BodyContext, quoted
 from ..conversions import Action
 from ..declarations import RECORD_MARK
-from ..findings import FIELD, RECORD_TEST
+from ..findings import FIELD, RECORD_TEST, Trap
 from ..model import Absence, Type
 from .entity_ids import convert_entity_id
 from .field_names import note_looked_up_name
@@ -168,7 +168,7 @@ def _is_in_head(part: n.Node, construct: n.Node, rest: n.Node) -> bool:
 def _map_field(context: BodyContext, node: n.Field | n.Method, owner: Type) -> Type:
     if node.name in ("keys", "values"):
         key = listed_key(context, node.target, owner)
-        return t.list_of(key if node.name == "keys" else owner.element)
+        return t.list_of(key if node.name == "keys" else _any_value(owner))
     if node.name in SIZES:
         declarations = context.declarations
         is_file_size = node.name == "size" and has_byte_size(declarations, owner)
@@ -177,6 +177,14 @@ def _map_field(context: BodyContext, node: n.Field | n.Method, owner: Type) -> T
             check_counted_fields(context, node, node.target)
         return t.INT
     return context.field(owner, node.name, node, node.target)
+
+
+def _any_value(owner: Type) -> Type:
+    """Return the type of a Map's values. A stored record may have more fields than it declares."""
+    if not owner.fields or owner.name:
+        return owner.element
+    value = t.join_all(owner.fields.values())
+    return t.ANY if value.members else value._replace(origin=None, owner="", omissible=False)
 
 
 def _other_field(context: BodyContext, node: n.Field, owner: Type) -> Type:
@@ -255,18 +263,19 @@ def _index(context: BodyContext, target: n.Expr, key: n.Expr, owner: Type) -> Ty
         return context.reject(
             target, f"cannot index a value of type {owner}", "use a List, a Map or a String"
         )
-    _check_position(context, target, key, owner)
+    if trap := positional_index(context, target, key, owner):
+        context.add_trap(trap)
     note_looked_up_name(context, key, owner)
     name = literal_string(key)
     return t.ANY if name is None or owner.dynamic else context.field(owner, name, key)
 
 
-def _check_position(context: BodyContext, target: n.Expr, key: n.Expr, owner: Type) -> None:
-    """Report a number as the index of a record, such as an item of `enumerate` or `zip`."""
+def positional_index(context: BodyContext, target: n.Expr, key: n.Expr, owner: Type) -> Trap | None:
+    """Return the finding if a number is the index of a record, such as an item of `zip`."""
     records = [list(context.declarations.fields(one) or ()) for one in owner.options]
     has_numerals = any(name.lstrip("-").isdigit() for names in records for name in names)
     if context.type(key).kind != "Int" or has_numerals or not all(records):
-        return
+        return None
     names, edits = records[0], list[Edit]()
     fix = f"read a field by its name: {', '.join(names)}"
     if isinstance(key, n.Int) and tuple(names) in PAIRS and -2 <= key.value < 2:
@@ -275,7 +284,7 @@ def _check_position(context: BodyContext, target: n.Expr, key: n.Expr, owner: Ty
         if text[span.start - 1] + text[span.end] == "[]":
             edits.append(Edit(span.start - 1, span.end + 1, f".{names[key.value]}"))
     message = f"`{quoted(target)}` is a record and has no positions, so this index gives `()`"
-    context.trap(POSITIONAL_INDEX, key, owner, message, fix, edits=tuple(edits))
+    return Trap(POSITIONAL_INDEX, key, owner, message, fix, tuple(edits))
 
 
 def looked_up(item: Type) -> Type:

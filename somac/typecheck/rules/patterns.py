@@ -33,7 +33,7 @@ def bind(context: BodyContext, pattern: n.Pattern, subject: Type) -> None:
             _variant(context, pattern, subject)
         case n.ListPattern(items, rest):
             _can_match(context, pattern, subject, Type("List"))
-            item = subject.element if subject.kind == "List" else t.untyped(subject)
+            item = subject.element if subject.kind == "List" else t.ANY
             parts = dict(enumerate(subject.parts if subject.kind == "List" else ()))
             if parts and rest is None and len(parts) != len(items):
                 message = f"a pattern of {len(items)} values cannot match {subject}"

@@ -6,6 +6,7 @@ from ...frontend import nodes as n
 from .. import model as t
 from ..context import BodyContext
 from ..conversions import Action
+from ..declarations import Declarations
 from ..model import Type
 
 _MAP_LIKE = (*t.MAPS, "Any")
@@ -16,14 +17,22 @@ def compare_records(context: BodyContext, left: n.Node, right: n.Node, item: Typ
     declarations, sides = context.declarations, (item, context.type(right))
     if not all(map(_may_have_fields, sides)):
         return
-    records = declarations.records_in(sides[0]) | declarations.records_in(sides[1])
     if context.body.is_test and any(map(_is_vague, sides)) and any(map(_is_literal, sides)):
-        records = set(declarations.program.records)  # a test sees undeclared results as `Any`
-    elif str(sides[0].present) == str(sides[1].present) and not sides[0].members:
-        return
-    names = tuple(sorted(set().union(*map(declarations.nullable, records))))
+        # A test sees undeclared results as `Any`.
+        names = set().union(*map(declarations.nullable, declarations.program.records))
+    else:
+        names = ignored_fields(declarations, *sides)
     for side in (left, right):
-        context.convert_last(side, Action.COMPARE, names)
+        context.convert_last(side, Action.COMPARE, tuple(sorted(names)))
+
+
+def ignored_fields(declarations: Declarations, first: Type, second: Type) -> set[str]:
+    """Return the optional fields that one of two compared values may lack, and the other have."""
+    is_same = str(first.present) == str(second.present) and not first.members
+    if is_same or not (_may_have_fields(first) and _may_have_fields(second)):
+        return set()
+    records = declarations.records_in(first) | declarations.records_in(second)
+    return set().union(*map(declarations.nullable, records))
 
 
 def complete_items(context: BodyContext, items: n.Node, item: Type) -> None:

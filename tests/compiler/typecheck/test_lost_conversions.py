@@ -29,7 +29,7 @@ PARSED = 'from_json("{{\\"name\\": \\"b\\"}}")'
         ("Line", f"(xs: List<T>) {{ {TOTAL} }}", "lines", True),
         ("Line", f"(xs: List<T>) {{ let total = {TOTAL}  [total + 1] }}", "lines", True),
         ("Line", f"(xs: List<T>) {{ ({TOTAL} + 1) / 3 }}", "lines", True),
-        ("Decimal", "(xs: List<T>) { if len(xs) > 0 { xs[0] } else { 0 } }", "prices", True),
+        ("Decimal", "(xs: List<T>) { if len(xs) > 0 { xs[0] } else { 0 } }", "prices", False),
         ("Config", f"(x: T) {{ let parsed: T = {PARSED}  parsed }}", "config", True),
         ("Config", f"(x: T) -> T {{ {PARSED} }}", "config", True),
         ("Config", "(xs: List<T>, x: T) { push(xs, x) }", '[config], { name: "b" }', True),

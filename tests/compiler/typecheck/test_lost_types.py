@@ -10,7 +10,6 @@ from somac.frontend.base.limits import TYPE_SIZE, TYPED_DEPTH, UNION_MEMBERS
 from somac.frontend.diagnostics import Severity
 from somac.load import load, load_text
 from somac.manifest import Manifest
-from somac.typecheck.uses.written_types import WRITTEN_TYPES_MAX
 from tests.compiler.typecheck.typed_programs import running
 from tests.compiler.typecheck.untyped_results import untyped_results
 from tests.support.paths import ROOT
@@ -32,7 +31,8 @@ cell A {
         journal: List [persistent]
         boxes: Map<String, Box> [persistent]
     }
-    on _all<T>(rows: List<T>) { take(rows, 9) }
+    on _all(rows: List) { take(rows, 9) }
+    on _some<T>(rows: List<T>) { take(rows, 9) }
     on _kept<T>(rows: List<T>) -> List<T> { take(rows, 9) }
     on _sent<T>(body: T) -> Response<T> { response(200, body) }
     on _checked(rows: List<Line>) { try { idiv(1, len(rows)) }?  return { rows } }
@@ -51,18 +51,14 @@ def reported(body, helpers="", tolerated=""):
 
 LOSSES = [
     "_all(lines)",
-    'inner_join(lines, lines, "shop")',
-    'left_join(lines, lines, "shop")',
     '({ "{name}": lines })[name] ?? []',
     'reduce(lines, {}, (all, line) => { ...all, "{line.sku}": line }).values',
     "({ a: lines, b: lines })[name] ?? []",
-    "flatten(({ a: lines, b: lines }).values)",
     "flatten(without({ a: lines }, name).values)",
     "lines |> map(line => merge(lines.get(0), line))",
     "flatten([lines, orders[name]])",
     "(_checked(lines)?).rows",
     "_all([{ sku: name, shop: from_json(name) }])",
-    'regex_find_all(name, "[0-9]+") |> map(sku => { sku: sku })',
 ]
 """Lists of records with a String `sku`, which are compiled as untyped data."""
 
@@ -76,6 +72,43 @@ def test_a_lost_type_is_reported_only_where_it_changes_the_result(rows):
     assert lost(f'let rows: List<Item> = {rows}\nsort_by(rows, "sku")') == []
 
 
+INFERRED = [
+    "_some(lines)",
+    "_pair(lines)[0]",
+    "_paged(lines).items",
+    'inner_join(lines, shops, "shop")',
+    'inner_join(shops, lines, "shop")',
+    'left_join(shops, lines, "shop")',
+    "flatten(({ a: lines }).values)",
+    'regex_find_all("9 10", "[0-9]+") |> map(sku => { sku: sku })',
+]
+"""The same for which inference has the type, so that "10" sorts before "9"."""
+LINES = [
+    {"sku": sku, "shop": 1, "at": "2030-01-01T00:00:00Z", "level": "Low"} for sku in ("9", "10")
+]
+GENERIC = "on _pair<T>(x: T) { (x, 1) }  on _paged<T>(xs: List<T>) { return { items: _some(xs) } }"
+
+
+def result_of(body):
+    assert reported(body, GENERIC) == []
+    with running(PROGRAM % (GENERIC, body)) as app:
+        return app.A.run(LINES, [{"shop": 1, "full_name": "a"}], "", {10: LINES[0], 9: LINES[1]})
+
+
+@pytest.mark.parametrize("rows", INFERRED)
+def test_inference_keeps_a_type_through_joins_and_generic_results(rows):
+    assert result_of(f'sort_by({rows}, "sku") |> map(row => row.sku)') == ["10", "9"]
+
+
+@pytest.mark.parametrize("rows", ["_some(shops)", 'inner_join(lines, shops, "shop")'])
+def test_they_keep_wire_names_too(rows):
+    assert '"fullName": "a"' in result_of(f"to_json({rows})")
+
+
+def test_an_empty_literal_leaves_a_map_its_int_keys():
+    assert result_of('let all = if name == "" { ids } else { ({}) }\nall.keys') == [9, 10]
+
+
 @pytest.mark.parametrize(
     ("body", "effect"),
     [
@@ -85,7 +118,6 @@ def test_a_lost_type_is_reported_only_where_it_changes_the_result(rows):
         ("_all(lines) |> map(line => line.level < line.level)", "`<` cannot order"),
         ("_all(lines) |> map(line => line.level) |> sort()", "`sort` orders variants"),
         ("_all([ids])[0].keys", "is listed with String keys"),
-        ("_all(lines) |> map(line => line.skew)", "has no field 'skew'"),
         ("to_json(_all(shops))", "wire names"),
         ('let sorted = rows => sort_by(rows, "sku")\nsorted(lines)', '`sort_by` treats "sku"'),
         ("_all(enumerate(lines)) |> map(pair => pair[0])", "has no positions"),
@@ -111,7 +143,7 @@ def test_each_operation_that_depends_on_a_type_is_reported(body, effect):
 def test_a_generic_body_is_judged_by_the_types_of_its_calls(helpers, body):
     warnings = reported(body, helpers)
     assert len(warnings) == (2 if "key: String" in helpers else 1)  # a computed key is unchecked
-    assert all("the generic '_by' does not know that T is Line" in w.message for w in warnings)
+    assert {warning.code for warning in warnings} == {"A467"}
 
 
 @pytest.mark.parametrize(
@@ -130,7 +162,7 @@ def test_a_result_that_no_lost_type_changes_is_not_reported(body):
 
 
 def test_a_response_that_has_lost_its_wire_names_is_reported():
-    text = PROGRAM % ('on shops(all: List<Shop>) [POST "/"] { ({ all }).values }', "")
+    text = PROGRAM % ('on shops(all: List<Shop>) [POST "/"] { ({ all })["{len(all)}"] }', "")
     assert [warning.code for warning in check(load_program(text), Manifest())].count("A467") == 1
 
 
@@ -164,9 +196,7 @@ REMAINING = {
     "calls": "it has the arguments of any handler or request",
     "failure": "it stands for the result of any handler",
     "`??`": "the starter defaults a `Patch` to `{}`, and spreads it into a record",
-    "map": "a computed key; `exact_rules.py` has its type",
-    "regex_find_all": "`exact_rules.py` has its type",
-    "inner_join": "`exact_rules.py` has its type",
+    "map literal": "a computed key, whose lookups would otherwise each need a default",
 }
 """Why an expression of the examples and starters may be untyped although its operands are not."""
 
@@ -195,7 +225,6 @@ def test_a_type_that_is_lost_before_a_step_is_reported_after_it():
 def test_int_keys_that_a_type_parameter_hides_are_reported():
     [warning] = reported("_keys(ids)", "on _keys<K, V>(entries: Map<K, V>) { entries.keys }")
     assert warning.message.startswith("`entries` is listed with String keys")
-    assert "K is Int" in warning.message
 
 
 @pytest.mark.parametrize(
@@ -271,7 +300,6 @@ APPLY = "on _apply(f: Any, rows: List<Line>) { rows |> map(f) }"
         ("on _f(rows: Map) { rows.keys }", "_f(ids)", "String keys"),
         ("on _f(x: Line) -> Map { x }", "_f(lines[0]).at + 1d", "`+` takes a time"),
         ("", 'let rows: List = []\nrows = lines\nsort_by(rows, "sku")', "`sort_by` treats"),
-        ("", 'let all = if name == "" { ids } else { ({}) }\nall.keys', "String keys"),
     ],
 )
 def test_a_value_is_followed_through_declarations_and_lambdas(helpers, body, effect):
@@ -378,19 +406,19 @@ LIMITS = {
     ),
     "written types": (
         "on _f() { let rows = cache.values\nUSE }",
-        repeated("cache.set(name, { f#: 1 })", WRITTEN_TYPES_MAX) + "\ncache.set(name, lines[0])",
+        repeated("cache.set(name, { f#: 1 })", 16) + "\ncache.set(name, lines[0])",
     ),
 }
 """Helpers and a body in which a limit hides the type of `rows` from their USE."""
 
 
 @pytest.mark.parametrize("limit", LIMITS)
-def test_an_operation_beyond_a_limit_is_inconclusive_until_its_type_is_declared(limit):
+def test_an_operation_beyond_a_limit_of_inference_is_reported_until_its_type_is_declared(limit):
     def using(code):
         return reported(*(text.replace("USE", code) for text in reversed(LIMITS[limit])))
 
     [warning] = using('sort_by(rows, "sku")')
-    assert 'is inconclusive, because `sort_by(rows, "sku")`' in warning.message
+    assert warning.message.startswith('`sort_by` treats "sku"')
     assert using("len(rows) + 1") == []
     assert using('let typed: List<Item> = rows\nsort_by(typed, "sku")') == []
 
@@ -403,13 +431,17 @@ def test_an_operation_beyond_a_limit_is_inconclusive_until_its_type_is_declared(
             " ".join(f"on _f{n}(x: Any) {{ _f{n + 1}(x) }}" for n in range(50))
             + ' on _f50(x: Any) { sort_by(x, "sku") }',
             "_f0(lines)",
-            "inconclusive",
+            "`sort_by` treats",
         ),
-        ("", "let f = x => x\n" + repeated("f(#)", TYPE_SIZE + 1), "called too often"),
+        (
+            "",
+            "let f = x => x\n" + repeated("f(#)", TYPE_SIZE) + '\nsort_by(f(lines), "sku")',
+            "`sort_by` treats",
+        ),
     ],
     ids=["code", "calls", "lambdas"],
 )
-def test_code_that_was_not_checked_is_inconclusive(helpers, body, reason):
+def test_the_amount_of_code_hides_no_lost_type(helpers, body, reason):
     [warning] = reported(body, helpers)
     assert reason in warning.message
 
@@ -428,8 +460,12 @@ KEEP = 'on keep(value: Any) { cache.set("a", value) }'
         ("", "bare.set(name, cache.get(name))\ncache.set(name, lines)", "bare.get(key)"),
         ("", "boxes.set(name, { load: lines })", "boxes.values[0].load"),
         ("", "boxes.set(name, Box { rows: lines })", "boxes.values[0].rows ?? []"),
-        ("", "Loose(lines)", "match parcel { Loose(x) -> x, _ -> [] }"),
-        ("", "Packed { load: lines }", "match parcel { Packed { load } -> load, _ -> [] }"),
+        ("", "read(name, Loose(lines))", "match parcel { Loose(x) -> x, _ -> [] }"),
+        (
+            "",
+            "read(name, Packed { load: lines })",
+            "match parcel { Packed { load } -> load, _ -> [] }",
+        ),
         (KEEP, "later keep(lines)", "cache.get(key)"),
         (KEEP + " } cell B {", "emit keep(lines)", "cache.get(key)"),
         (KEEP, 'delegate("A", "keep", lines)', "cache.get(key)"),
@@ -448,7 +484,7 @@ def test_a_value_is_followed_through_untyped_slots_and_fields(helpers, write, re
         return reported(body, f"{reader}\n{helpers}")
 
     [warning] = sorted_by("sku", write)
-    assert warning.message.endswith("its type was lost in an untyped slot or field")
+    assert warning.message.startswith('`sort_by` treats "sku"')
     assert sorted_by("shop", write) == sorted_by("sku", "1") == []
 
 
@@ -478,9 +514,9 @@ def test_wire_names_that_a_slot_or_field_loses_are_reported_at_the_write(body):
         "_kept(rows)[0].at + 1d",
     ],
 )
-def test_a_part_of_a_value_beyond_a_limit_is_inconclusive_too(use):
+def test_a_part_of_a_value_beyond_a_limit_is_followed_too(use):
     [warning] = reported(LIMITS["nested loops"][1].replace("USE", use))
-    assert "inconclusive" in warning.message
+    assert "takes a time" in warning.message
 
 
 JOINS = [

@@ -220,7 +220,7 @@ def lost_names(body):
     [
         ("_page(rows.values, name)", "even if no field has that name"),
         ("_page(cards.values, name)", "cannot be a wire name"),
-        ('rows.values |> inner_join(rows.values, "id") |> sort_by(name)', "even if no field"),
+        ("let all: List = rows.values\nsort_by(all, name)", "even if no field"),
     ],
 )
 def test_a_name_for_rows_of_a_lost_type_gets_a_warning(body, effect):

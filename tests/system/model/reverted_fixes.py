@@ -8,7 +8,6 @@ from typing import NamedTuple
 import pytest
 
 from somac.check import passes
-from somac.cli.source_commands import project_fixes
 from somac.resolve.annotations import routes
 from somart.cluster.eventual.replicated_memory import ReplicatedStore
 from somart.cluster.strong import transactions
@@ -259,11 +258,5 @@ def step_takes_a_failure_for_its_result(patch):
 
 
 @bug(None, "sort_by(xs, \"key\")', '$') of String", first=3, trial=GenericTrial)
-def generic_helper_is_only_reported(patch):
-    patch.setattr(project_fixes, "typed_helper_fixes", lambda program: [])
-
-
-@bug(None, "sort_by(xs, \"key\")', '$') of String", first=3, trial=GenericTrial)
 def generic_helper_silently_sorts_otherwise(patch):
-    patch.setattr(project_fixes, "typed_helper_fixes", lambda program: [])
     patch.setattr(passes, "lost_types", lambda program: [])

@@ -33,12 +33,7 @@ def seeds_in(forms):
             yield pytest.param(seed, form, marks=[] if in_ci else [pytest.mark.soak])
 
 
-@pytest.mark.parametrize(("seed", "form"), list(seeds_in(GENERIC_FORMS)))
-def test_after_soma_fix_a_generic_helper_has_the_same_result_and_no_warning(seed, form):
-    assert generic_trial(seed).mismatch(form) == ""
-
-
-@pytest.mark.parametrize(("seed", "form"), list(seeds_in(FORMS | LIMIT_FORMS)))
+@pytest.mark.parametrize(("seed", "form"), list(seeds_in(GENERIC_FORMS | FORMS | LIMIT_FORMS)))
 def test_hiding_a_type_changes_no_result_unless_check_reports_it(seed, form):
     assert generic_trial(seed).mismatch(form) == ""
 

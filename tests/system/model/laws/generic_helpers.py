@@ -1,17 +1,11 @@
-"""The law of generics: after `soma fix`, a generic helper gives the result of a typed one.
-
-A helper that hides a type in another way changes no result, or is reported.
-"""
+"""The law of generics: a helper that hides a type gives a typed one's result, or is reported."""
 
 from __future__ import annotations
 
 from functools import cached_property
-from pathlib import Path
 from random import Random
-from tempfile import TemporaryDirectory
 
 from somac.check import check
-from somac.cli import run_command
 from somac.frontend.base.limits import UNION_MEMBERS
 from somac.load import load_text
 from somac.manifest import Manifest
@@ -109,7 +103,7 @@ LIMIT_FORMS = {
         "for a in [1] { for b in [a] { for c in [b] { for d in [c] { xs = typed } } } } BODY }"
     ),
 }
-"""Beyond a limit, `check` reports each operation that depends on types as inconclusive."""
+"""The ways in which a limit of the inference loses a type."""
 
 
 class GenericTrial:
@@ -165,24 +159,10 @@ class GenericTrial:
     def typed_results(self):
         return self.results()
 
-    def fixed_results(self, numbers, form):
-        """Return the result or the error of each helper after `soma fix`, or what is reported."""
-        with TemporaryDirectory() as folder:
-            main = Path(folder, "app.cell")
-            main.write_text(self._source(numbers, form), "utf-8")
-            main.with_name("soma.toml").write_text('[package]\nname = "app"\n')
-            assert run_command(["fix", str(main)]) == 0
-            program, reported = _checked(main.read_text("utf-8"))
-        assert reported <= set(numbers)
-        return _outcomes(program, numbers) | dict.fromkeys(reported, "is still reported")
-
     def mismatch(self, form="generic"):
         """Return the helpers that break the law in this form, or ""."""
         typed = self.typed_results
-        if form in GENERIC_FORMS:
-            hidden = self.fixed_results(typed.keys(), GENERIC_FORMS[form])
-        else:
-            hidden = self.results((FORMS | LIMIT_FORMS)[form])
+        hidden = self.results((GENERIC_FORMS | FORMS | LIMIT_FORMS)[form])
         return "".join(
             f"{self.helpers[at]} of {self.type}: typed {typed[at]}, {form} {hidden[at]}\n"
             for at in sorted(typed.keys() & hidden.keys())
