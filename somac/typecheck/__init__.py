@@ -6,8 +6,10 @@ Reading order, from the lowest layer up:
 
 1. `model`, `declarations` and `context`: types, and the state of checking one body.
 2. `rules/`: the typing rules of each kind of expression.
-3. `body_checker` and `program_types`: the traversal of a body and of a program.
-4. `origins` and `uses/`: follow values to their sources and their uses.
+3. `origins`: follows a value back to the expressions that it is made from.
+4. `body_checker` and `program_types`: the traversal of a body and of a program.
+5. `uses/`: traces typed values to their uses, and finds the types that are lost on the way.
+6. `units`: the units of times and durations.
 """
 
 from .program_types import ProgramTypes, infer

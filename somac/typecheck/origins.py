@@ -94,7 +94,7 @@ class ValueOrigins:
             case n.Binary("??" | "+" | "-" | "*" | "/", left, right):
                 yield from (part.of(left), part.of(right))
             case n.Try(value):
-                yield from part.within([value], "value") or [None]
+                yield from _or_computed(part.within([value], "value"))
             case n.Propagate(value):
                 yield from (part.of(value), part.of(value, "value"))
             case n.ListLit(items):
@@ -301,7 +301,7 @@ class ValueOrigins:
         if isinstance(target, LocalCall):
             yield from self._returned(part)
         elif isinstance(target, VariantCall):
-            yield from part.within(call.args) or [None]
+            yield from _or_computed(part.within(call.args))
         elif isinstance(target, BuiltinCall) and call.args and _is_made_of_args(target.builtin):
             yield from self._builtin(part, target.builtin, call.args)
         elif not edges:
@@ -355,6 +355,10 @@ class ValueOrigins:
             case _:
                 yield from () if has_trait(name, "copies-fields") else [None]
                 yield from (part.of(arg) for arg in args if not isinstance(arg, n.Lambda | n.Str))
+
+
+def _or_computed(parts: list[Part]) -> Sequence[Part | None]:
+    return parts if parts else [None]
 
 
 def _is_made_of_args(builtin: Builtin) -> bool:

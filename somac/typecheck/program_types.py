@@ -206,8 +206,8 @@ class ProgramTypes:
         untyped = context.untyped_uses + (context.merged_types if context.sends_untyped else [])
         if any(variables(generic, kind) for kind in untyped):
             signatures.sending.add(id(body.root))
-        for node, traps in facts.traps.items():
-            self.facts.traps.setdefault(node, {}).update(traps)
+        for key, traps in facts.traps.items():
+            self.facts.traps.setdefault(key, {}).update(traps)
         return context.mismatches
 
     @cached_property

@@ -318,7 +318,7 @@ class RunningJob:
             attempt=before.tried + 1,
             outcome="dead letter" if after.is_dead else "given up" if is_last else "retried",
             run=None if owner is None or owner.workflow.secret else owner.run,
-            user=audience.user if audience and audience.user else None,
+            user=(audience.user or None) if audience and isinstance(audience.user, str) else None,
         )
 
     async def _run_stage_handler(self, job: Job) -> None:

@@ -42,6 +42,7 @@ ONLY_IN_AN_EXAMPLE = {
     *("E406", "W420", "W421", "W422", "W423", "W424", "W425", "W430", "W431", "E433", "E462"),
     *(f"A{number}" for number in (*range(463, 471), 480, 481, *range(483, 493), *range(496, 519))),
     *("A306", "A520", "E550", "E551", "E552", "E553", "E554", "E570"),
+    *("E590", "E591", "E592", "E593"),
 }
 CHECK_CODES = {code for code in CODES if not code.startswith("E0")}
 MANIFESTS = {"W137": '[package]\nname = "a"\n[webhooks.stripe]\nsecret = "env:STRIPE_SECRET"\n'}

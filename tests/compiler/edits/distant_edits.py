@@ -50,6 +50,10 @@ CASES = {
             }
         }""",
     ),
+    "a link gets an encoded query": Case(
+        ROWS % """on link(query: String) { markup("<a href='?{query}'>Next</a>") }""",
+        route("Lib.link(«q|url_encode({ q })»)", "q: String"),
+    ),
     "a query needs an index": Case(
         ROWS % "",
         route("rows.values |> filter(r => r.«id|n» == 1) |> take(5)"),

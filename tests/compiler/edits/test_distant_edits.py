@@ -46,7 +46,7 @@ SUMMARIZED = """
     _FreshKeys.__init__ _condition_roots _ends_call _own_plans _shared_cells _stored_field_names
     _values batched_jobs client_handlers file_uses granted_statements has_links infer
     internal_handlers isolated_cells plans_of rights_of _served_bodies _responding_with_errors
-    _bodies_of_requesting_jobs roles_handler
+    _bodies_of_requesting_jobs roles_handler note_url_values ValueOrigins._parameter
 """
 """These have their results in `somac/codegen/reuse/summaries.py`."""
 

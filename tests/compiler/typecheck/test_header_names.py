@@ -2,7 +2,10 @@
 
 import pytest
 
+from somac.check import check
 from somac.cli import run_command
+from somac.manifest import Manifest
+from tests.support.programs import load_program
 
 PROGRAM = """
 cell A {
@@ -11,10 +14,7 @@ cell A {
         let headers = http_request("GET", "https://feed.example/").headers
         return [headers[name], headers.get(name), headers.has(name)]
     }
-    on either(other: Map, sends: Bool) {
-        let reply = if sends { http_request("GET", "https://feed.example/") } else { other }
-        reply.headers["ETag"]
-    }
+    on plain(other: Map) { other.headers["ETag"] }
     on failed() { http_request("GET", "https://down.example/").headers == () }
 }
 
@@ -26,7 +26,7 @@ test "header names" {
         assert send_request("GET", "/").headers[name] == "v1"
         assert show().headers[name] == "v1"
     }
-    assert either({ headers: { ETag: "exact" } }, false) == "exact"
+    assert plain({ headers: { ETag: "exact" } }) == "exact"
     assert failed()
 }
 """
@@ -37,3 +37,9 @@ def test_headers_are_found_in_any_case(tmp_path):
     (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n')
     (tmp_path / "app.cell").write_text(PROGRAM)
     assert run_command(["test", str(tmp_path / "app.cell")]) == 0
+
+
+def test_a_name_that_a_reply_would_miss_as_a_plain_map_is_an_error():
+    either = 'let reply = if other == {} { http_request("GET", "https://a.test/") } else { other }'
+    program = load_program(PROGRAM.replace("other.headers", f"{either}\nreply.headers"))
+    assert "A467" in {diagnostic.code for diagnostic in check(program, Manifest())}
