@@ -32,7 +32,9 @@ EACH, DEEP = "*", "**"
 """In a path: any one item or field, and as its last step, the value with all its parts."""
 
 _APPLYING = frozenset({*HIGHER_ORDER, *KEYED})
-_CALLS_MAX, _PATH_MAX = 3, 6  # A recursion would extend both for ever.
+_CALLS_MAX = 3  # Beyond these, a parameter has the arguments of all calls.
+_PATH_MAX = 6  # A loop that descends into a value would extend a path for ever.
+_FIELDS_MAX = 2  # So would a recursion, by each combination of the fields that it reads.
 
 
 class Part(NamedTuple):
@@ -167,7 +169,9 @@ class ValueOrigins:
         edges = [x for x in self._graph.callers(body) if counts_tests or not x.caller.is_test]
         for edge in part.calls[-1:] or edges:
             if at < len(edge.args):
-                yield Part(edge.caller, edge.args[at], part.path, part.calls[:-1])
+                argument = Part(edge.caller, edge.args[at], part.path, part.calls[:-1])
+                descends = self._is_recursive(edge) and not isinstance(argument.node, n.Name)
+                yield None if descends and len(_fields(part.path)) > _FIELDS_MAX else argument
             elif default := body.handler.params[at].default:
                 yield part.of(default)
         if part.calls:
@@ -296,7 +300,7 @@ class ValueOrigins:
         target = self._resolution.call(part.body, call)
         edges = [x for x in self._graph.edges_at(part.body, call) if x.kind in ("call", "delegate")]
         for edge in edges:
-            entered = (*part.calls, edge)[-_CALLS_MAX:]
+            entered = () if self._is_recursive(edge) else (*part.calls, edge)[-_CALLS_MAX:]
             yield from self.results(Part(edge.callee, edge.callee.root, part.path, entered))
         if isinstance(target, LocalCall):
             yield from self._returned(part)
@@ -306,6 +310,14 @@ class ValueOrigins:
             yield from self._builtin(part, target.builtin, call.args)
         elif not edges:
             yield None
+
+    def _is_recursive(self, edge: CallEdge) -> bool:
+        return self._components[id(edge.caller.root)] == self._components[id(edge.callee.root)]
+
+    @cached_property
+    def _components(self) -> dict[int, int]:
+        groups = enumerate(self._graph.components())
+        return {id(body.root): number for number, group in groups for body in group}
 
     def results(self, whole: Part) -> list[Part]:
         """Return the same part of what a handler's or a lambda's code gives, and of its returns."""
@@ -367,8 +379,12 @@ def _is_made_of_args(builtin: Builtin) -> bool:
 
 def _is_short(path: Path) -> bool:
     """Return whether a path is worth following. One that repeats its fields is a recursion's."""
-    fields = [step for step in path if step != EACH]
+    fields = _fields(path)
     return len(path) <= _PATH_MAX and len(fields) <= len(set(fields)) + 1
+
+
+def _fields(path: Path) -> list[str]:
+    return [step for step in path if step != EACH]
 
 
 def _bindings(pattern: n.Node, path: Path = ()) -> Iterator[tuple[n.Node, Path]]:

@@ -261,13 +261,16 @@ class _Operations:
         """Report the values that a handler would convert, if it declared its type parameters."""
         if not (callee.handler and callee.handler.type_params):
             return
+        passed_off = self.context.signatures.passed_off.get(id(callee.root))
+        returns_variable = callee.handler.returns and callee.handler.returns.variable
+        if returns_variable and not t.has_untyped_part(self._facts.expected.get(id(call), t.ANY)):
+            passed_off = None  # this caller converts the result
+        is_generic = self._body.handler is not None and bool(self._body.handler.type_params)
         for given in given_types(self.context, callee, call.args).values():
             if record := unconverted_record(self._declarations, given):
                 fix = f"write `{record} {{ … }}`, or declare it as in `let value: {record} = …`"
                 message = f"an argument of the generic '{callee.name}' is not converted to {record}"
                 yield Trap(LOST_TYPE, call, t.ANY, message, fix)
-            passed_off = self.context.signatures.passed_off.get(id(callee.root))
-            is_generic = self._body.handler is not None and bool(self._body.handler.type_params)
             if passed_off and (is_generic or not all(kind.dynamic for kind in given)):
                 yield _lost(passed_off, f"`{quoted(passed_off)}` is not converted to its type")
 

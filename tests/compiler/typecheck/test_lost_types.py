@@ -6,10 +6,15 @@ import pytest
 
 from somac.check import check
 from somac.cli import run_command
+from somac.frontend.ast_walk import walk
 from somac.frontend.base.limits import TYPE_SIZE, TYPED_DEPTH, UNION_MEMBERS
 from somac.frontend.diagnostics import Severity
 from somac.load import load, load_text
 from somac.manifest import Manifest
+from somac.resolve.code.callgraph import call_graph
+from somac.typecheck import infer
+from somac.typecheck.origins import Part
+from somac.typecheck.uses.hidden_types import HiddenTypes
 from tests.compiler.typecheck.typed_programs import running
 from tests.compiler.typecheck.untyped_results import untyped_results
 from tests.support.paths import ROOT
@@ -444,6 +449,17 @@ def test_an_operation_beyond_a_limit_of_inference_is_reported_until_its_type_is_
 def test_the_amount_of_code_hides_no_lost_type(helpers, body, reason):
     [warning] = reported(body, helpers)
     assert reason in warning.message
+
+
+def test_a_recursion_over_many_fields_is_followed_in_bounded_work():
+    descents = repeated("_walk(x.f#)", 8, " + ")
+    helper = f"on _walk(x: Any) {{ print(x.at + 1d)\n{descents} }}"
+    program = load_program(PROGRAM % (helper, "_walk({ f3: lines[0] })"))
+    hidden = HiddenTypes(infer(program))
+    (body,) = (body for body in call_graph(program).bodies if body.name == "_walk")
+    read = next(node for node in walk(body.root) if getattr(node, "name", "") == "at")
+    assert len(list(hidden.traced([Part(body, read)]))) < 5_000
+    assert "takes a time" in reported("_walk({ f3: lines[0] })", helper)[0].message
 
 
 KEEP = 'on keep(value: Any) { cache.set("a", value) }'

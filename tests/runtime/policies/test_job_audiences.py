@@ -147,7 +147,7 @@ def billed(app, request, monkeypatch):
             patch.setattr(
                 Policies,
                 "owned",
-                lambda _, job, __: replace(job, caller=fields_of(current_caller())),
+                lambda _, job, *__: replace(job, caller=fields_of(current_caller())),
             )
         app.as_user("ann").A.bill(1)
     return app
