@@ -11,13 +11,13 @@ from ..manifest import Manifest
 from ..resolve.access.policies import policies_of
 from ..typecheck.uses.lost_types import lost_types
 from .context import CheckContext
-from .contracts.enforced_rules import check_enforced_rules
 from .contracts.face_contracts import check_faces, check_interior
 from .contracts.identity_handlers import check_identity_handlers
 from .contracts.operator_role import check_operator_role
 from .contracts.policies import check_policies
 from .contracts.promise_checks import check_promises
 from .contracts.route_access import check_route_access
+from .contracts.rule_checks import check_rules
 from .contracts.settings import check_settings
 from .contracts.tenant_jobs import check_tenant_jobs
 from .contracts.tenants import check_tenant, without_tenant_handlers
@@ -163,7 +163,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_promoted_helpers,
     check_import_order,
     check_invariants,
-    check_enforced_rules,
+    check_rules,
     check_policies,
     check_tenant,
     check_tenant_jobs,

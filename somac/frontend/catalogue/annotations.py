@@ -252,8 +252,10 @@ workflow-steps#properties
     accepts("…")            WORKFLOW       confirms an edit for the runs that are under way
 
 rules#writing-rules
-    enforced                RULE           a transaction that violates the rule is rejected
+    enforced                RULE           requests may rely on the rejection of a violation
     proved                  RULE           `soma verify` fails unless it proves the rule
+    scan                    RULE           its check at commit may read any number of rows
+    unchecked               RULE           no commit checks it
 
 policies#declaring-a-policy
     read                    POLICY         applies to reads
@@ -271,7 +273,7 @@ schema-changes#renaming-with-was
 
 schema-changes#numbered-migrations
     hold                    MIGRATION      keeps a migration with a way back waiting
-    skip_rules              MIGRATION      converted rows may violate enforced rules
+    skip_rules              MIGRATION      converted rows may violate rules
     same("NEW", "OLD")      MIGRATION      confirms that an edit gives the same results
 
 cells#rare-slot-properties
