@@ -9,7 +9,7 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
 from ..resolve.access.policies import policies_of
-from ..typecheck.precision.lost_types import lost_types
+from ..typecheck.uses.lost_types import lost_types
 from .context import CheckContext
 from .contracts.face_contracts import check_faces, check_interior
 from .contracts.identity_handlers import check_identity_handlers
@@ -19,6 +19,7 @@ from .contracts.promise_checks import check_promises
 from .contracts.route_access import check_route_access
 from .contracts.rule_checks import check_rules
 from .contracts.settings import check_settings
+from .contracts.tenant_jobs import check_tenant_jobs
 from .contracts.tenants import check_tenant, without_tenant_handlers
 from .contracts.user_names import check_user_names
 from .contracts.verify_settings import check_verify_config
@@ -165,6 +166,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_rules,
     check_policies,
     check_tenant,
+    check_tenant_jobs,
     check_read_policies,
     check_settings,
 )

@@ -9,6 +9,7 @@ from ...frontend.catalogue.builtins import BUILTINS, ROW_STREAMS, has_trait
 from ...frontend.declarations.migrations import result_label
 from ...frontend.program import REQUEST
 from ...resolve.access.audiences import options_of
+from ...resolve.access.tenants import tenant_of
 from ...resolve.annotations.routes import ERROR_HANDLER
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
@@ -124,7 +125,8 @@ def _handler_call(
     found = signatures.result(callee)
     if callee.handler and callee.handler.type_params:
         result = generic_result(context, callee, args)
-        if callee.handler.returns and not found.members:
+        is_inferred = not callee.handler.returns and not result.dynamic
+        if is_inferred or (callee.handler.returns and not found.members):
             found = result
     if found.is_response:
         return found.present if context.body.is_test else found
@@ -182,6 +184,9 @@ def later(context: BodyContext, node: n.Later) -> Type:
         context.infer(option.value)
         if option.word in ("in", "at"):
             _check_due_time(context, option)
+        elif option.word == n.TENANT and (tenant := tenant_of(context.resolution.program)):
+            key = context.declarations.slot_key(tenant.slot)
+            context.expect(option.value, key, "option `tenant`")
     return t.UNIT
 
 
