@@ -97,6 +97,7 @@ class _Digester:
             rights.may_be_system,
             rights.is_scripted,
             rights.is_anonymous,
+            rights.is_confined,
         )
         kept = [slot.name for slot in rights.kept_slots(body)]
         return digest_of(

@@ -90,14 +90,20 @@ def caller_of(run: Execution, program: Program, body: Body) -> Caller | None:
 def job_caller(run: Execution, program: Program, body: Body) -> Caller | None:
     """Return any caller who may have enqueued a job, for the job or one of its callbacks."""
     rights = rights_of(program)
-    if not rights.is_restricted(body):
+    if not (rights.is_restricted(body) or rights.is_confined(body)):
         return None
     fields = {"user": run.unknown((v.UNIT, v.STRING)), "claims": run.unknown((v.MAP,))}
     fields["roles"] = argument(program, f"{run.name} roles", _ROLES)
     is_system = (
         run.fresh("Bool") if rights.may_be_system(body) or rights.is_scripted(body) else t.FALSE
     )
-    return Caller(_identity(run, fields), is_system, rights.kept_slots(body))
+    identity, kept = _identity(run, fields), rights.kept_slots(body)
+    if not rights.is_confined(body):
+        return Caller(identity, is_system, kept)
+    is_confined = run.fresh("Bool")
+    if not rights.is_restricted(body):  # no user enqueues it
+        is_system = t.not_(is_confined)
+    return Caller(identity, is_system, kept, is_confined, run.fresh("String"))
 
 
 def _identity(run: Execution, fields: dict[str, v.Value]) -> v.Value:

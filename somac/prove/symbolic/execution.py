@@ -103,11 +103,16 @@ class Write:
 
 @dataclass(frozen=True)
 class Caller:
-    """Whom row policies restrict, unless it `is_system`. A job has `kept` rights in some slots."""
+    """Whom row policies restrict, unless it `is_system`. A job has `kept` rights in some slots.
+
+    If it `is_confined`, a slot of the tenant admits exactly the rows of the one with that key.
+    """
 
     request: Value
     is_system: Term = FALSE
     kept: tuple[n.Slot, ...] = ()
+    is_confined: Term = FALSE
+    tenant: Term = t.EMPTY
 
 
 @dataclass(frozen=True)

@@ -8,10 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from functools import partial
+from functools import partial, reduce
 
 from ...frontend import nodes as n
+from ...frontend.declarations.foreign_keys import fields_of
 from ...frontend.declarations.policies import READ
+from ...frontend.declarations.tenant_slots import tenant_path
 from ...resolve.access.policies import RowPolicy, restricting
 from ...resolve.code.name_resolution import FoundSlot
 from ..memory_model import values as v
@@ -27,6 +29,14 @@ from .keys import visible_key
 from .memory import Memory
 
 _OF_STORING = (READ, "insert", "update")
+
+
+def _value_at(path: str, key: Value, row: Value) -> Value:
+    """Return what a `ForeignKey.path` selects of a row and its key."""
+    if (fields := fields_of(path)) is not None:
+        return reduce(v.field_of, fields, row)
+    position = path.partition("[")[2][:-1]
+    return v.item_of(key, t.number(int(position))) if position else key
 
 
 class PolicyMemory(Memory):
@@ -93,7 +103,13 @@ class PolicyMemory(Memory):
             is_kept = t.apply(t.Symbol("unknown", f"kept in {run.new_name()}"), "Bool", *run.bound)
         run.assumptions[assumptions.POLICIES] = None
         holds = t.and_(is_admitted, t.not_(failed), result.is_(v.BOOL), result.truth)
-        return t.or_(caller.is_system, is_kept, holds)
+        is_allowed = t.or_(caller.is_system, is_kept, holds)
+        if caller.is_confined is FALSE or (path := tenant_path(policy.slot)) is None:
+            return is_allowed
+        present = (row for row in rows if row is not NULL)
+        tenants = (self._code.ops.text(_value_at(path, shown, row)) for row in present)
+        is_within = t.and_(*(t.eq(tenant, caller.tenant) for tenant in tenants))
+        return t.ite(caller.is_confined, is_within, is_allowed)
 
     # --- Slots ------------------------------------------------------------------------------------
 
