@@ -704,7 +704,7 @@ def _assertion_text(node: n.Node) -> str:
     if isinstance(node, n.Binary):
         return f"{_assertion_text(node.left)} {node.op} {_assertion_text(node.right)}"
     if isinstance(node, n.Call) and not node.piped:
-        return f"{node.name}({', '.join(_assertion_text(a) for a in node.args)})"
+        return f"{node.spelling}({', '.join(_assertion_text(a) for a in node.args)})"
     if isinstance(node, n.Name):
         return node.name
     if isinstance(node, n.Bool):
