@@ -38,9 +38,10 @@ EXCEPTIONS = {
         analysis/type_inference._collection_type
         rules/builtin_calls._SPREAD_COUNTS rules/orders.AGGREGATES typecheck/narrowing._TYPE_TESTS
         typecheck/units.SELECTORS typecheck/units._KEEP_UNIT
-        uses/result_sources._COMBINING uses/result_sources._reduced_operand""",
+        uses/result_sources._COMBINING""",
     "each has its own expansion, plan, generated code or part of the runtime": """
         codegen/runtime_vendoring.PARTS data_flow/each_sources._FILTERS
+        data_flow/rule_aggregates._ROW_BY_ROW data_flow/rule_aggregates._TOTALS
         data_flow/rule_reads._SELECTIONS expansion/form_records.(BIND_FORM,ERROR_CODE)
         expansion/time_formats.TAKE_TIME_FORMAT linking/name_expansion._READS_TYPE
         lowering/cell_operations.context_call node/doubles.CONNECTIONS plan/stages._JOINS
@@ -50,8 +51,7 @@ EXCEPTIONS = {
         data/exposed_fields._SENT_ARGUMENT plan/scan_advice._TEXT_TESTS
         rules/literal_parsers._ENCODERS storage/id_uses._FROM_THE_END storage/id_uses._NEW_ITEMS
         storage/streamed_files._implicit_reads traps/calls._MISREAD traps/calls.check_calls
-        traps/misread_values._NEED_STRINGS types/time_units._TAKE_COUNTS
-        web/download_checks._ADD_HEADERS""",
+        traps/misread_values._NEED_STRINGS types/time_units._TAKE_COUNTS""",
 }
 """The constants and functions that may have a list, by the reason."""
 

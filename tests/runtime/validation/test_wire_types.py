@@ -299,6 +299,7 @@ cell A {
     }
     on failed(error: Map) -> Response<Outcome> [error_handler] {
         let issues = [{ error_code: error.status }]
+        require len(issues) == 1 else 500 "no issue"
         %s
     }
 }"""
