@@ -6,10 +6,8 @@ Equal fingerprints need no further work. The solver compares the policies that h
 from __future__ import annotations
 
 from collections.abc import Iterator
-from difflib import unified_diff
-from enum import Enum
 from functools import cached_property
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
 from ..frontend.program import Program
@@ -19,43 +17,15 @@ from ..resolve.access.policies import policies_of
 from ..resolve.code.effects import effects_of
 from ..typecheck import infer
 from ..workflows.sequential import without_generated_code
+from .changes import Change, Details, Kind, difference, once_per_cause
 from .earlier_version import likely_renames, with_earlier_names, with_recorded_policies
 from .recording import table_of
+from .route_comparison import changes_since_format_2, route_changes
 from .slots import OPERATIONS, condition_fingerprints, named_slots
-from .table import Entry, Table
-from .table_file import recorded_routes
+from .table import FORMAT, PART, Entry, Table
 
 if TYPE_CHECKING:
     from ..prove.access.widening import PolicyComparison, Verdict
-
-Details = tuple[tuple[str, str], ...]
-_INDIRECT = "its lines read the same, but a variable or a helper in them is computed differently"
-AFFECTED_MAX = 5
-"""The most lines that name what such a variable or helper affects."""
-
-
-class Kind(Enum):
-    """How a part of the program differs from its entry. The first three need a review."""
-
-    WIDER = "wider"
-    CHANGED = "changed"  # and may be wider
-    RENAMED = "renamed"
-    NARROWER = "narrower"
-    EQUAL = "equal"
-
-
-class Change(NamedTuple):
-    """A difference, as a sentence with labelled `details`. If it `is_proved`, by the solver."""
-
-    kind: Kind
-    sentence: str
-    location: Span | None = None
-    details: Details = ()
-    is_proved: bool = False
-
-    @property
-    def fails(self) -> bool:
-        return self.kind in (Kind.WIDER, Kind.CHANGED, Kind.RENAMED)
 
 
 def changes_since(
@@ -63,7 +33,8 @@ def changes_since(
 ) -> list[Change]:
     """Return the differences between a recorded table and the `current` one of a program."""
     changes = list(_Comparison(recorded, current, program, manifest).changes())
-    renames = likely_renames(program, recorded, current) if _undecided(changes) else {}
+    may_be_renamed = _undecided(changes) and recorded.format == FORMAT
+    renames = likely_renames(program, recorded, current) if may_be_renamed else {}
     if renames and (earlier := with_earlier_names(program, renames)):
         others = list(
             _Comparison(recorded, table_of(earlier, manifest), earlier, manifest).changes()
@@ -73,8 +44,8 @@ def changes_since(
             outcome = (
                 "" if any(x.fails for x in others) else "; apart from that, access is no wider"
             )
-            return [Change(Kind.RENAMED, f"renamed: {pairs}{outcome}"), *others]
-    return changes
+            return [Change(Kind.RENAMED, f"renamed: {pairs}{outcome}"), *once_per_cause(others)]
+    return once_per_cause(changes)
 
 
 def _undecided(changes: list[Change]) -> int:
@@ -89,15 +60,38 @@ class _Comparison:
         self._program, self._manifest = program, manifest
 
     def changes(self) -> Iterator[Change]:
+        gone = sorted(self._recorded.slots.keys() - self._current.slots.keys())
         for name, entry in self._current.slots.items():
             if name in self._recorded.slots:
                 yield from self._of_slot(name, self._recorded.slots[name], entry)
-            else:
-                details = _difference("", entry.text)
+            elif entry.news or gone:  # It may have taken the place of a stricter one.
+                details = difference("", entry.text)
                 yield Change(Kind.CHANGED, f"the slot `{name}` is new", entry.location, details)
-        for name in sorted(self._recorded.slots.keys() - self._current.slots.keys()):
+            else:
+                yield Change(Kind.NARROWER, f"the new slot `{name}` is private, but not recorded")
+        for name in gone:
             yield Change(Kind.NARROWER, f"the slot `{name}` is gone")
-        yield from self._of_routes()
+        if self._recorded.format == FORMAT:
+            yield from self._of_inputs()
+            yield from route_changes(self._recorded, self._current)
+        else:
+            yield from changes_since_format_2(self._recorded, self._current)
+
+    def _of_inputs(self) -> Iterator[Change]:
+        for name, new in self._current.inputs.items():
+            slot, _, path = name.partition(PART)
+            if (old := self._recorded.inputs.get(name)) is None:
+                continue  # Whatever has begun to read it is compared itself.
+            if old.text != new.text:
+                if path:
+                    sentence = f"`{slot}.{path}` has another default"
+                    rows = f"each row of `{slot}` that is stored without `{path}`"
+                else:
+                    sentence = f"the rows of `{slot}` have another lifetime"
+                    rows = f"those of `{slot}` that now last longer, or expire or are lost sooner"
+                edit = ("was", old.text or "no default"), ("now", new.text or "no default")
+                details = (*edit, ("rows", rows), ("read by", new.reader))
+                yield Change(Kind.CHANGED, sentence, new.location, details)
 
     # --- Slots ------------------------------------------------------------------------------------
 
@@ -118,20 +112,26 @@ class _Comparison:
 
         if not self._is_rebuilt(name):
             sentence = f"the policies of `{name}` have changed, and cannot be compared"
-            yield Change(
-                Kind.CHANGED, sentence, self._location(name, operations[0]), self._edits(name)
-            )
+            location, edits = self._location(name, operations[0]), self._edits(name)
+            yield Change(Kind.CHANGED, sentence, location, edits, cause=edits)
             return
         verdicts = {x: self._widening(name, x, is_reversed=False) for x in operations}
+        outcomes = {verdict.outcome for verdict in verdicts.values()}
+        if outcomes <= {Outcome.UNDECIDED, Outcome.NO_WIDER} and self._is_respelled(name):
+            yield Change(Kind.EQUAL, f"the policies of `{name}` admit the same", is_proved=True)
+            return
         for outcome in (Outcome.WIDER, Outcome.UNDECIDED):
             if affected := [x for x, verdict in verdicts.items() if verdict.outcome is outcome]:
                 what, is_wider = f"{', '.join(affected)} rows of `{name}`", outcome is Outcome.WIDER
                 sentence = f"wider access under the policies: more callers can now {what}"
                 if not is_wider:
                     sentence = f"the policies have changed, and more callers may be able to {what}"
-                details = (*self._edits(name), *verdicts[affected[0]].example)
+                edits = self._edits(name)
+                details = (*edits, *verdicts[affected[0]].example)
                 kind = Kind.WIDER if is_wider else Kind.CHANGED
-                yield Change(kind, sentence, self._location(name, affected[0]), details)
+                yield Change(
+                    kind, sentence, self._location(name, affected[0]), details, cause=edits
+                )
         if set(verdicts.values()) == {Verdict(Outcome.NO_WIDER)}:
             losses = (self._widening(name, x, is_reversed=True).outcome for x in operations)
             if all(outcome is Outcome.NO_WIDER for outcome in losses):
@@ -160,6 +160,15 @@ class _Comparison:
             return False
         is_same = condition_fingerprints(earlier, found[1]) == self._recorded.slots[name].required
         return is_same and not _has_type_error(earlier, found[1])
+
+    def _is_respelled(self, name: str) -> bool:
+        """Return whether the recorded policies of a slot have the same normal form."""
+        assert self._earlier is not None
+        old, new = (
+            condition_fingerprints(program, named_slots(program)[name][1], keeps_order=False)
+            for program in map(without_generated_code, (self._earlier, self._program))
+        )
+        return old == new
 
     @cached_property
     def _solver(self) -> PolicyComparison:
@@ -190,47 +199,9 @@ class _Comparison:
     def _edits(self, name: str) -> Details:
         """Return the changed lines of a slot's policies, or else of the helpers and the tenant."""
         tables = self._recorded, self._current
-        own = (f"{x.slots[name].tenant}\n{x.slots[name].text}" for x in tables)
+        own = (x.slots[name].text for x in tables)
         shared = ("\n".join([*x.helpers.values(), *_tenant_lines(x)]) for x in tables)
-        return _difference(*own) or _difference(*shared)
-
-    # --- Routes -----------------------------------------------------------------------------------
-
-    def _of_routes(self) -> Iterator[Change]:
-        recorded = recorded_routes(self._recorded)
-        gone = {
-            x.identity: name for name, x in recorded.items() if name not in self._current.routes
-        }
-        for name, entry in self._current.routes.items():
-            if name not in recorded and (earlier := gone.pop(entry.identity, None)):
-                yield Change(Kind.EQUAL, f"renamed: `{earlier}` is now `{name}`")
-                recorded[name] = recorded[earlier]
-            yield from _of_route(name, recorded.get(name), entry)
-        for name in gone.values():
-            yield Change(Kind.NARROWER, f"the route `{name}` is gone, with its guards")
-
-
-def _of_route(name: str, old: Entry | None, new: Entry) -> Iterator[Change]:
-    if old is None:
-        if new.allowed:
-            details = _difference("", new.text)
-            yield Change(Kind.CHANGED, f"`{name}` {new.news}", new.location, details)
-        elif new.is_recorded:
-            yield Change(Kind.NARROWER, f"the guards of `{name}` are not recorded")
-        return
-    added = [new.reasons[x] for x in new.allowed if x not in old.allowed]
-    has_lost = not {*old.required} <= {*new.required}
-    if added or has_lost:
-        what = "a guard or a condition" if has_lost else "what it does beyond the policies"
-        details = _difference(old.text, new.text)
-        if not details:  # A variable or a helper has changed.
-            affected = sorted({reason.text for reason in added})
-            if len(affected) > AFFECTED_MAX:
-                affected[AFFECTED_MAX - 1 :] = [f"{len(affected) - AFFECTED_MAX + 1} more"]
-            details = (*(("affects", text) for text in affected), ("note", _INDIRECT))
-        yield Change(Kind.CHANGED, f"`{name}` has changed {what}", new.location, details)
-    elif (old.required, old.allowed) != (new.required, new.allowed):
-        yield Change(Kind.NARROWER, f"`{name}` does less, or has further conditions")
+        return difference(*own) or difference(*shared)
 
 
 def _has_type_error(program: Program, slot: n.Slot) -> bool:
@@ -249,10 +220,3 @@ def _tenant_lines(table: Table) -> Iterator[str]:
 
 def _words(text: str) -> str:
     return "".join(text.split())
-
-
-def _difference(old: str, new: str) -> Details:
-    """Return the lines that only one of two texts has."""
-    before, after = ([x.strip() for x in text.splitlines() if x.strip()] for text in (old, new))
-    lines = list(unified_diff(before, after, n=0, lineterm=""))[2:]
-    return tuple(({"-": "was", "+": "now"}[x[0]], x[1:]) for x in lines if x[0] != "@")

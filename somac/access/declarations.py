@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from ..flow import values as v
 from ..flow.trace import Trace
-from ..flow.typed_values import signature
+from ..flow.typed_values import property_text, signature
 from ..flow.values import Value
 from ..flow.wording import one_line
 from ..frontend import nodes as n
@@ -46,7 +46,7 @@ def declaration_entries(program: Program, manifest: Manifest) -> Iterator[tuple[
 
 def _machine(program: Program, cell: n.Cell, machine: n.Machine) -> Entry:
     """Record whose policies the entities follow, where they begin, and what guards a state."""
-    listed = ", ".join(_property_text(part) for part in machine.properties)
+    listed = ", ".join(property_text(part) for part in machine.properties)
     lines = [f"a state machine [{listed}]"]
     states: Sequence[str] = ()
     if machine.name not in program.workflows_of(cell):  # The names of steps decide nothing.
@@ -66,11 +66,6 @@ def _machine(program: Program, cell: n.Cell, machine: n.Machine) -> Entry:
             lines.append(f"{edge.source} -> {target}{guard}")
     entry.text = "\n".join(lines)
     return entry
-
-
-def _property_text(part: n.Property) -> str:
-    names = [arg.value for arg in part.args if isinstance(arg, n.Str)]
-    return f"{part.name}({', '.join(names)})" if names else part.name
 
 
 def _way(program: Program, edge: n.Transition) -> Value:

@@ -19,12 +19,14 @@ from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..frontend.source import Source, Span
 from ..frontend.text_edits import Edit, apply_edits
 from ..load import load_text
+from ..resolve.annotations.claims import CLAIMS
 from ..verify.machines.state_graph import state_names
 from .slots import named_slots, written_cells
 from .table import Table
 from .table_file import recorded_routes
 
-_NAME_OUTSIDE_IMPORT = re.compile(rf"(?m)^use .*|{IDENTIFIER.pattern}")
+_NAME = re.compile(rf'(?m)^use .*|\brole\([^)]*\)|"\w+"|{IDENTIFIER.pattern}')
+"""A name, or else an import, a role or a word in quotes, which a rename leaves as it is."""
 _NOT_CODE = re.compile(r'"(?:\\.|[^"\\\n])*"|//.*')
 
 
@@ -93,19 +95,24 @@ def likely_renames(program: Program, recorded: Table, current: Table) -> dict[st
 
 def _names_in(table: Table) -> Counter[str]:
     """Count the words of a table's code, without those of strings, remarks and route headings."""
-    texts = [*table.slots, *table.helpers, *table.helpers.values()]
+    texts = [*table.slots, *table.helpers, *table.helpers.values(), *table.shared.values()]
+    texts += (f"{name} {found.text}" for name, found in table.inputs.items())
     texts += (f"{entry.tenant}\n{entry.text}" for entry in table.slots.values())
     texts += (entry.text.partition("\n")[2] for entry in recorded_routes(table).values())
     return Counter(IDENTIFIER.findall(_NOT_CODE.sub("", "\n".join(texts))))
 
 
 def _name_groups(program: Program) -> Iterator[set[str]]:
-    """Yield the sets of names that can stand in each other's place."""
+    """Yield the sets of names that can stand in each other's place.
+
+    Claims and settings are not among them, because their names are known outside the program.
+    """
     yield {slot.name for _, slot in named_slots(program).values()}
     yield {*program.variants}
-    yield {*program.settings}
     yield {cell.name for cell in program.all_cells}
-    yield from ({part.name for part in record.fields} for record in program.records.values())
+    for name, record in program.records.items():
+        if name != CLAIMS and not program.is_generated(name):
+            yield {part.name for part in record.fields} - program.settings.keys()
     for cell in program.live:
         yield from ({*state_names(machine)} for machine in sections(cell, n.Machine))
         for handler in handlers_of(cell).values():
@@ -114,7 +121,13 @@ def _name_groups(program: Program) -> Iterator[set[str]]:
 
 
 def with_earlier_names(program: Program, renames: Mapping[str, str]) -> Program | None:
+    # Only fields and states are named in strings. Any other such word may be a role.
+    quoted = {part.name for record in program.records.values() for part in record.fields}
+    for cell in program.live:
+        quoted.update(*(state_names(machine) for machine in sections(cell, n.Machine)))
+    words = {**renames, **{f'"{new}"': f'"{renames[new]}"' for new in quoted & renames.keys()}}
+
     def renamed(text: str) -> str:
-        return _NAME_OUTSIDE_IMPORT.sub(lambda word: renames.get(word[0], word[0]), text)
+        return _NAME.sub(lambda word: words.get(word[0], word[0]), text)
 
     return _reloaded(program, {source: renamed(source.text) for source in program.sources})

@@ -5,22 +5,13 @@ Each function yields values whose fingerprints the route must keep, and adds the
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from ..flow import values as v
 from ..flow.trace import Condition, Kind, Path, Step, Trace, all_hold
 from ..flow.values import CALLER, Decision, Value
 from ..flow.wording import shortened
 from .route_lines import RouteLines
-
-
-def requirements(trace: Trace, copied: Collection[str], lines: RouteLines) -> Iterator[Value]:
-    """Yield the requirements about the caller, and those about the slots that are `copied`."""
-    for step in trace.steps:
-        is_about_source = any(x.row and x.row.name in copied for x in step.value.uses)
-        if step.kind is Kind.REQUIREMENT and (CALLER in step.value.uses or is_about_source):
-            lines.add_step(step)
-            yield step.value
 
 
 def streams(trace: Trace, lines: RouteLines) -> Iterator[Value]:
@@ -43,14 +34,16 @@ def guarded_steps(
     for step in steps:
         if (tests := _tests_before(step, result)) is None:
             continue
-        guard = all_hold(tests).digest
+        parts = (x for x in v.parts_of("&&", all_hold(tests)) if CALLER in x.uses)
+        guard = v.junction("&&", parts).digest
         kinds.setdefault(f"{step.operations} {slot_names.get(id(step.slot))}", []).append(guard)
         if tests and not (step.kind is Kind.READ and guard in shown):  # One read stands for all.
             shown.add(guard)
             lines.add_step(step)
     for kind, guards in kinds.items():
         if {*guards} != {v.TRUE.digest}:
-            yield v.apply(f"{kind} {sorted(guards)}")
+            # Beside an unguarded step, the number of the others shows that none has joined it.
+            yield v.apply(f"{kind} {sorted(guards if v.TRUE.digest in guards else {*guards})}")
 
 
 def _tests_before(step: Step, result: Value) -> Path | None:

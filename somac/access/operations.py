@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from functools import partial, reduce
 
 from ..flow import values as v
 from ..flow.evaluator import Evaluator
-from ..flow.trace import Kind, Sink, Step, Trace, all_hold
-from ..flow.typed_values import row_of
+from ..flow.trace import Condition, Kind, Step, Trace, all_hold
+from ..flow.typed_values import default_value, row_of
 from ..flow.values import UNIT, Origin, Row, Value
-from ..flow.wording import conjuncts
+from ..flow.wording import conjuncts, one_line
 from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtins import Builtin, Effect, Items, items_of
 from ..frontend.declarations.foreign_keys import KEY
 from ..frontend.declarations.settings import setting_read
@@ -23,9 +25,14 @@ from ..resolve.access.rights import rights_of
 from ..resolve.access.unchecked_code import policy_operations, unchecked_operations
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation, effects_of
-from ..resolve.code.jobs import is_unique, job_calls
+from ..resolve.code.jobs import is_unique, job_calls, tenant_of_job
 from ..resolve.web.event_offers import restricting_offers
+from .normal_form import NormalEvaluator
 
+STATE = "state"
+"""The field that stands for the state of a row's entity."""
+NEW_KEY = "next_id"
+"""The operator of a key that no row has yet."""
 _DRAWS = Effect.RANDOM | Effect.NEXT_ID | Effect.NETWORK
 """The effects of the builtins that have a new result for each call."""
 _LEAVES = Effect.CHANGES | Effect.NETWORK | Effect.PRINT
@@ -34,7 +41,12 @@ _LEAVES = Effect.CHANGES | Effect.NETWORK | Effect.PRINT
 
 def evaluator_of(program: Program, trace: Trace, keeps_order: bool = False) -> Evaluator:
     """Return an evaluator that records what matters for access in `trace`."""
-    return Evaluator(program, trace, partial(Operations, program, trace), keeps_order)
+    return NormalEvaluator(program, trace, partial(Operations, program, trace), keeps_order)
+
+
+def is_read(value: Value) -> bool:
+    """Return whether a value is the result of an operation on a slot, its first operand."""
+    return value.operator.startswith(("True after ", "False after "))
 
 
 class Operations:
@@ -47,6 +59,8 @@ class Operations:
         self._effects = effects_of(program)
         self._resolution = self._effects.resolution
         self._names = slot_names(program)
+        self._keeps_order = isinstance(code, NormalEvaluator) and code.keeps_order
+        self._supersets: dict[str, Value] = {}  # of filtered and sorted Lists, by their digests
 
     def _note(self, kind: Kind, node: n.Node, value: Value, bypasses: bool = False) -> None:
         self._trace.add(Step(kind, self._code.text(node), node, value, bypasses=bypasses))
@@ -77,38 +91,33 @@ class Operations:
         trace, slots = self._trace, slots_at(self._program, use)
         table = self._names.get(id(use.slot[1]), use.slot[1].name) if use.slot else "the states"
         is_write = bool(use.effects & Effect.WRITE_DATA)
-        action = v.outcome(f"{use.name} {table}", *args)
+        is_lookup = use.name == "has" and not self._keeps_order and not _may_hold_unit(slots)
+        action = v.outcome(f"{'get' if is_lookup else use.name} {table}", *args)
         version = trace.versions.get(table, UNIT)
         result = v.outcome(f"{trace.as_system} after {version.digest}", action, trace.scope)
+        row = _written_row(use, slots[0], table, args, result) if is_write and slots else None
         kind, operations = Kind.WRITE if is_write else Kind.READ, policy_operations(use)
         step = Step(kind, self._code.text(use.node), use.node, action, operations=operations)
         is_unchecked = trace.as_system and any(
             restricting(self._program, x, is_write) for x in slots
         )
-        trace.add(step._replace(bypasses=is_unchecked, slot=next(iter(slots), None)))
-        if is_write:
-            trace.versions[table] = v.outcome("write", version, action, all_hold(trace.path))
+        trace.add(step._replace(bypasses=is_unchecked, slot=next(iter(slots), None), row=row))
+        if is_write:  # A stored value that matters has a fingerprint of its own.
+            target = v.apply(use.name, row.key) if row else action
+            trace.versions[table] = v.outcome("write", version, target, all_hold(trace.path))
         if not slots:
             return result
-        is_hidden = trace.as_system and bool(restricting(self._program, slots[0]))
-        if use.slot and use.name in ("set", "append") and args:
-            key = args[0] if args[1:] else result
-            stored = Row(slots[0], table, key, args[-1])
-            trace.sinks.append(
-                Sink(
-                    args[-1],
-                    table,
-                    (stored,),
-                    use.node,
-                    trace.path,
-                    trace.as_system,
-                    is_stored=True,
-                )
-            )
+        if row and use.slot and use.name in ("set", "append"):
+            trace.add_sink(row.value, table, (row,), use.node, is_stored=True)
             return UNIT
+        is_hidden = trace.as_system and bool(restricting(self._program, slots[0]))
         rows = self._rows(use, result, args[0] if args else None, slots[0], is_hidden)
+        if is_lookup:  # `slot.has(key)` is `slot[key] != ()`.
+            rows = v.from_origin(result, *rows.operands[0].shows)
         is_guard = use.name in ("get", "has") and id(slots[0]) in trace.guarding_slots
-        return v.from_caller(rows) if is_guard and not trace.as_system else rows
+        if is_guard and not trace.as_system:
+            rows = v.from_caller(rows)
+        return v.negation(v.equality(rows, UNIT)) if is_lookup else rows
 
     def _rows(
         self, use: Operation, result: Value, key: Value | None, slot: n.Slot, is_hidden: bool
@@ -119,13 +128,15 @@ class Operations:
             return row_of(self._program, slot, name, key, result, is_hidden).value
         any_key = v.apply("key", result)
         row = row_of(self._program, slot, name, key or any_key, v.apply("row", result), is_hidden)
+        if self._trace.is_in_tenant and not self._trace.as_system:
+            self._trace.confined.add(row)
         if use.name in ("values", "list"):
             return v.with_item(result, row.value)
         of_key = v.from_origin(any_key, Origin(row, KEY))
         if use.name == "keys":
             return v.with_item(result, of_key)
         return (
-            v.outcome("exists", of_key) if use.slot else v.from_origin(result, Origin(row, "state"))
+            v.outcome("exists", of_key) if use.slot else v.from_origin(result, Origin(row, STATE))
         )
 
     # --- Builtins ---------------------------------------------------------------------------------
@@ -135,7 +146,8 @@ class Operations:
         body = self._code.body
         builtin = self._resolution.builtin(body, node)
         if setting := setting_read(node):
-            return v.apply(f"setting {setting} {self._program.settings[setting].field.default!r}")
+            default = default_value(self._program, self._program.settings[setting].field)
+            return v.apply(f"setting {setting}", v.exact(default))
         has_lambda = any(isinstance(arg, n.Lambda) for arg in node.args[1:])
         if builtin and has_lambda and not (builtin.effects or isinstance(node, n.RecordBuilder)):
             return self._with_lambdas(builtin, node)
@@ -145,7 +157,8 @@ class Operations:
         if (use := self._effects.at(body, node)) and builtin:
             return self._with_effects(builtin, use, args)
         # Committed fingerprints contain the name as it is written.
-        result = _pure(node.spelling, builtin, [v.exact(x) if x.literal else x for x in args], [])
+        args = [v.exact(x) if x.literal else x for x in args]
+        result = self._applied(node.spelling, builtin, args, [])
         if node.name == "sse":
             self._note(Kind.STREAM, node, result)
         elif self._trace.as_system and self._program.is_generated(node.name.rpartition(".")[2]):
@@ -157,8 +170,11 @@ class Operations:
         code, trace = self._code, self._trace
         args = [UNIT if isinstance(x, n.Lambda) else code.value(x) for x in node.args]
         results = []
-        with trace.inside(v.apply(node.name, *args)):
-            item = v.item_of(args[0], trace.scope)
+        # An item is the same in each filtered or sorted List of one source.
+        source = self._supersets.get(args[0].digest, args[0])
+        with trace.inside(v.apply("items", source)):
+            trace.path += (Condition(v.outcome(node.name, *args), heading=""),)
+            item = v.item_of(replace(source, item=args[0].item, shows=args[0].shows), trace.scope)
             for function in (arg for arg in node.args if isinstance(arg, n.Lambda)):
                 first_step = len(trace.steps)
                 is_item = len(function.params) == 1 and node.name != "reduce"
@@ -166,15 +182,32 @@ class Operations:
                 results.append(result)
                 if _is_unchecked_scan(args[0]) and not result.shows and node.name != "map":
                     trace.steps[first_step:first_step] = (
-                        Step(Kind.FILTER, code.text(test), test, UNIT, trace.path)
+                        Step(
+                            Kind.FILTER, code.text(test), test, UNIT, trace.path, calls=trace.calls
+                        )
                         for test in conjuncts(function.written)
                     )
                 trace.words.setdefault(result.digest, code.text(function.written))
         if node.name == "map":
             return v.with_item(v.apply("map", args[0], results[0]), results[0])
-        if v.CALLER in (test := results[0]).uses:
+        trace.filters += results
+        for test in (x for x in v.parts_of("&&", results[0]) if v.CALLER in x.uses):
             args[0] = v.decided(v.guarded(args[0], test), test, v.digest_of(node.name, test.digest))
-        return _pure(node.name, builtin, args, results)
+        if node.name == args[0].operator == "filter":
+            *unfiltered, earlier = args[0].operands  # Two filters in a row are one.
+            joined = v.apply("filter", *unfiltered, v.junction("&&", (earlier, results[0])))
+            result = v.like(replace(joined, uses=joined.uses | args[0].uses), args[0])
+            self._supersets[result.digest] = source
+            return result
+        return self._applied(node.name, builtin, args, results)
+
+    def _applied(
+        self, name: str, builtin: Builtin | None, args: list[Value], results: list[Value]
+    ) -> Value:
+        result = _pure(name, builtin, args, results)
+        if builtin and args and items_of(builtin.name, len(args)) is Items.SOME:
+            self._supersets[result.digest] = self._supersets.get(args[0].digest, args[0])
+        return result
 
     def _with_effects(self, builtin: Builtin, use: Operation, args: list[Value]) -> Value:
         trace, node = self._trace, use.node
@@ -192,7 +225,9 @@ class Operations:
         if use.effects & Effect.DELEGATE:
             with trace.inside(v.apply(use.name, *args[:2])):
                 return v.apply(use.name, *(self._code.call(x.callee, args[2:]) for x in edges))
-        draw = [trace.drawn(use.name)] if use.effects & _DRAWS else []
+        # Under the policies, one new id is as good as another, so a further one changes nothing.
+        is_counted = use.effects & _DRAWS and (trace.as_system or not use.effects & Effect.NEXT_ID)
+        draw = [trace.drawn(use.name)] if is_counted else []
         name = use.node.spelling if isinstance(use.node, n.Call) and use.node.synonym else use.name
         result = _pure(name, builtin, [*args, *draw], [])
         if use.effects & Effect.RANDOM and "one-way" not in builtin.traits:
@@ -205,6 +240,8 @@ class Operations:
             self._note(Kind.WRITE, node, result, bypasses=True)
         elif use.effects & Effect.TRANSACTIONAL and args:
             self._note(Kind.OUTPUT, node, result)
+        elif use.effects & Effect.PRINT and not any(map(_is_confidential, result.uses)):
+            pass
         elif use.effects & _LEAVES and args:
             self._note(Kind.OUTPUT, node, trace.irrevocable(result))
         elif use.effects & (Effect.READ_JOBS | Effect.READ_STREAM):
@@ -229,11 +266,7 @@ class Operations:
         """Return the result of recursion or of a computed lambda, from the source of its code."""
         program, trace = self._program, self._trace
         reached = self._effects.graph.reachable(bodies, rights_of(program).successors)
-        trees = (
-            repr((body.params, body.root, body.handler and body.handler.annotations))
-            for body in reached
-        )
-        result = v.apply(v.digest_of(*trees), *args)
+        result = v.apply(v.digest_of(*map(_source_of, reached)), *args)
         unchecked = list(unchecked_operations(program, bodies, trace.as_system))
         for slot in {id(slot): slot for slot, _, _ in unchecked}.values():
             name = self._names.get(id(slot), slot.name)
@@ -264,7 +297,10 @@ class Operations:
         if job is None or job.callee is None or job.cancels:
             return
         first, first_error = len(trace.requirements), len(trace.errors)
-        with trace.in_job(UNIT, f"later {node.name}"):
+        was_in_tenant, tenant = trace.is_in_tenant, tenant_of_job(node)
+        trace.is_in_tenant |= tenant is not None
+        heading = f"later {node.name}" + (f" [tenant {code.text(tenant)}]" if tenant else "")
+        with trace.in_job(code.value(tenant) if tenant else UNIT, heading):
             result = code.call(job.callee, args, node.args)
         ending = v.outcome("ending", result, *trace.requirements[first:])
         for callback, given, test in (
@@ -274,6 +310,7 @@ class Operations:
             if callback:
                 with trace.in_job(test, f"later {callback.name}"):
                     code.call(callback, [*args, given], node.args)
+        trace.is_in_tenant = was_in_tenant
         # Whoever is in its audience can look a job up by its key, and can follow its progress.
         if is_unique(node) or any(audience.kind != "caller" for audience in node.audience):
             self._send(node, v.apply("job", *args, result, *trace.errors[first_error:]), "a job")
@@ -286,7 +323,7 @@ class Operations:
         keys = [v.apply(row.name, row.key) for row in rows]
         self._note(Kind.OUTPUT, node, v.apply("send", payload, *kinds, *keys))
         if audiences and all(audience.kind != "caller" for audience in audiences):
-            trace.sinks.append(Sink(payload, name, tuple(rows), node, trace.path, trace.as_system))
+            trace.add_sink(payload, name, tuple(rows), node)
         if audiences and policies_of(self._program):
             names = [audience.kind for audience in audiences]
             text = f"show {name} to [{', '.join(audience.span.text for audience in audiences)}]"
@@ -320,6 +357,36 @@ class Operations:
             return Row(slot, name, v.apply("key", value), value)
         key = self._code.value(keyed[1])
         return row_of(self._program, slot, name, key, v.apply(name, key), is_unchecked=False)
+
+
+def _may_hold_unit(slots: list[n.Slot]) -> bool:
+    declared = slots[0].type.args[-1] if slots and slots[0].type.args else None
+    return declared is None or declared.optional or declared.name == "Any"
+
+
+def _written_row(use: Operation, slot: n.Slot, name: str, args: list[Value], result: Value) -> Row:
+    """Return the row that a write leaves. That of an entity has only its state."""
+    if use.effects & Effect.TRANSITION:
+        return Row(slot, name, args[0], v.record({STATE: args[1]}))
+    if use.name in ("set", "append") and args:
+        return Row(slot, name, args[0] if args[1:] else v.apply(NEW_KEY), args[-1])
+    return Row(slot, name, args[0] if args else result, UNIT)
+
+
+def _is_confidential(origin: Origin) -> bool:
+    return origin.row is not None or isinstance(origin, v.Draw)
+
+
+def _source_of(body: Body) -> str:
+    """Return the code of a body without its layout, and with the values of its constants."""
+    code = "".join(one_line(body.root, {}).replace(",", " ").split())
+    names = [node.name for node in walk(body.root) if isinstance(node, n.Name)]
+    literals = [
+        node.milliseconds if isinstance(node, n.Duration) else node.value
+        for node in walk(body.root)
+        if isinstance(node, n.Literal)
+    ]
+    return repr((body.params, code, names, literals, body.handler and body.handler.annotations))
 
 
 def _is_unchecked_scan(rows: Value) -> bool:

@@ -1,20 +1,26 @@
 """Makes the entries of routes: their guards, what they do under a bypass, and what they copy.
 
-A route that stays within the policies has only its guards and copies, and most have no entry.
+A route that stays within the policies has only its guards, its copies and its writes to the inputs
+of policies and guards.
 """
 
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator
+from itertools import product
+from typing import NamedTuple
 
 from ..flow import values as v
-from ..flow.trace import Kind, Path, Step, Trace, all_hold
+from ..flow.trace import HelperCall, Kind, Path, Step, Trace, all_hold
 from ..flow.typed_values import any_request, argument_of, constraints_of, narrowed
 from ..flow.values import Origin, Value
 from ..frontend import nodes as n
+from ..frontend.declarations.foreign_keys import KEY
 from ..frontend.declarations.identity_handlers import identity_kind
 from ..frontend.declarations.policies import READ
+from ..frontend.declarations.tenant_slots import tenant_path
 from ..frontend.program import Program
 from ..resolve.access.entry_names import slot_names
 from ..resolve.access.policies import restricting
@@ -24,11 +30,15 @@ from ..resolve.annotations.routes import START_HOOKS
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import effects_of
 from .copies import Copy, CopyFinder
-from .guards import decisions, guarded_fields, guarded_steps, requirements, streams
+from .guards import decisions, guarded_fields, guarded_steps, streams
+from .inputs import Inputs, fields_read, path_remark
+from .normal_form import clauses
 from .operations import evaluator_of
-from .route_lines import RouteLines
-from .slots import tests_caller
-from .table import Entry, fingerprint
+from .route_lines import RouteLines, indented
+from .slots import USER, tests_caller
+from .table import PART, Entry, Reason, Use, clause_fingerprint, fingerprint
+from .twins import NEEDS_USER, UseFinder
+from .writes import DEFAULT, Operation, Write, is_new, writes_in
 
 _USER = "a user"
 _OF_EVENTS = (Kind.AUDIENCE, Kind.PUBLIC, Kind.CHANNELS)
@@ -54,55 +64,92 @@ def _identifies(program: Program, body: Body) -> bool:
     return body.handler is not None and bool(identity_kind(program, body.handler))
 
 
-class RouteRecorder:
-    """Makes the entry of one entry point."""
+class RouteTrace:
+    """What one entry point does, before it is known which stored data decides access."""
 
-    def __init__(self, program: Program, body: Body, copies: CopyFinder) -> None:
-        self._program, self._body = program, body
-        self._identifies = _identifies(program, body)
-        self._trace, self._result = self._evaluated(Trace(as_system=self._identifies))
-        if guarding := _guarding_slots(program, self._trace):
-            trace = Trace(as_system=self._identifies, guarding_slots=guarding)
-            self._trace, self._result = self._evaluated(trace)
-        self._copies = list(copies.copies_in(self._trace))
-        self._lines = RouteLines()
-        self._entry = Entry("", location=(body.handler or body.root).span)
-        self._bypasses = _is_for_clients(body) and any(x.bypasses for x in self._trace.steps)
-        self._bypasses |= self._identifies
+    def __init__(self, program: Program, body: Body) -> None:
+        self.program, self.body = program, body
+        self.identifies = _identifies(program, body)
+        self.is_for_clients = _is_for_clients(body)
+        self.labels = _argument_labels(program, body.handler) if body.handler else {}
+        self.trace, self.result = self._evaluated(Trace(as_system=self.identifies))
+        if guarding := _guarding_slots(program, self.trace):
+            trace = Trace(as_system=self.identifies, guarding_slots=guarding)
+            self.trace, self.result = self._evaluated(trace)
+        self.bypasses = self.is_for_clients and any(x.bypasses for x in self.trace.steps)
+        self.bypasses |= self.identifies
+        self.writes = writes_in(program, self.trace)
+        self.guards = dict(_declared_guards(program, body.handler)) if body.handler else {}
 
     def _evaluated(self, trace: Trace) -> tuple[Trace, Value]:
-        return trace, evaluator_of(self._program, trace).call(self._body, list(self._arguments()))
+        args = []
+        for param in self.body.handler.params if self.body.handler else ():
+            label = self.labels.get(param.name)
+            args.append(argument_of(self.program, param, label) if label else any_request())
+        return trace, evaluator_of(self.program, trace).call(self.body, args)
 
-    def _arguments(self) -> Iterator[Value]:
-        if handler := self._body.handler:
-            requests = self._program.requests(handler)
-            for param in handler.params:
-                yield any_request() if param.name in requests else argument_of(self._program, param)
+    def tests(self) -> list[Value]:
+        """Return the tests that decide access: those of the caller, and those under a bypass."""
+        trace = self.trace
+        if self.identifies:
+            return [*trace.tests, *trace.requirements, self.result]
+        tests = [x for test in (*trace.tests, *trace.filters) for x in v.parts_of("&&", test)]
+        tests += (v.junction("&&", x) for failure in trace.requirements for x in clauses(failure))
+        return [x for x in tests if v.CALLER in x.uses or (self.bypasses and x.is_unchecked)]
+
+    def uses(self, finder: UseFinder) -> list[Use]:
+        if self.identifies or not self.is_for_clients:
+            return []
+        return list(finder.uses_in(self.trace, self.result, self.writes, self.guards.values()))
+
+
+class ProgramFacts(NamedTuple):
+    """What the entry of a route needs to know about all routes.
+
+    Only guarded routes update the `guarded_fields`. An identity handler makes the `path_tests`.
+    """
+
+    inputs: Inputs
+    copies: CopyFinder
+    guarded_fields: set[str]
+    path_tests: list[tuple[str, str]]
+
+
+class RouteRecorder:
+    """Makes the entry of one entry point, and its `lines`."""
+
+    def __init__(self, route: RouteTrace, facts: ProgramFacts) -> None:
+        self._route, self._facts = route, facts
+        self._program, self._body = route.program, route.body
+        self._trace, self._result = route.trace, route.result
+        self._identifies, self._bypasses = route.identifies, route.bypasses
+        self._copies = list(facts.copies.copies_in(self._trace))
+        self._entry = Entry("", location=(self._body.handler or self._body.root).span)
+        self.lines = RouteLines()
 
     def entry(self) -> Entry:
-        entry, handler = self._entry, self._body.handler
-        if _is_for_clients(self._body):
+        entry, handler, guards = self._entry, self._body.handler, self._route.guards
+        paths = [f"{route.method} {route.path}" for route in handler.routes] if handler else []
+        self._add_paths(paths)
+        if self._route.is_for_clients:
             if self._bypasses:
                 self._add_bypass()
             else:
-                copied = {copy.source for copy in self._copies}
-                self._require(requirements(self._trace, copied, self._lines))
+                self._add_requirements()
                 self._add_guarded_steps(self._trace.steps)
-            self._require(guarded_fields(self._trace, self._result, self._lines))
-            self._require(decisions(self._trace, self._result, self._lines))
-            self._require(streams(self._trace, self._lines))
+            self._require(guarded_fields(self._trace, self._result, self.lines))
+            self._require(decisions(self._trace, self._result, self.lines))
+            self._require(streams(self._trace, self.lines))
+        self._add_input_writes()
         self._add_copies()
         self._add_audiences()
         self._add_channels()
         entry.news = self._news()
-        guards = list(_declared_guards(self._program, handler)) if handler else []
-        has_own_guard = bool(guards) and not (guards == [_USER] and self._needs_user_anyway())
-        entry.is_recorded = has_own_guard or bool(entry.required or entry.allowed)
-        entry.required += (fingerprint(v.apply(guard)) for guard in guards)
-        paths = [f"{route.method} {route.path}" for route in handler.routes] if handler else []
-        unnamed = [re.sub(r"{.*?}", "{}", path) for path in paths]
-        entry.identity = fingerprint(v.apply(repr(unnamed or self._body.name)))
-        entry.text = "\n".join([self._heading(paths, guards), *self._lines])
+        has_guard = bool(guards) and not ([*guards] == [_USER] and self._needs_user_anyway())
+        entry.is_recorded = has_guard or bool(entry.required or entry.allowed or entry.named)
+        entry.required += guards.values()
+        entry.identity = fingerprint(v.apply(repr([*map(_unnamed, paths)] or self._body.name)))
+        entry.text = "\n".join([self._heading(paths, [*guards]), *indented(self.lines.own)])
         entry.required, entry.allowed = sorted({*entry.required}), sorted({*entry.allowed})
         return entry
 
@@ -112,10 +159,14 @@ class RouteRecorder:
         if self._copies:
             return "now copies protected values"
         is_public = any(step.kind is Kind.PUBLIC for step in self._trace.steps)
-        return "now has a public event or job" if is_public else "now uses a channel"
+        if is_public:
+            return "now has a public event or job"
+        has_channel = any(step.kind in (Kind.CHANNELS, Kind.STREAM) for step in self._trace.steps)
+        is_by_path = bool(self._facts.path_tests) and not has_channel
+        return "has a path that authentication tests" if is_by_path else "now uses a channel"
 
     def _heading(self, paths: list[str], guards: list[str]) -> str:
-        if self._identifies or not _is_for_clients(self._body):
+        if self._identifies or not self._route.is_for_clients:
             return "called by the node"
         return f"{', '.join(paths) or 'a handler'}, for {' with '.join(guards) or 'anybody'}"
 
@@ -143,32 +194,135 @@ class RouteRecorder:
         self._entry.required += map(fingerprint, values)
 
     def _add_guarded_steps(self, steps: Iterable[Step]) -> None:
-        self._require(guarded_steps(steps, self._result, slot_names(self._program), self._lines))
+        self._require(guarded_steps(steps, self._result, slot_names(self._program), self.lines))
+
+    def _add_paths(self, paths: list[str]) -> None:
+        """Record what the tests of an identity handler make of the route's paths."""
+        for path, test in product(paths, self._facts.path_tests):
+            if remark := path_remark(_unnamed(path).partition(" ")[2], *test):
+                line = f"authentication tests its path, which {remark}"
+                self.lines.add((), line)
+                self._allow(v.apply(remark), line, self._body.handler or self._body.root)
+                self._require([v.apply(remark)])  # The test may be one that rejects.
+
+    # --- Within the policies ----------------------------------------------------------------------
+
+    def _add_requirements(self) -> None:
+        """Record the requirements that decide access, and the constraints on stored inputs."""
+        steps = [step for step in self._trace.steps if step.kind is Kind.REQUIREMENT]
+        has_guard = any(v.CALLER in step.value.uses for step in steps)
+        stored: set[Origin] = set()  # what the route writes to inputs
+        for write, path, _ in self._input_writes():
+            stored |= write.fields[path].uses if path else set()
+        for step in steps:
+            outer = {test.digest for test in v.parts_of("&&", all_hold(step.path))}
+            for clause in clauses(step.value):
+                own = [test for test in clause if test.digest not in outer]
+                is_guard = any(v.CALLER in test.uses for test in clause)
+                if is_guard or self._supports_access(own, stored, has_guard):
+                    self.lines.add_step(step)
+                    self._entry.required.append(clause_fingerprint(clause))
+                else:
+                    self._entry.unrecorded.add(clause_fingerprint(clause))
+        for path, constraint in self._constraints():
+            if Origin(None, path) in stored:
+                self._require([constraint])
+            else:
+                self._entry.unrecorded.add(fingerprint(constraint))
+
+    def _supports_access(self, tests: list[Value], stored: set[Origin], has_guard: bool) -> bool:
+        """Return whether some tests, which are not of the caller, protect what decides access."""
+        inputs = self._facts.inputs
+        grants = any(name in inputs.about_callers for _, _, name in self._input_writes())
+        sources = {copy.source for copy in self._copies}
+        for row, path in fields_read(tests):
+            name = f"{row.name}{PART}{path}"
+            if name in inputs.by_name or name in self._facts.guarded_fields:
+                return True
+            if grants or (row.name in sources and path != tenant_path(row.slot)):
+                return True
+            # A guard about one tenant relies on the test that a row is in it.
+            if has_guard and path == tenant_path(row.slot) != KEY:
+                return True
+        return any(origin.row is None and origin in stored for x in tests for origin in x.uses)
+
+    def _constraints(self) -> Iterator[tuple[str, Value]]:
+        for param in self._body.handler.params if self._body.handler else ():
+            if label := self._route.labels.get(param.name):
+                yield from constraints_of(self._program, param, label)
+
+    def _input_writes(self) -> Iterator[tuple[Write, str, str]]:
+        """Yield each write with the path and the name of each input that it changes."""
+        for write in self._route.writes:
+            names = {path: f"{write.row.name}{PART}{path}" for path in write.fields}
+            if write.operation is not Operation.UPDATE:
+                names[""] = write.row.name
+            inputs = self._facts.inputs.by_name
+            yield from ((write, path, name) for path, name in names.items() if name in inputs)
+
+    def _add_input_writes(self) -> None:
+        entry = self._entry
+        for write, path, name in self._input_writes():
+            digest = fingerprint(write.change(path) if path else write.target)
+            entry.named[name] = sorted({*entry.named.get(name, ()), digest})
+            line = self.lines.add_step(write.step)
+            if self._may_grant(write, path, name):
+                entry.reasons.setdefault(digest, Reason(line, write.step.node.span))
+
+    def _may_grant(self, write: Write, path: str, name: str) -> bool:
+        """Return whether it needs a review that a route begins to make a write to an input."""
+        inputs = self._facts.inputs
+        if write.operation is Operation.DELETE:
+            return name in inputs.about_callers  # It may lift a ban.
+        if write.operation is not Operation.INSERT:
+            return True
+        value = write.fields.get(path, DEFAULT)
+        is_own = value is DEFAULT or value.digest == USER.digest or is_new(value)
+        # A row that nothing looks up only decides who sees that row, which `copies` judges.
+        is_limited = name in inputs.checked or write.row.name not in inputs.by_name
+        return not (is_own or (is_limited and value.uses))
+
+    # --- Under a bypass ---------------------------------------------------------------------------
 
     def _add_bypass(self) -> None:
         """Record all requirements, and all that is done as the system or with unchecked rows."""
-        trace = self._trace
-        self._require(trace.requirements)
-        assert self._body.handler is not None
-        for param in self._body.handler.params:
-            self._require(constraints_of(self._program, param))
-        others = []
+        trace, others = self._trace, []
+        ways = (clause for failure in trace.requirements for clause in clauses(failure))
+        self._entry.required += map(clause_fingerprint, ways)
+        self._require(constraint for _, constraint in self._constraints())
+        writes = {id(write.step): write for write in self._route.writes}
         for step in (step for step in trace.steps if step.kind not in _OF_EVENTS):
-            value = v.apply(step.kind.name, step.value, all_hold(step.path))
-            if trace.has_commits:
-                value = v.apply(
-                    "after", value, v.junction("||", trace.requirements[: step.earlier])
-                )
+            # Whatever depends on a read has the conditions under which it is made.
+            path = () if step.kind is Kind.READ else step.path
+            value = v.apply(step.kind.name, step.value, all_hold(path))
             if step.kind in (Kind.REQUIREMENT, Kind.FILTER):
-                self._lines.add_step(step)
+                self.lines.add_step(step)
             elif step.bypasses or (
                 step.kind is not Kind.READ and (step.as_system or value.is_unchecked)
             ):
-                self._allow(value, self._lines.add_step(step), step.node, step.kind is Kind.OUTPUT)
+                line, write = self.lines.add_step(step), writes.get(id(step))
+                for part in self._written_parts(write) if write else [value]:
+                    if trace.has_commits:
+                        earlier = v.junction("||", trace.requirements[: step.earlier])
+                        part = v.apply("after", part, earlier)
+                    self._allow(part, line, step.node, step.kind is Kind.OUTPUT)
             else:
                 others.append(step)
         self._add_guarded_steps(others)
         self._add_response()
+
+    def _written_parts(self, write: Write) -> Iterator[Value]:
+        """Yield the allowed parts of a write. A whole row may gain a field without stored data."""
+        yield write.target
+        fixed = []
+        for path, value in write.fields.items():
+            if write.operation is Operation.UPDATE or any(origin.row for origin in value.uses):
+                yield write.change(path)
+            else:
+                fixed.append(write.change(path))
+        self._require(fixed)
+        if write.step.operations == ("update",):  # A transition has the states that it may leave.
+            yield write.step.value
 
     def _add_response(self) -> None:
         result, handler = self._result, self._body.handler
@@ -178,7 +332,7 @@ class RouteRecorder:
         for part in v.leaves(result):
             has_secret = any(isinstance(origin, v.Draw) for origin in part.shows)
             if has_secret:
-                self._lines.add((), "return a random value")
+                self.lines.add((), "return a random value")
             if part.is_unchecked or has_secret or self._identifies:
                 fields = _fields_by_slot(x for x in part.shows if x.row and x.row.is_unchecked)
                 text = "; ".join(f"return {slot}: {', '.join(x)}" for slot, x in fields.items())
@@ -187,36 +341,39 @@ class RouteRecorder:
                 self._allow(value, text or "its response", handler, not self._identifies)
         shown = (x for x in self._result.shows if x.row and x.row.is_unchecked)
         for slot, names in _fields_by_slot(shown).items():
-            self._lines.add_fields((), f"return {slot}:", names)
+            self.lines.add_fields((), f"return {slot}:", names)
+
+    # --- Copies and events ------------------------------------------------------------------------
 
     def _add_copies(self) -> None:
-        groups: dict[tuple[Path, str, str], list[Copy]] = {}
+        groups: dict[tuple[Path, tuple[HelperCall, ...], str], list[Copy]] = {}
         for copy in self._copies:
             if self._bypasses and copy.sink.as_system:
                 continue  # The whole value has a fingerprint already.
-            groups.setdefault((copy.sink.path, copy.source, copy.sink.name), []).append(copy)
-        for (path, source, target), copies in groups.items():
-            self._entry.copied.add(source)
-            self._lines.add_fields(path, f"copy {source} to {target}:", [x.field for x in copies])
+            source = f"{copy.source} of all tenants" if copy.spans_tenants else copy.source
+            start = f"copy {source} to {copy.sink.name}:"
+            groups.setdefault((copy.sink.path, copy.sink.calls, start), []).append(copy)
+        for (path, calls, start), copies in groups.items():
+            self.lines.add_fields(path, start, [x.field for x in copies], calls)
             for copy in copies:
-                text = f"copy {source} to {target}: {copy.field}"
-                self._allow(copy.value, text, copy.sink.node, ignores_wording=True)
+                self._entry.copied.add(copy.source)
+                self._allow(copy.value, f"{start} {copy.field}", copy.sink.node, True)
 
     def _add_audiences(self) -> None:
         """Record who sees each event and job, which is their read policy."""
         for step in self._trace.steps:
             if step.kind is Kind.AUDIENCE:
-                self._lines.add_step(step)
+                self.lines.add_step(step)
                 self._require([step.value])
             elif step.kind is Kind.PUBLIC:
-                self._allow(step.value, self._lines.add_step(step), step.node)
+                self._allow(step.value, self.lines.add_step(step), step.node)
 
     def _add_channels(self) -> None:
         """Record where events are sent and what is listened on. Each addition needs a review."""
         for step in self._trace.steps:
             value = v.apply(step.kind.name, step.value, all_hold(step.path))
             if step.kind is Kind.CHANNELS:
-                self._allow(value, self._lines.add_step(step), step.node)
+                self._allow(value, self.lines.add_step(step), step.node)
                 self._require([value])  # without its `to`, an event would go to another channel
             elif step.kind is Kind.STREAM:
                 self._allow(value, step.text, step.node)
@@ -235,19 +392,39 @@ def _guarding_slots(program: Program, trace: Trace) -> set[int]:
     return {key for key, slot in slots.items() if tests_caller(program, slot, [READ])}
 
 
-def _declared_guards(program: Program, handler: n.Handler) -> Iterator[str]:
+def _argument_labels(program: Program, handler: n.Handler) -> dict[str, str]:
+    """Return a label for each argument of a client, by which it can be renamed but not swapped."""
+    labels, counts = {}, Counter[str]()
+    for param in (x for x in handler.params if x.name not in program.requests(handler)):
+        is_declared = param.type.name in program.records or param.type.name in program.sums
+        kind = "a declared type" if is_declared else param.type.name
+        for word, name in param.type.notes:
+            if word in ("header", "cookie"):
+                kind = f"{word} {name or param.name}"
+        counts[kind] += 1
+        labels[param.name] = f"{kind} {counts[kind]}"
+    return labels
+
+
+def _unnamed(path: str) -> str:
+    return re.sub(r"{.*?}", "{}", path)
+
+
+def _declared_guards(program: Program, handler: n.Handler) -> Iterator[tuple[str, str]]:
+    """Yield the text and the fingerprint of each. One with fewer roles implies one with more."""
     for annotation in handler.named:
         if annotation.word == EVENTS:
-            yield f"{EVENTS}({', '.join(sorted(annotation.names))})"
+            text = f"{EVENTS}({', '.join(sorted(annotation.names))})"
+            yield text, fingerprint(v.apply(text))
     if (access := enforced_access(program, handler)) is None:
         return
     if access.user or access.roles:
-        yield _USER
+        yield _USER, NEEDS_USER
     for guard in (access, *access.also):
-        if guard.roles:
-            yield f"role({', '.join(sorted(guard.roles))})"
-        if guard.signed:
-            yield f"signed({', '.join(sorted(guard.signed))})"
+        for word, names in (("role", guard.roles), ("signed", guard.signed)):
+            if names:
+                tests = (v.apply(f"lacks {word} {name}") for name in names)
+                yield f"{word}({', '.join(sorted(names))})", clause_fingerprint(tests)
 
 
 def _fields_by_slot(origins: Iterable[Origin]) -> dict[str, list[str]]:

@@ -10,20 +10,21 @@ from ..flow.typed_values import any_request, row_of
 from ..flow.values import UNIT, Origin, Row, Value
 from ..flow.wording import IDENTIFIER, declaration
 from ..frontend import nodes as n
-from ..frontend.declarations.foreign_keys import CASCADE, KEY, foreign_keys
+from ..frontend.declarations.foreign_keys import CASCADE, KEY, ForeignKey, foreign_keys
 from ..frontend.declarations.policies import READ, WRITES
-from ..frontend.declarations.tenant_slots import has_members_policy
 from ..frontend.program import Program, handlers_of, per_program, sections, slots_of
 from ..resolve.access.entry_names import slot_names
 from ..resolve.access.policies import RowPolicy, policies_of, restricting
 from ..resolve.access.tenants import tenant_of
 from ..resolve.code.effects import effects_of
 from ..typecheck import infer
+from .normal_form import FALSE
 from .operations import evaluator_of
 from .table import Entry, Reason, fingerprint
 
 OPERATIONS = (READ, *WRITES)
 """The order of the fingerprints of a slot."""
+USER = v.field(any_request(), "user")
 _IS_USER = v.apply("has a user")
 
 
@@ -48,11 +49,11 @@ def policy_conditions(
         yield v.TRUE if policy.is_public else _IS_USER
 
 
-def condition_fingerprints(program: Program, slot: n.Slot) -> list[str]:
+def condition_fingerprints(program: Program, slot: n.Slot, keeps_order: bool = True) -> list[str]:
     row, fingerprints = any_row(program, slot), []
     for operation in OPERATIONS:
         policies = (x for x in restricting(program, slot, writes=True) if operation in x.operations)
-        conditions = policy_conditions(program, row, policies, keeps_order=True)
+        conditions = policy_conditions(program, row, policies, keeps_order)
         fingerprints.append(fingerprint(v.junction("&&", conditions)))
     return fingerprints
 
@@ -72,6 +73,16 @@ def named_slots(program: Program) -> dict[str, tuple[n.Cell, n.Slot]]:
     return {names[id(slot)]: (cell, slot) for cell, slot in slots if id(slot) in names}
 
 
+def with_consequences(test: Value) -> Iterator[Value]:
+    """Yield the conjuncts of a test, and that each row exists of which they find a field."""
+    for part in v.parts_of("&&", test):
+        yield part
+        opposite = v.negation(part)
+        if opposite.operator == "==" and UNIT in opposite.operands:
+            for found in (x for x in opposite.operands if x.operator.startswith(".")):
+                yield v.negation(v.equality(found.operands[0], UNIT))
+
+
 def slot_entry(program: Program, cell: n.Cell, slot: n.Slot) -> Entry:
     entry = Entry("", required=condition_fingerprints(program, slot), location=slot.span)
     for value, text, node in _grants(program, cell, slot):
@@ -81,13 +92,23 @@ def slot_entry(program: Program, cell: n.Cell, slot: n.Slot) -> Entry:
         declaration(part, part.rows.body if part.rows else None)
         for part in _policies(program, cell, slot)
     ]
-    entry.text = "\n".join(
-        [*(f"// {remark}" for remark in _remarks(program, cell, slot)), *written]
-    )
-    entry.tenant = (
-        slot.tenant.span.text if slot.tenant and slot.tenant.span.text != n.TENANT else ""
-    )
+    remarks = "; ".join(_remarks(program, cell, slot))
+    entry.text = "\n".join([f"// {remarks}", *written] if remarks else written)
+    if not all(_is_private(program, slot, operation) for operation in OPERATIONS):
+        entry.news = "is new"
     return entry
+
+
+def _is_private(program: Program, slot: n.Slot, operation: str) -> bool:
+    """Return whether an operation is only for the members of a row's tenant, or for its user."""
+    policies = [x for x in restricting(program, slot, writes=True) if operation in x.operations]
+    conditions = policy_conditions(program, any_row(program, slot), policies)
+    tests = [test for condition in conditions for test in v.parts_of("&&", condition)]
+    return any(policy.node.of_tenant for policy in policies) or any(
+        test.digest == FALSE.digest
+        or (test.operator == "==" and USER.digest in (x.digest for x in test.operands))
+        for test in tests
+    )
 
 
 def _grants(program: Program, cell: n.Cell, slot: n.Slot) -> Iterator[tuple[Value, str, n.Node]]:
@@ -96,26 +117,29 @@ def _grants(program: Program, cell: n.Cell, slot: n.Slot) -> Iterator[tuple[Valu
         for role in _roles(program):
             text = f"the role `{role}` has the rights of a member"
             yield v.apply(f"role {role}"), text, tenant.node
-    yield from _cascades(program, cell, slot)
+    for key in _cascading_keys(program, cell, slot):
+        parent = slot_names(program).get(id(key.parent(program)))
+        change = "deletes the rows" if key.on_delete == CASCADE else "changes the rows"
+        text = f"a deletion in `{parent}` {change} whose `{key.path}` refers to it"
+        yield v.apply(f"{key.on_delete} {key.path} {parent}"), text, key.declaration
 
 
-def _cascades(program: Program, cell: n.Cell, slot: n.Slot) -> Iterator[tuple[Value, str, n.Node]]:
-    for key in foreign_keys(cell):
-        if key.slot is slot and key.on_delete and restricting(program, slot, writes=True):
-            parent = slot_names(program).get(id(key.parent(program)))
-            change = "deletes the rows" if key.on_delete == CASCADE else "changes the rows"
-            text = f"a deletion in `{parent}` {change} whose `{key.path}` refers to it"
-            yield v.apply(f"{key.on_delete} {key.path} {parent}"), text, key.declaration
+def _cascading_keys(program: Program, cell: n.Cell, slot: n.Slot) -> list[ForeignKey]:
+    keys = foreign_keys(cell) if restricting(program, slot, writes=True) else ()
+    return [key for key in keys if key.slot is slot and key.on_delete]
 
 
 def _remarks(program: Program, cell: n.Cell, slot: n.Slot) -> Iterator[str]:
     """Yield what the source of a slot's policies does not show."""
-    if has_members_policy(slot):
-        roles = ", ".join(_roles(program))
-        yield "only for members of its tenant" + (f": {roles}" if roles else "")
+    if slot.tenant and slot.tenant.span.text != n.TENANT:
+        yield "".join(slot.tenant.span.text.split()).replace(",", ", ")
+    if (tenant := tenant_of(program)) and tenant.slot is slot and (roles := _roles(program)):
+        yield f"the roles of members: {', '.join(roles)}"
     if not any(policy.slot is slot for policy in policies_of(program)):
         yield "no policy"
-    yield from (text for _, text, _ in _cascades(program, cell, slot))
+    for key in _cascading_keys(program, cell, slot):
+        parent = slot_names(program).get(id(key.parent(program)))
+        yield f"references({key.path} -> {parent}, {key.on_delete})"
 
 
 def _roles(program: Program) -> list[str]:

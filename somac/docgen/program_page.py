@@ -54,6 +54,9 @@ def _access(table: Table) -> Iterator[str]:
     if routes := recorded_routes(table):
         yield "These routes have guards of their own, bypass the policies or copy protected values:"
         yield _listing(f"// {name}\n{entry.text}" for name, entry in routes.items())
+    if table.shared:
+        yield "They call these helpers:"
+        yield _listing(f"// {name}\n{text}" for name, text in table.shared.items())
 
 
 def _listing(parts: Iterable[str]) -> str:

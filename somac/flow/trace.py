@@ -40,6 +40,14 @@ def all_hold(path: Path) -> Value:
     return v.junction("&&", (condition.value for condition in path))
 
 
+class HelperCall(NamedTuple):
+    """A call of the handler `name`, which began after `depth` conditions."""
+
+    name: str
+    text: str
+    depth: int
+
+
 class Kind(Enum):
     REQUIREMENT = auto()  # the call fails if `value` holds
     READ = auto()
@@ -56,7 +64,7 @@ class Step(NamedTuple):
     """Something that happens under the conditions of `path`, after `earlier` requirements.
 
     It `bypasses` if a policy would restrict it but is not asked, or if it gives out an identity.
-    The `operations` on its `slot` are those of policies.
+    The `operations` on its `slot` are those of policies, and a write has the `row` that it leaves.
     """
 
     kind: Kind
@@ -69,6 +77,8 @@ class Step(NamedTuple):
     bypasses: bool = False
     slot: n.Slot | None = None
     operations: tuple[str, ...] = ()
+    row: Row | None = None
+    calls: tuple[HelperCall, ...] = ()
 
 
 class Sink(NamedTuple):
@@ -84,6 +94,7 @@ class Sink(NamedTuple):
     path: Path
     as_system: bool
     is_stored: bool = False
+    calls: tuple[HelperCall, ...] = ()
 
 
 @dataclass
@@ -112,6 +123,15 @@ class Trace:
     commits: int = 0
     words: dict[str, str] = field(default_factory=dict)
     """The source of the tests so far, by their digests."""
+    tests: list[Value] = field(default_factory=list)
+    """The conditions of all branches so far."""
+    filters: list[Value] = field(default_factory=list)
+    """The results of the lambdas that builtins have applied to items so far."""
+    calls: tuple[HelperCall, ...] = ()
+    """The enclosing calls of helpers that have several callers."""
+    is_in_tenant: bool = False
+    """Whether this is a job within one tenant. The rows that such jobs read are `confined`."""
+    confined: set[Row] = field(default_factory=set)
 
     def text_of(self, test: Value) -> str:
         """Return a test in the words of the program."""
@@ -126,8 +146,14 @@ class Trace:
         return "…"
 
     def add(self, step: Step) -> None:
-        earlier = len(self.requirements)
-        self.steps.append(step._replace(path=self.path, earlier=earlier, as_system=self.as_system))
+        step = step._replace(path=self.path, calls=self.calls, as_system=self.as_system)
+        self.steps.append(step._replace(earlier=len(self.requirements)))
+
+    def add_sink(
+        self, value: Value, name: str, rows: tuple[Row, ...], node: n.Node, is_stored: bool = False
+    ) -> None:
+        sink = Sink(value, name, rows, node, self.path, self.as_system, is_stored, self.calls)
+        self.sinks.append(sink)
 
     def reject(self, condition: Condition | None, node: n.Node) -> None:
         """Note that the call fails here, if the condition holds."""
@@ -138,8 +164,8 @@ class Trace:
         outer = path[:-1] if is_plain else path
         value = self.requirements[-1]
         if self.commits:  # It does not protect what is committed already.
-            value = v.apply(f"after {self.commits} commits", value)
-        self.steps.append(Step(Kind.REQUIREMENT, text, node, value, outer))
+            value = v.junction("&&", (value, v.apply(f"after {self.commits} commits")))
+        self.steps.append(Step(Kind.REQUIREMENT, text, node, value, outer, calls=self.calls))
 
     def irrevocable(self, value: Value) -> Value:
         """Return an output that a later failure does not take back."""

@@ -5,15 +5,23 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from decimal import Decimal
+from fractions import Fraction
+
+from somart.core import values as runtime
 
 from ..frontend import nodes as n
 from ..frontend.declarations.foreign_keys import VALUE
 from ..frontend.declarations.policies import CALLER_FIELDS
 from ..frontend.program import Program
+from ..resolve.stored.constant_values import param_default
 from . import values as v
 from .values import Origin, Row, Value
 
 _CREDENTIALS = (*CALLER_FIELDS, "headers", "cookies", "ip")
+_AMOUNT = re.compile(r"-?\d{1,30}([./]\d{1,30})?")
+"""The numbers that are folded. Repeated products of larger ones could take any time."""
+_TIME_UNITS = ((86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s"), (1, "ms"))
 
 
 def row_of(
@@ -26,18 +34,95 @@ def row_of(
     return row
 
 
-def argument_of(program: Program, param: n.Param) -> Value:
-    """Return what a client sends. Its types are part of it, because they limit the client."""
-    whole = v.apply(f"argument {param.name} {signature(program, param.type)} {param.default!r}")
+def number(amount: Fraction) -> Value:
+    return v.apply(f"number {amount}")
+
+
+def as_number(value: Value, in_string: bool = False) -> Fraction | None:
+    """Return the amount of a constant number or, with `in_string`, of one in a string literal."""
+    kind, _, text = value.operator.partition(" ")
+    if in_string and value.literal is not None and "/" not in value.literal:
+        kind, text = "number", value.literal
+    return Fraction(text) if kind == "number" and _AMOUNT.fullmatch(text) else None
+
+
+def default_value(program: Program, param: n.Param) -> Value:
+    """Return the default of a field or a parameter, with the digest of the same literal in code."""
+    return _constant(param_default(param, program))
+
+
+def _constant(value: object) -> Value:
+    match value:
+        case None:
+            return v.UNIT
+        case bool():
+            return v.TRUE if value else v.negation(v.TRUE)
+        case int() | float() | Decimal() if _AMOUNT.fullmatch(runtime.text(value)):
+            return number(Fraction(runtime.text(value)))
+        case str():
+            return v.string(value)
+        case list():
+            return v.apply("list", *map(_constant, value))
+        case runtime.Variant() if not value.payload:
+            return v.apply(f"name {value.name}")
+    return v.apply(f"constant {runtime.text(value)}")
+
+
+def default_text(program: Program, param: n.Param) -> str:
+    """Return a default in one spelling."""
+    value = param_default(param, program)
+    if isinstance(value, Decimal):
+        return f"{value.normalize():f}"
+    return runtime.quote(value) if isinstance(value, str) else runtime.text(value)
+
+
+def property_text(part: n.Property) -> str:
+    """Return a property or a constraint in one spelling: `ttl(60s)` is `ttl(1min)`."""
+    args = []
+    for arg in part.args:
+        if isinstance(arg, n.Duration):
+            size, unit = next(x for x in _TIME_UNITS if arg.milliseconds % x[0] == 0)
+            args.append(f"{arg.milliseconds // size}{unit}")
+        else:
+            args.append(str(arg.value))
+    return f"{part.name}({', '.join(args)})" if args else part.name
+
+
+def argument_of(program: Program, param: n.Param, label: str) -> Value:
+    """Return what a client sends. Its types and defaults are part of it, as they limit the client.
+
+    Each field of a record has a digest of its own, which a further field does not change.
+    """
+    whole = v.apply(f"argument {label}")
     if any(word in ("header", "cookie") for word, _ in param.type.notes):
         whole = v.from_caller(whole)
-    return _expanded(program, param.type, whole, lambda path: Origin(None, f"{param.name}.{path}"))
+    return _sent(program, param, whole, label, ())
 
 
-def constraints_of(program: Program, param: n.Param) -> Iterator[Value]:
-    """Yield what a request must satisfy, apart from the types of an argument."""
-    for path, part in _declared_parts(program, param.type, param.name):
-        yield from (v.apply(f"{path} {constraint!r}") for constraint in part.constraints)
+def _sent(
+    program: Program, param: n.Param, source: Value, path: str, outer: tuple[str, ...]
+) -> Value:
+    declared, default = param.type, default_value(program, param)
+    record = program.records.get(declared.name)
+    if record is None or declared.name in outer:
+        whole = v.apply(f"sent as {signature(program, declared)}", source, default)
+        return _expanded(
+            program, declared, whole, lambda x: Origin(None, f"{path}.{x}".rstrip("."))
+        )
+    fields = {}
+    for part in record.fields:
+        inner = v.apply(f".{part.name}", source, default)
+        outers = (*outer, declared.name)
+        fields[part.name] = _sent(program, part, inner, f"{path}.{part.name}", outers)
+    whole = v.apply(f"sent {declared.optional} {record.partial}", source, v.record(fields))
+    return v.with_fields(whole, fields)
+
+
+def constraints_of(program: Program, param: n.Param, label: str) -> Iterator[tuple[str, Value]]:
+    """Yield what a request must satisfy apart from its types, each with the path of its origin."""
+    for path, part in _declared_parts(program, param.type, label):
+        for constraint in part.constraints:
+            yield re.sub(r"<\d+>", "", path), v.apply(f"{path} {property_text(constraint)}")
 
 
 def any_request() -> Value:

@@ -6,7 +6,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ..access.comparison import Change, Kind, changes_since
+from ..access.changes import Change, Kind
+from ..access.comparison import changes_since
 from ..access.recording import table_of
 from ..access.table import Table
 from ..access.table_file import WRITE_COMMAND, InvalidAccessFile, read_access_file
@@ -33,11 +34,12 @@ _FIXES = {
     Kind.WIDER: f"restrict it or, if it is intended, record it with `{WRITE_COMMAND}`",
     Kind.CHANGED: _REVIEW,
     Kind.NARROWER: f"run `{WRITE_COMMAND}`, or that access could return unnoticed",
+    Kind.RENAMED: f"run `{WRITE_COMMAND}`, so that later changes are compared with the new names",
 }
-_SHOWN = "no policy is wider; guards, bypasses and copies are unchanged or narrower"
+_SHOWN = "no policy is wider; guards, their data, bypasses and copies are unchanged or narrower"
 _ASSUMED = (
-    "only handlers write the rows; Python code, and the reads and writes of timers, operators and"
-    " migrations, are not compared"
+    "only handlers and timers write the rows; Python code, operators and migrations are not"
+    " compared"
 )
 
 
@@ -117,7 +119,7 @@ class AccessReview:
                 steps=tuple(f"{label}: {text}" for label, text in change.details),
                 shows_steps=True,
                 calls=next(calls, ()),
-                remarks=(("fix", _FIXES.get(change.kind, f"run `{WRITE_COMMAND}`")),),
+                remarks=(("fix", _FIXES[change.kind]),),
             )
             is_verdict = change is failures[0]
             verdict: VerdictKind = VIOLATED if is_wider or finding.calls else INCONCLUSIVE
@@ -131,10 +133,10 @@ class AccessReview:
             scope="for all routes",
             remarks=(("assumptions", _ASSUMED),),
         )
-        for change in (x for x in changes if x.kind is Kind.NARROWER):
-            sentence = f"{self._path.name} allows more than the program: {change.sentence}"
+        for change in (x for x in changes if x.kind in (Kind.NARROWER, Kind.RENAMED)):
+            sentence = f"{self._path.name} is out of date: {change.sentence}"
             yield Finding(
-                "warning", sentence, counted=False, remarks=(("fix", _FIXES[Kind.NARROWER]),)
+                "warning", sentence, counted=False, remarks=(("fix", _FIXES[change.kind]),)
             )
 
     @property

@@ -100,7 +100,7 @@ def test_narrower_access_only_warns():
     MAIN.write_text(LEAKING)
     record()
     MAIN.write_text(PRIVATE)
-    assert "allows more than the program" in call_soma("verify", "--strict").check().out
+    assert "is out of date" in call_soma("verify", "--strict").check().out
     assert record().startswith("`Notes.show` does less")
 
 
@@ -121,6 +121,8 @@ def test_the_table_assumes_no_rule():
         b"\xff\x00\xfe",
         b'format = 1\n[routes]\n"a: read" = [1]',
         b"format = 2\nslots = 1",
+        b"format = 3\n[inputs]\nnotes = 1",
+        b"format = 3\n[routes]\na = ''\n[fingerprints.routes]\na = '/ / / notes=0123456789ab'",
         b"format = 2\n[routes]\na = 'without fingerprints'",
         b"format = 2\n[slots.notes]\npolicies = ''\n[fingerprints.slots]\nnotes = '/ 12 /'",
     ],
@@ -145,10 +147,46 @@ def test_a_file_of_format_1_is_an_error_until_it_is_replaced():
     assert call_soma("verify", "--strict").code == 0
 
 
+FORMAT_2 = f"""format = 2
+[slots.notes]
+policies = '{POLICY}'
+[fingerprints.slots]
+notes = '/ e8776b93f3ed e8776b93f3ed e8776b93f3ed e8776b93f3ed /'
+"""
+"""What Soma 0.8.0 records of `PRIVATE`."""
+
+
+@pytest.mark.parametrize(
+    ("source", "sentence"),
+    [
+        (PRIVATE, 'input: notes = ["owner"]'),
+        (PRIVATE.replace(POLICY, WIDER), "more callers can now read"),
+        (LEAKING, "`Notes.show` now gets around the policies"),
+    ],
+    ids=["unchanged", "wider", "leaking"],
+)
+def test_a_file_of_format_2_is_compared_and_fails_until_it_is_reviewed(source, sentence):
+    FILE.write_text(FORMAT_2)
+    MAIN.write_text(source)
+    failed = call_soma("access", "--check")
+    assert failed.code == 1
+    assert failed.out.count("✗") == (1 if source == PRIVATE else 2)
+    for output in (failed.out, record()):
+        assert "has format 2" in output
+        assert sentence in output
+    assert call_soma("access", "--check").code == 0
+
+
+def test_a_rename_only_warns():
+    record()
+    MAIN.write_text(PRIVATE.replace("owner", "author"))
+    assert "`owner` is now `author`" in call_soma("access", "--check").check().out
+
+
 def test_a_newer_file_is_not_replaced():
-    FILE.write_text("format = 3\n")
+    FILE.write_text("format = 4\n")
     failed = call_soma("access", "--write")
-    assert (failed.code, FILE.read_text()) == (1, "format = 3\n")
+    assert (failed.code, FILE.read_text()) == (1, "format = 4\n")
     assert "upgrade Soma" in failed.err
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from somac.access import evaluator
+from somac.flow import evaluator
 from tests.compiler.access.versions import changes_between, kinds_between, route_text, sides_of
 
 pytestmark = pytest.mark.slow
@@ -329,7 +329,7 @@ def test_a_guard_cannot_be_dropped_or_weakened(code, marks):
         ("«doc(id).text»«doc(other)»", "user"),
         (f"«»«all(req) }}\n on all(req: Request) {{» if {IS_ADMIN} {{ docs.values }}", "user"),
         ("«»«docs.set(id, { ...doc(id), text: word, open: true })»", "user"),
-        ("«»«notices.set(1, { user: doc(id).owner, text: doc(id).text })»", "user"),
+        ("«»«notices.set(next_id(), { user: doc(id).owner, text: doc(id).text })»", "user"),
         ('«»«publish("shown", doc(id)) [row docs[id]]»', "user"),
         ("«»«board.set(id, to_string(len(doc(id).text)))»", "user"),
     ],
