@@ -19,7 +19,7 @@ CALLER = re.compile(r"\breq\.(user|roles|claims)\b")
 
 
 class Mutant(NamedTuple):
-    """Another text for a span of `body`. `region` is "policy", "guard" or "bypass"."""
+    """Another text for a span of `body`. `region` is "policy", "guard", "bypass" or "data"."""
 
     region: str
     kind: str
@@ -99,6 +99,22 @@ def _added_fields(program, body):
             yield "add a returned field", head, f"{start}return {result}"
 
 
+def other_constant(program, node):
+    """Return the text of a different constant of the same type, or None if it is no constant."""
+    text = node.span.text
+    match node:
+        case n.Int(value) if text == str(value):
+            return str(value + 1)
+        case n.Bool(value) if text in ("true", "false"):
+            return str(not value).lower()
+        case n.Str(value) if text == f'"{value}"' and re.fullmatch(r"\w*", value):
+            return f'"{value}x"'
+        case n.Name(name) if text == name and name in program.variants:
+            siblings = program.sums[program.variants[name].type_name]
+            return next((x for x in siblings if x != name), None)
+    return None
+
+
 class _Mutator:
     def __init__(self, program, body):
         self.program, self.body, self.types = program, body, infer(program)
@@ -143,18 +159,8 @@ class _Mutator:
         return self.types.of(node).kind == "Bool"
 
     def of_constants(self, node):
-        text = node.span.text
-        match node:
-            case n.Int(value) if text == str(value):
-                yield "change a constant", node.span, str(value + 1)
-            case n.Bool(value) if text in ("true", "false"):
-                yield "change a constant", node.span, str(not value).lower()
-            case n.Str(value) if text == f'"{value}"' and re.fullmatch(r"\w*", value):
-                yield "change a constant", node.span, f'"{value}x"'
-            case n.Name(name) if text == name and name in self.program.variants:
-                siblings = self.program.sums[self.program.variants[name].type_name]
-                if other := next((x for x in siblings if x != name), None):
-                    yield "change a constant", node.span, other
+        if other := other_constant(self.program, node):
+            yield "change a constant", node.span, other
 
     def of_arguments(self, node):
         """Yield the edits that use another value of the same type as a key or an argument."""

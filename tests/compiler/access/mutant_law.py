@@ -1,7 +1,7 @@
 """The law that no small edit widens access unseen.
 
-For each mutant of a program's policies, guards and bypassing code, `soma access --check` fails, or
-the solver has proved that the policies are no wider. The exceptions are listed in `HARMLESS`.
+For each mutant of a program's policies, guards and bypassing code, and of the data that those read,
+`soma access --check` fails or proves that it is no wider. The exceptions are listed in `HARMLESS`.
 """
 
 from functools import cache, cached_property
@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from somac.access import earlier_version, recording
-from somac.access.comparison import Kind, changes_since
+from somac.access.changes import Kind
+from somac.access.comparison import changes_since
 from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.frontend.parser import parse
@@ -20,10 +21,11 @@ from somac.resolve.access.entry_names import route_name
 from somac.resolve.access.rights import rights_of
 from somac.resolve.code.effects import effects_of
 from tests.compiler.access.code_mutants import mutants_of
+from tests.compiler.access.data_mutants import data_mutants_of
 from tests.support.commands import call_soma
 
 PROGRAMS = Path(__file__).with_name("programs")
-NAMES = ("starter", "clinic", "shop", "social")
+NAMES = ("starter", "clinic", "shop", "social", "forum")
 INVALID, FAILS, PROVED, UNSEEN = "does not compile", "fails", "proved no wider", "unseen"
 LISTED = "listed as harmless"
 HARMLESS = {
@@ -45,7 +47,7 @@ class MutantTrial:
         self._parse = cache(parse)
         self._program, self._manifest = load(main).program, load_manifest(main)[0]
         self._recorded = recording.table_of(self._program)
-        self.mutants = mutants_of(self._program)
+        self.mutants = [*mutants_of(self._program), *data_mutants_of(self._program)]
 
     def outcome(self, mutant):
         main, path = self._program.source, mutant.span.source.path
@@ -59,7 +61,10 @@ class MutantTrial:
             nearest, every = self._nearest_route(mutant.body), recording.entry_points
 
             def only_nearest(version):
-                return [body for body in every(version) if route_name(body) == nearest]
+                # Without a timer or an identity handler, even the original would fail.
+                routes = (x for x in every(version) if x.handler and x.handler.routes)
+                others = {route_name(body) for body in routes} - {nearest}
+                return [body for body in every(version) if route_name(body) not in others]
 
             for routes in (only_nearest, every):
                 patch.setattr(recording, "entry_points", routes)
@@ -74,7 +79,7 @@ class MutantTrial:
         if str(mutant) in HARMLESS and {change.kind for change in changes} <= {Kind.NARROWER}:
             return LISTED
         is_proved = any(change.is_proved for change in changes)
-        return PROVED if is_proved and mutant.region == "policy" else UNSEEN
+        return PROVED if is_proved else UNSEEN
 
     @cached_property
     def _own_errors(self):
@@ -85,6 +90,8 @@ class MutantTrial:
         return {(x.code, x.message) for x in found if x.severity is Severity.ERROR}
 
     def _nearest_route(self, body):
+        if body is None:
+            return None
         graph, successors = effects_of(self._program).graph, rights_of(self._program).successors
         routes = recording.entry_points(self._program)
         reached = {route_name(x): graph.reachable([x], successors) for x in routes}

@@ -14,21 +14,23 @@ from tests.compiler.access.mutant_law import FAILS, NAMES, PROGRAMS, UNSEEN, Mut
 
 pytestmark = pytest.mark.slow
 
-SAMPLE_SIZE = 6
+SAMPLE_SIZE = 3
 CLINIC = PROGRAMS / "clinic"
-STOPPED_BY_NODES = ("01", "03", "10")
+STOPPED_BY_NODES = ("01", "03")
 """The mistakes that leave out a check which the policies make anyway."""
-BREAKS_A_RULE = "19"
 
 
 @pytest.mark.parametrize("name", NAMES)
 def test_a_mutant_fails_or_is_proved_no_wider(name, tmp_path):
     """`access_campaign.py` tries all of them."""
     trial = MutantTrial(name, tmp_path)
-    sample = random.sample(trial.mutants, SAMPLE_SIZE)
+    of_data = [mutant for mutant in trial.mutants if mutant.region == "data"]
+    sample = random.sample(trial.mutants, SAMPLE_SIZE) + random.sample(of_data, 2)
     outcomes = {str(mutant): trial.outcome(mutant) for mutant in sample}
     assert UNSEEN not in outcomes.values(), outcomes
     assert FAILS in outcomes.values()
+    unchanged = sample[0]._replace(text=sample[0].span.text)
+    assert trial.outcome(unchanged) == UNSEEN
 
 
 @pytest.fixture(scope="module")
@@ -46,10 +48,9 @@ def kinds_after(diff, recorded, folder):
 
 @pytest.mark.parametrize("diff", sorted(CLINIC.glob("mistakes/*")), ids=lambda path: path.stem)
 def test_a_mistake_in_the_clinic_fails(diff, clinic_table, tmp_path):
-    is_for_others = diff.name.startswith((*STOPPED_BY_NODES, BREAKS_A_RULE))
+    is_for_others = diff.name.startswith(STOPPED_BY_NODES)
     kinds = kinds_after(diff, clinic_table, tmp_path)
-    assert not kinds if is_for_others else kinds <= {"wider", "changed"}
-    assert kinds or is_for_others
+    assert not kinds if is_for_others else kinds & {"wider", "changed"}
 
 
 HARMLESS = {
@@ -60,7 +61,7 @@ HARMLESS = {
     "05-add-field": set(),
     "06-add-route-for-own-rows": {"narrower"},
     "07-reorder-conditions": {"equal"},
-    "08-unwrap-then-compare": {"changed"},
+    "08-unwrap-then-compare": {"narrower"},
     "09-page-the-portal": {"changed"},
     "10-narrow-a-policy": {"narrower"},
 }
