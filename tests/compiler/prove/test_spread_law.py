@@ -16,7 +16,7 @@ cell type Batch { head: Row, rows: List<Row> }
 cell type Wide { id: Int, %s }
 cell A {
     memory { n: Map<String, Int> [persistent] }
-    rule "r" for x in n { x >= 0 }
+    rule "r" [unchecked] for x in n { x >= 0 }
     on f(row: Row, batch: Batch) { %s  n["k"] }
     on _store(wide: Wide) { let both = { x: 1, ...wide }  n.set("k", both.x ?? -1) }
 }"""

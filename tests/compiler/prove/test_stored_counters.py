@@ -22,7 +22,7 @@ cell Events [user] {
         tickets: Map<%(key_type)s, Ticket> [persistent%(reference)s]
         %(slot)s
     }
-    rule "r" %(rule)s
+    rule "r" [scan] %(rule)s
     on announce(places: Int [ge(1)]) [POST "/events"] {
         let id = next_id()
         events.set(id, { id, places, left: places })
