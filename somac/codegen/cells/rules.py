@@ -146,6 +146,9 @@ class RuleLowering:
         table = self._stored.of(read.cell, read.member)
         found = RuleRead(table, read.rows, read.field or "", uses=uses, needs_row=read.needs_row)
         found = found._replace(skips_null=read.skips_null, key_part=read.key_part)
+        if part.over and read.rows == "key":
+            guards = {*(uses or ())} - read.required_uses - {""}
+            found = found._replace(guards=tuple(sorted(guards)))
         if read.quantifier is not None:
             method = self._method(routine, part, partners=read)
             found = found._replace(pair_method=method, items=read.items)

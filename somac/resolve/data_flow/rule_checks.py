@@ -14,7 +14,7 @@ from ..annotations.slot_annotations import slot_annotations
 from ..annotations.unique_fields import unique_fields
 from ..code.bodies import Body, rule_body
 from .rule_aggregates import Balances, balances, has_only_links, may_add_floats
-from .rule_reads import Read, RuleReads, is_range, rule_parts
+from .rule_reads import Read, RuleReads, is_range, may_be_null, rule_parts
 
 SCAN, UNCHECKED, PROVED = "scan", "unchecked", "proved"
 
@@ -176,6 +176,19 @@ def scans(program: Program, cell: n.Cell, rule: n.DataRule) -> Iterator[Obstacle
                 yield unfollowed(subjects[0], read)
             elif read.parent is not None and not _has_indexes(program, read.parent):
                 yield unfollowed(read.parent, read)
+            elif subjects and read.parent and not read.skips_null and _is_optional(program, read):
+                reason = (
+                    f"a row of '{read.member.name}' without `{read.field}` would check every row"
+                    f" of '{subjects[0].member.name}', unless the selection tests it with `!= ()`"
+                )
+                yield Obstacle("E571", read.node, reason)
+
+
+def _is_optional(program: Program, read: Read) -> bool:
+    """Return whether a read selects the rows of a record type by a field that may be `()`."""
+    rows = read.member.type.args[-1:] if isinstance(read.member, n.Slot) else ()
+    is_typed = any(row.name in program.records for row in rows)
+    return bool(read.field) and is_typed and may_be_null(program, read, read.field or "")
 
 
 def unfollowed(subject: Read, read: Read) -> Obstacle:

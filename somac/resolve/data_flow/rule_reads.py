@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import takewhile
@@ -72,6 +73,8 @@ class Read:
     selector: n.Node | None = None
     operation: str = ""
     """The name of the operation on a slot."""
+    required_uses: set[str] = dataclasses.field(default_factory=set)
+    """Those of `uses` that do more than decide whether the rule applies, as in its `where`."""
 
     @property
     def parent(self) -> Read | None:
@@ -138,6 +141,7 @@ def _part(program: Program, body: Body, node: n.Node) -> RuleReads:
     first = _BodyReads(program, body, {len(body.params) - 1: _ID}, found)
     condition = found.condition = first.quantified(node)
     decisive = {id(one) for one in _decisive(condition or node)}
+    first.guards = {id(one) for guard in _guards(condition) for one in walk(guard)}
     pending = first.collect(node)
     for callee, args in pending:  # grows during iteration
         if len(seen) > RULE_FOLLOWED_CALLS:  # a recursion may follow references without end
@@ -163,6 +167,16 @@ def _part(program: Program, body: Body, node: n.Node) -> RuleReads:
     return found
 
 
+def _guards(condition: n.Node | None) -> Iterator[n.Node]:
+    """Yield the negated `where` of a rule about each row, and the tests that it is written with."""
+    match condition:
+        case n.Block((*_, n.ExprStmt(last))):
+            yield from _guards(last)
+        case n.Binary("||", guard, required):
+            yield guard
+            yield from _guards(required)
+
+
 class _BodyReads:
     """The reads of one body, given the origins of its arguments by position."""
 
@@ -175,6 +189,7 @@ class _BodyReads:
         self._assigned = {one.name: one for one in walk(body.root) if isinstance(one, n.Assign)}
         self._variables: dict[Var | None, Origin] = {}
         self._reads: dict[int, Read] = {}
+        self.guards: set[int] = set()  # the nodes that decide whether the rule applies to a row
         self._accounted: set[int] = set()  # the uses of ids and rows that are followed further
         for at, origin in args.items():
             if origin == _ID and body.params[at] in self._assigned:
@@ -311,6 +326,8 @@ class _BodyReads:
             return None
         if not (found.steps or found.in_key) and found.read.uses is not None:
             found.read.uses.add(str(step))
+            if id(owner) not in self.guards:
+                found.read.required_uses.add(str(step))
         self._accounted.add(id(owner))
         return found._replace(steps=(*found.steps, step))
 
@@ -343,6 +360,7 @@ class _BodyReads:
             read = Read(*values.slot, source, field=name, uses=None if returns_rows else set())
             if is_own and self._select(read, "field", right):
                 read.skips_null = left in present or (left is written and right in present)
+                read.skips_null |= left is written and self._is_never_null(right)
                 read.selector = self._printed(right)
                 read.further_links = tuple(self._further_links(read, test).items())
                 self._bind(row, Origin(self._add(read)))
@@ -371,7 +389,19 @@ class _BodyReads:
                 read.selector = self._printed(right)
                 present = comparisons(condition, "!=")
                 read.skips_null = any(x in (left, right) and y == n.Unit() for x, y in present)
+                read.skips_null |= left is self._printed(left) and self._is_never_null(right)
                 return
+
+    def _is_never_null(self, node: n.Node) -> bool:
+        """Return whether a value is the key or a required field of the row that a rule is about."""
+        origin, subject = self._origin(node), self._found.reads[0] if self._found.over else None
+        if not (origin and origin.read and subject and origin.read.member is subject.member):
+            return False
+        if origin.read.rows != "key":
+            return False
+        if origin.in_key:
+            return True
+        return len(origin.steps) == 1 and not may_be_null(self._program, subject, origin.steps[0])
 
     def _further_links(self, read: Read, test: n.Lambda) -> dict[str, Origin]:
         """Return the other fields that a selection equates with fields of its parent's row.
@@ -443,6 +473,14 @@ def _key_type(read: Read | None) -> tuple[str, ...]:
         return ("String",)
     key = read.member.type.args[0]
     return key.name, *(one.name for one in key.args)
+
+
+def may_be_null(program: Program, read: Read, name: str | int) -> bool:
+    """Return whether the declared type of a read's rows lets a field be `()`."""
+    rows = read.member.type.args[-1:] if isinstance(read.member, n.Slot) else ()
+    records = (program.records.get(row.name) for row in rows if not row.optional)
+    fields = (one for record in records if record for one in record.fields if one.name == name)
+    return all(one.type.optional or one.type.name == "Any" for one in fields)
 
 
 def _escapes(origin: Origin | None) -> None:

@@ -21,7 +21,8 @@ class RuleRead(NamedTuple):
     If it `skips_null`, no row whose `field` is `()` matters. With `further_fields`, the
     `components` are those of the tuple of `field` and these fields. With a `key_part`, that
     component of a row's key takes the place of the field. A part's method `change` adds up the
-    `summed` items of the read: its "values", its "keys", or its "len".
+    `summed` items of the read: its "values", its "keys", or its "len". The `guards` among `uses`
+    only decide whether the rule applies to a row.
 
     The second range of a rule has a `pair_method`. That is the method of its part with one more
     parameter, a List of `items` ("values" or "keys") that replaces the result of this read.
@@ -42,6 +43,7 @@ class RuleRead(NamedTuple):
     further_fields: tuple[str, ...] = ()
     key_part: int | None = None
     summed: str = ""
+    guards: tuple[str, ...] = ()
 
 
 class RulePart(NamedTuple):

@@ -82,6 +82,7 @@ class IncrementalCheck:
         self._tested: set[Id] = set()
         self._old_aggregates: dict[object, list[Value]] = {}
         self._sums: tuple[Sums, Sums] | None = None
+        self._growing: set[Id] | None = None
 
     async def run(self) -> None:
         """Test the ids of the changed rows, and those of the rows that refer to them."""
@@ -211,10 +212,7 @@ class IncrementalCheck:
         """
         read, written = self._reads[at], self._transaction.writes[source.table].data
         new = {key: entry for key, _ in rows if (entry := written[key]) is not None}
-        partners = [
-            source.key(key) if read.items == "keys" else source.value(entry)
-            for key, entry in new.items()
-        ]
+        partners = [_partner(read, source, key, entry) for key, entry in new.items()]
 
         async def test_conflicting(ids: Iterable[Id]) -> None:
             untested = [one for one in ids if one not in self._tested]
@@ -270,6 +268,8 @@ class IncrementalCheck:
             return False
         if not await self._before(condition.evaluate, one):
             return False
+        if await self._has_new_conflict(one):
+            return False
         if condition.part.measure and (is_suspect or condition.rule.kind == RULE):
             measure = partial(condition.probe, condition.part.measure, {})
             before, after = await self._before(measure, one), await measure(one)
@@ -279,7 +279,53 @@ class IncrementalCheck:
                 return False
             if after.holds and new and len(compared) == len(new):
                 return True
-        return not await fetched(self._writes_row_of, one)
+        return not (await fetched(self._writes_row_of, one) or one in await self._growing_ids())
+
+    async def _has_new_conflict(self, one: Id) -> bool:
+        """Return whether an id conflicts with a written row with which it did not before."""
+        for read, (source, *_) in zip(self._reads, self._condition.tables, strict=True):
+            if not read.pair_method:
+                continue
+            for key, old, new in await fetched(self._versions, source):
+                conflict = partial(self._conflict, read, source, key)
+                is_conflict = await conflict(new, one)
+                if is_conflict and not (old and await self._before(partial(conflict, old), one)):
+                    return True
+        return False
+
+    async def _conflict(
+        self, read: RuleRead, source: Source, key: Key, entry: TableEntry, one: Id
+    ) -> str:
+        return await self._condition.pair_problem(read, [_partner(read, source, key, entry)], one)
+
+    async def _growing_ids(self) -> set[Id]:
+        """Return the ids that get a further child to count, which may exceed a limit still more."""
+        if self._growing is None:
+            growing = self._growing = set()
+
+            async def note(ids: Iterable[Id]) -> None:
+                growing.update(ids)
+
+            for at, read in enumerate(self._reads):
+                # A test whether any child exists `uses` only some fields.
+                if read.rows == BY_FIELD and read.uses is None and not read.pair_method:
+                    source = self._condition.tables[at][0]
+                    added: list[Row] = [
+                        (key, new)
+                        for key, old, new in await fetched(self._versions, source)
+                        if not old or _changes_parent(read, source, key, old, new)
+                    ]
+                    await self._follow(at, source, added, note)
+        return self._growing
+
+    def _versions(self, source: Source) -> list[tuple[Key, TableEntry | None, TableEntry]]:
+        """Return the key, the stored version and the new one of each row that has been set."""
+        transaction, table = self._transaction, source.table
+        new = {key: transaction.writes[table].data[key] for key in self._changes.get(table, ())}
+        old = gather(partial(transaction.base.get, table, key) for key in new)
+        return [
+            (key, before, now) for (key, now), before in zip(new.items(), old, strict=True) if now
+        ]
 
     async def _before(self, evaluate: Callable[[Id], Awaitable[T]], one: Id) -> T:
         """Evaluate without the transaction's writes."""
@@ -308,7 +354,8 @@ class IncrementalCheck:
                 old = self._transaction.base.get(source.table, key)
                 if old is None or id_of(read, source, key, old) != one:
                     return True
-                if read.rows == BY_KEY and _used(read, source, old) != _used(read, source, new):
+                own = _without_guards(read)
+                if read.rows == BY_KEY and _used(own, source, old) != _used(own, source, new):
                     return True
         return False
 
@@ -321,6 +368,21 @@ def _used(read: RuleRead, source: Source, entry: TableEntry | None) -> object:
     if read.uses is None or type(row) is not dict:
         return encode(row)
     return [encode(row.get(name)) for name in read.uses]
+
+
+def _without_guards(read: RuleRead) -> RuleRead:
+    """Return a read that does not use the fields that only decide whether its rule applies."""
+    return read._replace(uses=read.uses and tuple(x for x in read.uses if x not in read.guards))
+
+
+def _partner(read: RuleRead, source: Source, key: Key, entry: TableEntry) -> Value:
+    return source.key(key) if read.items == "keys" else source.value(entry)
+
+
+def _changes_parent(
+    read: RuleRead, source: Source, key: Key, old: TableEntry, new: TableEntry
+) -> bool:
+    return _targets(read, source, [(key, old)]) != _targets(read, source, [(key, new)])
 
 
 def _grouped(read: RuleRead, source: Source, rows: Iterable[Row]) -> WrittenRows:

@@ -11,7 +11,7 @@ from somac.manifest import Manifest
 from somac.resolve.data_flow.rule_checks import CommitCheck, commit_check
 
 SHOP = """cell type Hold { quota: Int, seats: Int, weight: Float, code: String, other: Int? }
-cell type Quota { id: Int, taken: Int, open: Bool, load: Float }
+cell type Quota { id: Int, taken: Int, open: Bool, load: Float, tag: Int? }
 cell Shop {
     memory {
         quotas: Map<Int, Quota>
@@ -64,6 +64,7 @@ def test_a_cheap_rule_needs_no_annotation(rule):
         (f"for q in quotas {{ 1 == ({HELD} |> sum_by(h => q.taken)) }}", "from outside"),
         (f"for q in quotas {{ let s = {SUM}  s == q.taken && s < 9 }}", "all rows of 'holds'"),
         ("for a in holds { a.seats == (holds.values |> count(b => b.quota == a.quota)) }", "group"),
+        ("for q in quotas { q.taken == (holds.values |> count(h => h.other == q.tag)) }", "!= ()"),
         ("for a in holds, b in holds where a.seats < b.seats { a.quota > 0 }", "all rows"),
         ("for h in holds { h.seats <= (quotas[0]?.taken ?? 9) }", "every row of 'holds'"),
         ("for old -> new in quotas { len(holds.values) > 0 }", "all rows of 'holds'"),

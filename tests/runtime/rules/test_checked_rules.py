@@ -147,3 +147,79 @@ def test_a_pair_with_named_keys_reads_only_its_group():
         drive(app.Shop.holds.set(-1, {"quota": 7, "seats": 2}))
         drive(app.rules.before_commit(transaction))
         assert transaction.rows_read < 250
+
+
+HOTEL = """cell type Booking { id: Int, room: Int?, start: Int, end: Int }
+cell type Room { id: Int, is_dorm: Bool, status: String, keeper: String?, used: Int? }
+cell Shop {
+    memory { bookings: Map<Int, Booking> [persistent]  rooms: Map<Int, Room> [persistent] }
+    SCALE(bookings, rooms)
+    RULES
+    on book(id: Int, room: Int?, start: Int, end: Int) {
+        bookings.set(id, { id, room, start, end })
+    }
+    on prepare(id: Int, status: String, keeper: String?) {
+        rooms.set(id, { id, is_dorm: false, status, keeper })
+    }
+    on within(count: Int) -> Bool { count <= 1 }
+}"""
+BOOKED = "bookings.values |> count(b => b.room == r.id)"
+APART = "{ a.end <= b.start || b.end <= a.start }"
+PAIR_CALLS = [(False, 3, 1, 2, 4), (True, 3, 1, 20, 21), (True, 3, 1, 30, 31), (True, 2, 2, 9, 12)]
+LIMIT_CALLS = [(False, 3, 1, 20, 21), (True, 2, 1, 10, 12), (True, 3, 2, 0, 1), (False, 3, 1, 0, 1)]
+
+
+@pytest.mark.parametrize(
+    ("rule", "calls"),
+    [
+        (f"a in bookings, b in bookings where a.room == b.room && a.id < b.id {APART}", PAIR_CALLS),
+        (
+            f"(i, a) in bookings, (j, b) in bookings where a.room == b.room && i < j {APART}",
+            PAIR_CALLS,
+        ),
+        (f"r in rooms {{ ({BOOKED}) <= 1 || r.is_dorm }}", LIMIT_CALLS),
+        (f"r in rooms {{ r.is_dorm || ({BOOKED}) <= 1 }}", LIMIT_CALLS),
+        (f"r in rooms {{ within({BOOKED}) }}", LIMIT_CALLS),
+    ],
+)
+@pytest.mark.parametrize("backend", BACKENDS[:1], indirect=True)
+def test_an_old_violation_excuses_no_further_pair_or_child(backend, rule, calls):
+    async def test():
+        async with backend.deploy(HOTEL.replace("RULES", "")) as shop:
+            await shop("prepare", 1, "open", None)
+            await shop("book", 1, 1, 0, 10)
+            await shop("book", 2, 1, 9, 12)
+        async with backend.deploy(HOTEL.replace("RULES", f'rule "r" [scan] for {rule}')) as shop:
+            assert [(await shop.accepts("book", *call), *call) for _, *call in calls] == calls
+
+    trio.run(test)
+
+
+@pytest.mark.parametrize("rows", ["r in rooms", "(id, r) in rooms"])
+@pytest.mark.parametrize("backend", BACKENDS[:1], indirect=True)
+def test_a_violating_row_may_change_what_only_its_guard_reads(backend, rows):
+    rule = f'rule "r" for {rows} where r.status != "closed" {{ contains(r.keeper ?? "", "@") }}'
+
+    async def test():
+        async with backend.deploy(HOTEL.replace("RULES", "")) as shop:
+            await shop("prepare", 1, "open", None)
+            await shop("prepare", 2, "closed", None)
+        async with backend.deploy(HOTEL.replace("RULES", rule)) as shop:
+            assert await shop.accepts("prepare", 1, "cleaning", None)
+            assert not await shop.accepts("prepare", 1, "cleaning", "nobody")
+            assert not await shop.accepts("prepare", 2, "open", None)
+
+    trio.run(test)
+
+
+@pytest.mark.parametrize(("rows", "key"), [("r in rooms", "r.id"), ("(id, r) in rooms", "id")])
+def test_a_child_without_a_parent_checks_no_parent(rows, key):
+    rule = f'rule "r" for {rows} {{ (r.used ?? 0) == ({BOOKED.replace("r.id", key)}) }}'
+    app = App(compiled(HOTEL.replace("SCALE(bookings, rooms)", "").replace("RULES", rule)))
+    with app.transaction():
+        for room in range(50):
+            drive(app.Shop.prepare(room, "open", None))
+    with app.transaction() as transaction:
+        drive(app.Shop.book(1, None, 0, 1))
+        drive(app.rules.before_commit(transaction))
+        assert transaction.rows_read < 5
