@@ -137,6 +137,7 @@ def test_check_imports_only_what_checking_needs(
         "somart.core.base.version",
         "somart.core.errors",
         "somart.core.model",
+        "somart.core.model.http_options",
         "somart.core.model.index_spec",
         "somart.core.model.parameter_sources",
         "somart.core.model.path_template",

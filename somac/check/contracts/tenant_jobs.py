@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
+from ...frontend.declarations.foreign_keys import fields_of
 from ...frontend.declarations.tenant_slots import tenant_path
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
@@ -21,7 +23,8 @@ from ...resolve.code.effects import Operation
 from ...resolve.code.jobs import JobCall, job_calls, tenant_of_job
 from ..context import CheckContext, error
 
-_LISTINGS = ("keys", "values", "list", "len")
+_ROW_LISTINGS = ("keys", "values", "list")
+_LISTINGS = (*_ROW_LISTINGS, "len")
 
 
 def check_tenant_jobs(context: CheckContext) -> Iterator[Diagnostic]:
@@ -106,22 +109,52 @@ class _TimerWork:
         return [x for x in (*self._context.effects.graph.callees(body), *jobs) if not is_exempt(x)]
 
     def _work_for_tenant(self, body: Body, node: n.Node) -> list[n.Node]:
-        """Return the nodes that a statement runs for a single tenant, if it is such a statement."""
-        program, effects = self._context.program, self._context.effects
+        """Return the nodes that a statement runs or uses for a single tenant, if it does."""
         match node:
-            case n.For(iterable=source, body=work) | n.Each(iterable=source, step=work):
-                if self._lists_tenants(effects.within(body, walk(source))):
-                    return list(walk(work))
+            case (
+                n.For(iterable=source, body=work)
+                | n.Each(iterable=source, step=work)
+                | n.Call(args=(source, *_, n.Lambda() as work))
+            ):
+                if any(self._turns_to_tenant(slot, work) for slot in self._listed(body, source)):
+                    return self._with_definitions(body, work)
             case n.Later():
-                rows = (named_slot(program, body, audience) for audience in node.audience)
+                rows = (named_slot(self._context.program, body, x) for x in node.audience)
                 names_row = any(row and tenant_path(row[1]) for row in rows)
-                if names_row or (node.args and self._lists_tenants(effects.own(body))):
+                listed = (slot for arg in node.args for slot in self._listed(body, arg))
+                if names_row or any(slot is self._tenant.slot for slot in listed):
                     return [node]
         return []
 
-    def _lists_tenants(self, uses: list[Operation]) -> bool:
-        listed = (use.slot[1] for use in uses if use.slot and use.name in _LISTINGS)
-        return any(slot is self._tenant.slot for slot in listed)
+    def _turns_to_tenant(self, slot: n.Slot, work: n.Node) -> bool:
+        """Return whether a loop over a slot visits the tenants, or uses the tenant of each row."""
+        if slot is self._tenant.slot:
+            return True
+        if not (path := tenant_path(slot)):
+            return False
+        fields = fields_of(path)
+        return not fields or any(
+            isinstance(node, n.Field) and node.name == fields[-1] for node in walk(work)
+        )
+
+    def _listed(self, body: Body, source: n.Node) -> list[n.Slot]:
+        """Return the slots whose keys or rows a value may have, also from a variable or helper."""
+        effects, nodes = self._context.effects, self._with_definitions(body, source)
+        callees = [edge.callee for node in nodes for edge in effects.graph.edges_at(body, node)]
+        uses = [*effects.within(body, nodes), *effects.in_bodies(effects.graph.reachable(callees))]
+        return [use.slot[1] for use in uses if use.slot and use.name in _ROW_LISTINGS]
+
+    def _with_definitions(self, body: Body, root: n.Node) -> list[n.Node]:
+        """Return the nodes of some code, and those that compute the variables which it reads."""
+        resolution, nodes = self._context.resolution, list(walk(root))
+        scopes, definitions = resolution.scopes(body), defaultdict(list)
+        for node in resolution.nodes(body):
+            if isinstance(node, n.Let | n.Assign):
+                definitions[scopes.var(node)].append(node.value)
+        for node in nodes:  # grows during iteration
+            if isinstance(node, n.Name) and (var := scopes.var(node)):
+                nodes += (part for value in definitions.pop(var, ()) for part in walk(value))
+        return nodes
 
     def _listings(self, body: Body, nodes: list[n.Node]) -> list[Operation]:
         """Return the listings of the tenant's slots that some nodes run as the system."""

@@ -13,7 +13,7 @@ TOML = '[package]\nname = "app"\n'
 RULES = """cell A {
     memory { n: Map<String, Int> [persistent] }
     on add() { n.set("a", (n["a"] ?? 0) + 1) }
-    rule "not negative" [proved] (n["a"] ?? 0) >= 0
+    rule "not negative" [proved] sum(n.values) >= 0  // a scan, which nodes skip
     rule "small" (n["a"] ?? 0) < 2
 }"""
 
@@ -46,7 +46,7 @@ def test_a_build_proves_what_is_required_and_reports_what_it_knows(capsys, tmp_p
     messages = failed_build()
     assert "proved: not negative" in messages
     assert "error: violated: small" in messages
-    Path("main.cell").write_text(RULES.replace("[proved]", ""))
+    Path("main.cell").write_text(RULES.replace("[proved]", "[scan]"))
     assert build()[0] == []
     Path("main.cell").write_text(
         'cell A { state s { initial: a  a -> b } on f() { transition("x", "b") } }'
