@@ -26,7 +26,7 @@ from ..frontend.constant_types import FieldDefault, NotConstant
 from ..frontend.program import Program, sections
 from ..resolve.stored.runtime_types import runtime_type
 from ..resolve.stored.type_facts import codecs_for
-from ..resolve.web.html_contexts import Interpolation, read_template
+from ..resolve.web.html_contexts import Interpolation, Link, read_template
 from .conversions import Conversion
 from .model import Type
 from .program_types import infer
@@ -125,13 +125,15 @@ class CheckedConstant:
         template = read_template(parts)
         if template.problems:
             raise NotConstant(template.problems[0].message)
-        texts = [
-            part
-            if isinstance(part, str)
-            else _escaped(part, value(part.hole), self._types.facts.encoded)
-            for part in template.parts
-        ]
-        return std.markup("".join(texts))
+
+        def rendered(part: str | Interpolation | Link) -> str:
+            if isinstance(part, Link):
+                return std.joined_url(*map(rendered, part.pieces))
+            if isinstance(part, str):
+                return part
+            return _escaped(part, value(part.hole), self._types.facts.encoded)
+
+        return std.markup("".join(map(rendered, template.parts)))
 
     def operator(self, node: n.Binary) -> Callable[[Value, Value], Value] | None:
         if function := self._types.time_function(node):

@@ -16,14 +16,15 @@ from functools import reduce
 from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import Builtin, has_trait
 from ..resolve.code.call_syntax import calls
-from ..resolve.web.html_contexts import PARAMETERS, PATH, VALUE, Interpolation, read_template
+from ..resolve.web.html_contexts import AFTER_BASE, PARAMETERS, PATH, VALUE, read_template
 from . import model as t
 from .context import BodyContext, quoted
 from .findings import NodeFacts
-from .origins import EACH, Part, ValueOrigins
+from .origins import DEEP, EACH, Part, ValueOrigins
 from .signatures import Signatures
 
 PARTLY_ENCODED = "E593"
+_RECODING = frozenset({"url_decode", "base64_encode"})
 
 
 class _Has(Flag):
@@ -49,6 +50,9 @@ def note_url_values(signatures: Signatures, facts: NodeFacts) -> None:
         for value, position in _url_values(context, call):
             if context.type(value).kind in t.MAPS and position == PARAMETERS:
                 context.send(value)
+            elif context.type(value).present.kind in t.MAPS and position in (PATH, AFTER_BASE):
+                message = f"`{quoted(value)}` holds parameters, but stands in the path of a URL"
+                context.trap(PARTLY_ENCODED, value, t.STRING, message, "put it after `?` or `&`")
             elif has_encoding:
                 forms = _Strings(origins, context).forms(Part(body, value))
                 _decide(context, value, forms, is_value=position == VALUE)
@@ -56,8 +60,8 @@ def note_url_values(signatures: Signatures, facts: NodeFacts) -> None:
 
 def _url_values(context: BodyContext, call: n.Call) -> Iterator[tuple[n.Expr, str]]:
     for template in (arg for arg in call.args[:1] if isinstance(arg, n.Str)):
-        for part in read_template(context.scopes.parts(template)).parts:
-            if isinstance(part, Interpolation) and part.context in (PATH, PARAMETERS, VALUE):
+        for part in read_template(context.scopes.parts(template)).interpolations:
+            if part.context in (PATH, AFTER_BASE, PARAMETERS, VALUE):
                 assert part.hole.expr is not None
                 yield part.hole.expr, part.context
 
@@ -123,7 +127,14 @@ class _Strings:
             return {form | items for form in self._joined(part, call.args[1:])}
         if has_trait(name, "joins") or has_trait(name, "keeps"):
             return set() if part.path else self._joined(part, call.args)
-        return {_Has.TEXT} if builtin.returns == "String" else set()
+        if builtin.returns != "String":
+            return set()
+        if name in _RECODING or has_trait(name, "one-way") or has_trait(name, "pathless"):
+            return {_Has.TEXT}
+        # Any other, such as `regex_replace` or `to_json`, may keep the escapes of its arguments.
+        inside = (part._replace(node=arg, path=path) for arg in call.args for path in ((), (DEEP,)))
+        kept = (form for given in inside for form in self.forms(given) if _Has.ENCODED in form)
+        return {_Has.TEXT, *kept}
 
     def _joined(self, whole: Part, pieces: Iterable[n.Node]) -> set[_Has]:
         forms = {_Has.NOTHING}

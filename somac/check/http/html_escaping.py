@@ -59,12 +59,12 @@ def _template(context: CheckContext, body: Body, text: n.Expr) -> Iterator[Diagn
         fix = 'use `markup("…")`, and insert trusted HTML with `{trusted_html(text)}`'
         yield Diagnostic("E240", Severity.ERROR, UNWRITTEN, text.span, fix=fix)
         return
-    parts, problems = read_template(context.resolution.scopes(body).parts(text))
-    for problem in problems:
+    template = read_template(context.resolution.scopes(body).parts(text))
+    for problem in template.problems:
         location = text.span if problem.interpolation is None else problem.interpolation.span
         yield Diagnostic(problem.code, Severity.ERROR, problem.message, location, fix=problem.fix)
-    for part in parts:
-        if not isinstance(part, str) and part.is_boolean and not (part.opening or part.is_custom):
+    for part in template.interpolations:
+        if part.is_boolean and not (part.opening or part.is_custom):
             message = "this Boolean attribute is always on, as its value has other parts too"
             fix = 'make one Bool the whole value, as in `checked="{a && b}"`'
             yield diagnose("A321", message, part.hole, fix)

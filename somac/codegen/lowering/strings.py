@@ -5,10 +5,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n
-from ...resolve.web.html_contexts import UNWRITTEN, Interpolation, read_template
+from ...resolve.web.html_contexts import UNWRITTEN, Interpolation, Link, read_template
 from ..analysis import type_inference as k
 from ..analysis.type_inference import INTS
 from ..python.literals import format_text, string
@@ -34,14 +34,25 @@ def markup(lowering: Lowering, node: n.Expr) -> PyExpr:
     """Lower `markup("…")`, escaping each interpolated value for its HTML context."""
     if not isinstance(node, n.Str):
         return lowering.after(lowering.operands((node,)), lowering.type_error(UNWRITTEN))
-    parts, problems = read_template(lowering.routine.scopes.parts(node))
-    if problems:
-        return lowering.type_error(problems[0].message)
-    values = iter(_values(lowering, [part.hole for part in parts if not isinstance(part, str)]))
+    template = read_template(lowering.routine.scopes.parts(node))
+    if template.problems:
+        return lowering.type_error(template.problems[0].message)
+    values = iter(_values(lowering, [part.hole for part in template.interpolations]))
     segments: list[str | PyExpr] = []
-    for part in parts:
-        segments += [part] if isinstance(part, str) else _escaped(lowering, part, next(values))
+    for part in template.parts:
+        if isinstance(part, Link):
+            segments.append(_link(lowering, part, values))
+        else:
+            segments += [part] if isinstance(part, str) else _escaped(lowering, part, next(values))
     return PyExpr(f"{lowering.use('std')}.markup({_formatted(segments).text})")
+
+
+def _link(lowering: Lowering, link: Link, values: Iterator[PyExpr]) -> PyExpr:
+    pieces = (
+        string(piece) if isinstance(piece, str) else _value(lowering, piece, next(values)).text
+        for piece in link.pieces
+    )
+    return PyExpr(f"{lowering.use('std')}.joined_url({', '.join(pieces)})", form=Form.TO_STRING)
 
 
 def _escaped(lowering: Lowering, part: Interpolation, ex: PyExpr) -> list[str | PyExpr]:
@@ -53,9 +64,14 @@ def _escaped(lowering: Lowering, part: Interpolation, ex: PyExpr) -> list[str | 
     if opening and ex.kind not in (*INTS, k.STRING):
         call = f"{std}.optional_attribute({string(opening)}, {std}.{part.context}, {ex.text})"
         return [PyExpr(call, form=Form.TO_STRING)]
+    return [opening, _value(lowering, part, ex), opening[-1:]]
+
+
+def _value(lowering: Lowering, part: Interpolation, ex: PyExpr) -> PyExpr:
+    if ex.kind in INTS:
+        return ex
     escape = part.escaping(id(part.hole.expr) in lowering.types.facts.encoded)
-    value = ex if ex.kind in INTS else PyExpr(f"{std}.{escape}({ex.text})", form=Form.TO_STRING)
-    return [opening, value, opening[-1:]]
+    return PyExpr(f"{lowering.use('std')}.{escape}({ex.text})", form=Form.TO_STRING)
 
 
 def _values(lowering: Lowering, holes: Sequence[n.Hole]) -> Sequence[PyExpr]:

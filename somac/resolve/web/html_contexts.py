@@ -34,10 +34,19 @@ _CODE_SCHEME = lazy_pattern(
     r"(?:javascript|vbscript|data(?!:image/(?:avif|gif|jpeg|png|webp)[;,])):", re.IGNORECASE
 )
 _PARAMETER_START = lazy_pattern(r"[^?]*\?|[^#]*#|.*&", re.DOTALL)
+_FIXES_HOST = lazy_pattern(r"/[^/\\]|[^/]*[?#]|[^/]*[^/:]/|[^/]*//[^/]+[/?#]")
+_BASE = lazy_pattern(r"(?:[^/]*//[^/]*)?")  # the literal text of a URL that has no path yet
 
 PATH, PARAMETERS, VALUE = "in_path", "in_parameters", "in_query"
 """The contexts inside a URL: its path, where a parameter begins, and the rest of a parameter."""
-_KEEPING_ESCAPES = {PATH: "encoded_path", PARAMETERS: "encoded_parameters", VALUE: "encoded_value"}
+AFTER_BASE = "after_base"
+"""The context that directly follows a base or a host, where a value may be a whole path."""
+_KEEPING_ESCAPES = {
+    PATH: "encoded_path",
+    AFTER_BASE: "encoded_path",
+    PARAMETERS: "encoded_parameters",
+    VALUE: "encoded_value",
+}
 
 QUOTES = "quote the attribute value"
 CHOOSE = 'choose between whole tags: `if done { markup("<li class=…>") } else { … }`'
@@ -73,11 +82,26 @@ class Interpolation(NamedTuple):
         return _KEEPING_ESCAPES[self.context] if is_encoded else self.context
 
 
+class Link(NamedTuple):
+    """A URL that `std.joined_url` joins, since its literal start does not fix its host.
+
+    Texts and interpolations alternate: `/{a}/{b}` has the pieces "/", a, "/", b and "".
+    """
+
+    pieces: tuple[str | Interpolation, ...]
+
+
 class MarkupTemplate(NamedTuple):
     """The literal text and the interpolations of a template, in order."""
 
-    parts: tuple[str | Interpolation, ...]
+    parts: tuple[str | Interpolation | Link, ...]
     problems: tuple[MarkupProblem, ...]
+
+    @property
+    def interpolations(self) -> list[Interpolation]:
+        """All interpolations in order, including those inside links."""
+        groups = (part.pieces if isinstance(part, Link) else (part,) for part in self.parts)
+        return [piece for group in groups for piece in group if isinstance(piece, Interpolation)]
 
 
 def read_template(parts: Sequence[str | n.Hole]) -> MarkupTemplate:
@@ -91,22 +115,32 @@ def read_template(parts: Sequence[str | n.Hole]) -> MarkupTemplate:
             texts.append("")
     reader = _HtmlTokenizer()
     reader.read(texts[0])
-    result: list[str | Interpolation] = []
+    result: list[str | Interpolation | Link] = []
+    link: list[str | Interpolation] = []  # the pieces of a link whose attribute is still open
     problems: list[MarkupProblem] = []
     before = texts[0]
     for hole, after in zip(holes, texts[1:], strict=True):
-        attribute, context = reader.whole_attribute(after), reader.interpolation()
+        if reader.begins_link(after):
+            result.append(before.removesuffix(reader.before))
+            link = [reader.before]
+        attribute, context = reader.whole_attribute(after), reader.interpolation(after)
         if isinstance(context, MarkupProblem):
             problems.append(context._replace(interpolation=hole))
             reader.read("x")  # A stand-in for the value, so that the rest tokenizes correctly.
         else:
-            is_name = context == PARAMETERS and after.startswith("=")
-            context = VALUE if is_name else context
             opening = _opening(before, attribute, after[1:]) if attribute else ""
             boolean = reader.state == "quoted" and is_boolean(reader.tag, reader.attribute)
             value = Interpolation(hole, context, opening, boolean, is_custom(reader.tag))
-            result += before.removesuffix(opening), value
-            before = after[1:] if opening else after
+            if link:
+                literal, quote, _ = after.partition(reader.quote)
+                link += value, literal
+                before = after.removeprefix(literal)
+                if quote:
+                    result.append(Link(tuple(link)))
+                    link = []
+            else:
+                result += before.removesuffix(opening), value
+                before = after[1:] if opening else after
         reader.read(after)
     if not problems and (last := reader.end()) is not None:
         problems.append(last)
@@ -132,6 +166,7 @@ class _HtmlTokenizer:
         self.before = ""  # text read so far of the current value, comment or element content
         self.interpolations = 0  # interpolations so far in the current attribute value
         self.has_literal_start = False  # whether the text before the first decides a URL's scheme
+        self.has_base = False  # whether the current URL begins with an interpolation
 
     def read(self, part: str) -> None:
         for char in part:
@@ -261,14 +296,21 @@ class _HtmlTokenizer:
         is_removable = is_whole and not after[1:].lstrip(SPACE).startswith("=")
         return self.written if is_removable and is_optional(self.tag, self.attribute) else ""
 
-    def interpolation(self) -> str | MarkupProblem:
-        """Return the context of an interpolation at the current position, or why it is unsafe."""
+    def begins_link(self, after: str) -> bool:
+        """Return whether an interpolation here is the first of a `Link`."""
+        if self.state != "quoted" or self.interpolations or not self._is_address():
+            return False
+        is_whole = not self.before and after.startswith(self.quote)
+        return not (is_whole or _FIXES_HOST.match(self._url()))
+
+    def interpolation(self, after: str) -> str | MarkupProblem:
+        """Return the context of an interpolation before the text `after`, or why it is unsafe."""
         if self.state == "text":
             return "in_text"
         if self.state == "content":
             return self._in_content()
         if self.state == "quoted":
-            context = self._in_value()
+            context = self._in_value(after)
             self.interpolations += 1
             return context
         if self.state in ("value", "bare"):
@@ -282,7 +324,7 @@ class _HtmlTokenizer:
             return "in_attribute"
         return _code(f"it is inside `<{self.tag}>`", DATA)
 
-    def _in_value(self) -> str | MarkupProblem:
+    def _in_value(self, after: str) -> str | MarkupProblem:
         name = self.attribute
         if CODE_ATTRIBUTES.match(name):
             return _code(f"`{name}` contains code", DATA)
@@ -297,31 +339,47 @@ class _HtmlTokenizer:
             )
         if name == "style":
             return "in_style"
-        if name in ADDRESSES or REQUESTS.match(name):
-            return self._in_address()
+        if self._is_address():
+            return self._in_address(after)
         return "in_attribute"
 
-    def _in_address(self) -> str | MarkupProblem:
-        """Return the context within a URL, based on how much of it has been read."""
+    def _is_address(self) -> bool:
+        return self.attribute in ADDRESSES or REQUESTS.match(self.attribute) is not None
+
+    def _url(self) -> str:
+        """Return the literal text of the current value so far, as browsers read a URL."""
         from html import unescape  # Imported lazily, as its entity table is large.
 
-        before = re.sub(r"[\t\n\r]", "", unescape(self.before)).lstrip()
+        return re.sub(r"[\t\n\r]", "", unescape(self.before)).lstrip()
+
+    def _in_address(self, after: str) -> str | MarkupProblem:
+        """Return the context within a URL, based on how much of it has been read."""
+        before = self._url()
         if _CODE_SCHEME.match(before):
             return _code(f"`{before.partition(':')[0]}:` is followed by code", DATA)
         if not self.interpolations:
             self.has_literal_start = re.search(r"[:/?#]", before) is not None
+            self.has_base = not before
         elif not self.has_literal_start and re.match(r"[^/?#]*:", before):
             return _code(
                 "the URL scheme is also interpolated", "use a literal scheme: `https://{host}`"
             )
         if before or self.interpolations:
-            if "?" not in before and "#" not in before:
-                return PATH
-            return PARAMETERS if _PARAMETER_START.fullmatch(before) else VALUE
+            return self._in_url_part(before, after)
         if self.tag in LOADING_ELEMENTS or REQUESTS.match(self.attribute):
             start = "start the URL with a literal prefix, such as `/static/`"
             return _code(f"`<{self.tag} {self.attribute}=…>` loads the resource at this URL", start)
         return "in_address"
+
+    def _in_url_part(self, before: str, after: str) -> str:
+        # In `{base}&q={q}`, the base has begun the query.
+        if "?" in before or "#" in before or (self.has_base and "&" in before):
+            is_name = after.startswith("=")
+            return PARAMETERS if _PARAMETER_START.fullmatch(before) and not is_name else VALUE
+        is_host = before.endswith("//") and not self.interpolations
+        # A slash in the value must not cut off a domain that follows.
+        ends_segment = after.startswith((self.quote, "/", "?", "#"))
+        return AFTER_BASE if _BASE.fullmatch(before) and ends_segment and not is_host else PATH
 
     def end(self) -> MarkupProblem | None:
         """Return the problem with ending the template at the current position, if any."""

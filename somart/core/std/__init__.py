@@ -184,6 +184,7 @@ from .templates import load_template, render, render_each
 from .texts.digests import base64_decode, base64_encode, hmac, md5, sha1, sha256, sha512
 from .texts.digests import bytes_ as bytes
 from .texts.markup import (
+    after_base,
     boolean_attribute,
     encoded_parameters,
     encoded_path,
@@ -195,6 +196,7 @@ from .texts.markup import (
     in_query,
     in_style,
     in_text,
+    joined_url,
     markup,
     optional_attribute,
     trusted_html,

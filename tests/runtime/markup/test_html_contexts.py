@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+import html
+from collections.abc import Callable
+from itertools import product
+from urllib.parse import urlsplit
+
 import pytest
 
 from somart.core.errors import SomaError
@@ -106,6 +111,70 @@ def test_a_computed_string_is_not_markup() -> None:
 )
 def test_an_interpolated_url_cannot_run_scripts(address: str, written: str) -> None:
     assert str(page("<a href='{v}'>").call("A", "show", [address])) == f"<a href='{written}'>"
+
+
+def link_maker(address: str) -> Callable[..., str]:
+    """Return a function from `base`, `a` and `b` to the URL that `address` gives."""
+    app = app_of(f"""cell A {{ on show(base: String, a: String?, b: Any) {{
+        let encoded = split(a ?? "", "/") |> map(x => url_encode(x)) |> join("/")
+        markup("<a href='{address}' title='t'>")
+    }} }}""")
+    return lambda *values: html.unescape(str(app.call("A", "show", [*values])).split("'")[1])
+
+
+@pytest.mark.parametrize(
+    "address",
+    [
+        *("/{a}/{b}", "/{a}{b}", "/{encoded}", "{base}{a}{b}", "{base}/{a}/{b}", "{base}{encoded}"),
+        *("{base}{a}/{b}", "{base}{a}.tar.gz", "{base}&q={a}", "https://shop.example{a}{b}"),
+        "https://shop.example:{a}/{b}",
+    ],
+)
+def test_no_value_changes_the_host_of_a_link(address: str) -> None:
+    link = link_maker(address)
+    values = ["", "evil.test", ".evil.test", "@evil.test", "/evil.test", "//evil.test", "\\e", "80"]
+    for base, a, b in product(["", "/", "https://shop.example"], [None, *values], values):
+        url = link(base, a, b)
+        assert not url.replace("\\", "/").startswith("//"), url
+        # The template's own text may follow a host directly.
+        hosts = (None, "shop.example", "shop.example.tar.gz", "shop.example&q=")
+        assert urlsplit(url).hostname in hosts, url
+
+
+@pytest.mark.parametrize(
+    ("address", "base", "a", "expected"),
+    [
+        ("/{a}/{b}", "", None, "/b"),
+        ("/{a}/{b}", "", "x/y", "/x%2Fy/b"),
+        (
+            "{base}{a}",
+            "https://shop.example",
+            "/x y/../z",
+            "https://shop.example/x%20y/%252E%252E/z",
+        ),
+        ("{base}{a}", "https://shop.example", "x", "about:invalid"),
+        ("{base}{a}", "/files/", "x/y", "/files/x%2Fy"),
+        ("{base}/{a}", "//cdn.example", "x", "//cdn.example/x"),
+        ("https://{a}/{b}", "", "", "about:invalid"),
+        ("https://cdn{a}.shop.example/{b}", "", "2", "https://cdn2.shop.example/b"),
+        ("http://localhost:{a}/{len(base)}", "", "80", "http://localhost:80/0"),
+        ("{base}&q={a}", "/s?n=1", "a+b@c", "/s?n=1&q=a%2Bb%40c"),
+        ("{base}&amp;{url_encode({ a })}", "/s?n=1", "a+b", "/s?n=1&a=a%2Bb"),
+    ],
+)
+def test_a_link_continues_its_base(address: str, base: str, a: str | None, expected: str) -> None:
+    assert link_maker(address)(base, a, "b") == expected
+
+
+def test_a_dynamic_map_gives_parameters_but_no_path() -> None:
+    assert link_maker("{base}&{b}")("/s?n=1", "", {"q": "a b"}) == "/s?n=1&q=a%20b"
+    with pytest.raises(SomaError, match="a Map cannot be part of a URL's path"):
+        link_maker("{base}{b}")("/s?", "", {"q": "a b"})
+
+
+def test_a_constant_has_the_same_link_as_a_handler() -> None:
+    text = """const LINK = markup("<a href='/{lowercase("")}/x'>")\ncell A { on show() { LINK } }"""
+    assert str(app_of(text).call("A", "show")) == "<a href='/x'>"
 
 
 def test_a_url_segment_cannot_traverse_upwards() -> None:

@@ -62,7 +62,7 @@ def test_a_value_removes_only_its_own_attribute() -> None:
                     continue
             expected.append(name.lower())
         template, given = read_template([*parts, ">"]), iter(values)
-        texts = (x if isinstance(x, str) else _escaped(x, next(given)) for x in template.parts)
+        texts = (x if isinstance(x, str) else _escaped(x, next(given), ()) for x in template.parts)
         assert Shape("".join(texts)).tags[0] == tuple(expected), parts
 
 

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from urllib.parse import quote
 
 from ...base.lazy_pattern import lazy_pattern
+from ...errors import type_error
 from ...values.markup import escaped, is_markup, markup_of
 from ...values.response_marker import STATUS, has_marker
 from ...values.string_format import text
@@ -25,6 +26,9 @@ _SCHEME = lazy_pattern(r"([a-z][a-z0-9+.-]*):", re.IGNORECASE)
 _SCHEMES = frozenset({"http", "https", "mailto", "tel", "sms"})
 _PICTURE = lazy_pattern(r"data:image/(?:avif|gif|jpeg|png|webp)[;,]", re.IGNORECASE)
 _IGNORED = lazy_pattern(r"^[\x00-\x20]+|[\t\n\r]+")  # browsers ignore these in URLs
+_ENDS_IN_HOST = lazy_pattern(r"(?:https?:/*|(?:[^/?#]*:)?//+)[^/?#]*[^/?#.@-]", re.IGNORECASE)
+_EMPTY_HOST = lazy_pattern(r"(?:https?:)?///", re.IGNORECASE)  # browsers take the next segment
+_DOMAIN = lazy_pattern(r"[\w-]*\.[\w-]+\.\w")
 _OFF = frozenset({"", "false", "0", "off", "no"})
 """The Strings that turn a Boolean attribute off. A dynamic value from a form or URL is one."""
 _RESERVED = "%/?#&=:@+,;[]"
@@ -91,11 +95,50 @@ def in_address(value: Value) -> str:
     return BLOCKED
 
 
+def joined_url(start: str, *pieces: str | int) -> str:
+    """Join a URL whose literal `start` does not fix its host, so that no value changes the host.
+
+    Escaped values and literal texts alternate in `pieces`. A value at the very start is a base.
+    """
+    url = start
+    for value, literal in zip(map(str, pieces[::2]), map(str, pieces[1::2]), strict=True):
+        # In `https://cdn{n}.shop.example`, the template itself ends the host.
+        is_subdomain = "//" in start and _DOMAIN.match(literal)
+        if not is_subdomain and _extends_host(url, value):
+            return BLOCKED
+        url += value + literal
+    base = start.strip() or str(pieces[0])
+    if _as_parsed(url).startswith("//") and not _as_parsed(base).startswith("//"):
+        return "/" + _IGNORED.sub("", url).lstrip("/\\")  # an empty segment in `/{a}/{b}`
+    return BLOCKED if _EMPTY_HOST.match(_as_parsed(url)) else url
+
+
+def _extends_host(url: str, value: str) -> bool:
+    is_port = url.endswith(":") and value.isdecimal()
+    if is_port or not value or value[0] in "/?#":
+        return False
+    return _ENDS_IN_HOST.fullmatch(_as_parsed(url)) is not None
+
+
+def _as_parsed(url: str) -> str:
+    """Return a URL as browsers read it."""
+    return _IGNORED.sub("", url).replace("\\", "/")
+
+
+def after_base(value: Value) -> str:
+    """Encode what follows a base, as in `{base}{path}`. If it begins with `/`, it is a path."""
+    if type(value) is str and value.startswith("/"):
+        return "/".join(map(in_path, value.split("/")))
+    return in_path(value)
+
+
 def in_path(value: Value) -> str:
     """Percent-encode all or part of a path segment, so that `/` and `..` cannot change the path.
 
     Browsers treat `%2E` as a dot, so for `.` and `..` the percent sign is escaped too.
     """
+    if type(value) is dict:
+        raise type_error("markup: a Map cannot be part of a URL's path; put it after `?` or `&`")
     step = "" if value is None else text(value)
     if step in (".", ".."):
         return "%252E" * len(step)
