@@ -72,7 +72,7 @@ def _of_collections(builtin: Builtin, first: Term, rest: Sequence[Term]) -> Term
         case ("select" | "shuffle", _) | ("distinct", []):
             return list_of(item)
         case "push", _:
-            return list_of(item, *rest)
+            return t.Joined([first, list_of(*rest)])
         case "list", _:  # which extends a List that comes first
             return list_of(first, item, *rest)
         case "flatten", _:
@@ -118,6 +118,8 @@ def _of_strings(name: str, args: Sequence[Term]) -> Term | None:
                 placeholder = f"{{{key.text}}}" if isinstance(key, t.Literal) else "{"
                 template = t.Replaced(template, re.compile(re.escape(placeholder)), value)
             return template
+        case "url_decode", [t.Derived("url_encode", operands)]:
+            return t.Derived(name, operands)
         case "base64_encode", [text, t.Literal("base64url")]:
             return t.Derived(BASE64URL, [text])
     return None

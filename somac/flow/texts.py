@@ -37,6 +37,8 @@ class Argument:
 Piece = str | Source | Argument | t.Function
 Text = tuple[Piece, ...]
 _OWN: Text = (t.OWN.text,)
+ENCODED = "\0"
+"""Ends the literal before a source that has passed through one of a reading's `encoders`."""
 
 
 @dataclass(frozen=True)
@@ -44,6 +46,7 @@ class Reading:
     """What matters about a text to the checks of one kind of sink.
 
     * The results of the builtins in `cleaners` are harmless.
+    * A source in the result of one of the `encoders` follows the mark `ENCODED`.
     * Nothing matters after a match of `end`, whatever precedes it.
     * Each match of `word` counts as one letter, so that similar literals are the same text.
     * An `is_exact` reading follows unchanged values of any type, within one call.
@@ -53,6 +56,7 @@ class Reading:
     end: re.Pattern[str] = re.compile(r"(?!)")
     word: re.Pattern[str] = re.compile(r".+", re.DOTALL)
     is_exact: bool = False
+    encoders: frozenset[str] = frozenset()
 
 
 class _Question(NamedTuple):
@@ -126,8 +130,10 @@ class TextFinder:
                 return [(term,)]
             case t.Literal(text):
                 return [self._normalized((text,), path)] if _is_ordered(path) else [_OWN, (ABSENT,)]
-            case t.Scalar(value):
-                return self._ask(value, path, is_closed) if self._reading.is_exact else [_OWN]
+            case t.Scalar(value) if self._reading.is_exact:
+                return self._ask(value, path, is_closed)
+            case t.Scalar():
+                return [_OWN] if _is_ordered(path) else [_OWN, (ABSENT,)]
             case t.Choice(options):
                 return self._any_of(options, path, is_closed)
             case t.Part(whole, selector):
@@ -144,8 +150,7 @@ class TextFinder:
             case t.Joined(parts) if _is_ordered(path):
                 return self._joined([_Question(part, path, is_closed) for part in parts], path)
             case t.Joined(parts):
-                moved = (Step.ANY, *path[1:]) if isinstance(path[0], int) else path
-                return self._any_of(parts, moved, is_closed)
+                return self._in_lists(parts, path, is_closed)
             case t.Replaced():
                 return self._replaced(term, path, is_closed)
             case t.Response(address, request):
@@ -197,6 +202,19 @@ class TextFinder:
             values = [*entries.others] if inherited else [*entries.others, ABSENT]
         return self._any_of(values, path[1:], is_closed) + self._any_of(inherited, path, is_closed)
 
+    def _in_lists(self, lists: Sequence[Term], path: Path, is_closed: bool) -> list[Text]:
+        """Return a part of concatenated Lists. Only the first item keeps its position."""
+        if not isinstance(path[0], int):
+            return self._any_of(lists, path, is_closed)
+        if path[0] == 0 and not self._reading.is_exact:
+            first = lists[0]
+            texts = self._ask(first, path, is_closed)
+            is_literal = isinstance(first, t.Entries) and 0 in first.known
+            # A List that may be empty has a source among these texts, if only `ABSENT`.
+            if is_literal or all(isinstance(piece, str) for text in texts for piece in text):
+                return texts
+        return [*self._any_of(lists, (Step.ANY, *path[1:]), is_closed), (ABSENT,)]
+
     def _derived(self, term: t.Derived, path: Path, is_closed: bool) -> list[Text]:
         if self._reading.is_exact and path != CONTENT:
             return [_OWN]
@@ -205,7 +223,9 @@ class TextFinder:
         texts = [_OWN] if _is_ordered(path) else [_OWN, (ABSENT,)]
         if term.operation not in self._reading.cleaners:
             content = self._any_of(term.operands, CONTENT, is_closed)
-            texts += (text for text in content if text != (ABSENT,))
+            is_encoded = term.operation in self._reading.encoders and _is_ordered(path)
+            mark = (ENCODED,) if is_encoded else ()
+            texts += ((*mark, *text) for text in content if text not in (_OWN, (ABSENT,)))
         return texts
 
     def _replaced(self, term: t.Replaced, path: Path, is_closed: bool) -> list[Text]:
@@ -216,12 +236,17 @@ class TextFinder:
             return [_OWN]
         texts = self._ask(term.template, path, is_closed)
         for template in self._ask(term.template, _SPELLING, is_closed=True):
-            spelled = "".join(x if isinstance(x, str) else t.OWN.text for x in template)
+            letters: list[Piece] = []
+            for piece in template:
+                letters += piece if isinstance(piece, str) else [piece]
+            spelled = "".join(x if isinstance(x, str) else t.OWN.text for x in letters)
             new = _Question(term.new, path, is_closed)
             if not template:  # there were too many to keep
                 texts += self._ask(*new)
             elif match := term.pattern.search(spelled):
-                texts += self._joined([spelled[: match.start()], new, spelled[match.end() :]], path)
+                before = self._normalized(tuple(letters[: match.start()]), _SPELLING)
+                after = self._normalized(tuple(letters[match.end() :]), _SPELLING)
+                texts += self._joined([*before, new, *after], path)
         return texts
 
     def _result(self, function: t.Function, applied: Applied) -> Term:

@@ -11,9 +11,11 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import builtins_marked
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...resolve.code.bodies import Body
-from ...resolve.code.call_syntax import calls, literal_string
+from ...resolve.code.call_syntax import calls
 from ...resolve.web.html_contexts import UNWRITTEN, read_template
+from ...typecheck.model import MAPS
 from ..context import CheckContext, diagnose
+from .response_headers import ResponseHeaders
 
 _HTML = Reading(builtins_marked("escapes") | builtins_marked("one-way") | {"url_encode"})
 _UNTRUSTED = (Provider.CLIENT, Provider.COMMAND_LINE, Provider.SERVER, Provider.IMPORT)
@@ -22,6 +24,7 @@ _UNTRUSTED = (Provider.CLIENT, Provider.COMMAND_LINE, Provider.SERVER, Provider.
 def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
     """Report errors in `markup` templates, and unescaped data in `html` calls."""
     graph, finder = term_graph(context.program), TextFinder(_HTML)
+    headers = ResponseHeaders(graph)
     for body in context.bodies:
         if body.native:
             continue
@@ -30,7 +33,9 @@ def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
                 continue
             if node.name == "markup" and len(node.args) == 1:
                 yield from _template(context, body, node.args[0])
-            elif (page := _page(node)) and (location := _unescaped(graph, finder, body, page)):
+                continue
+            page = _page(context, headers, body, node)
+            if page and (location := _unescaped(graph, finder, body, page)):
                 yield diagnose(
                     "A320",
                     "request or stored data is inserted into this page unescaped, which allows"
@@ -41,17 +46,18 @@ def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
                 )
 
 
-def _page(call: n.Call) -> n.Expr | None:
+def _page(
+    context: CheckContext, headers: ResponseHeaders, body: Body, call: n.Call
+) -> n.Expr | None:
     """Return the argument that a builtin sends as HTML without escaping it."""
     if call.name == "html":
         return call.args[min(len(call.args), 2) - 1]
-    return call.args[1] if call.name == "response" and _is_sent_as_html(call) else None
-
-
-def _is_sent_as_html(response: n.Call) -> bool:
-    headers = [(literal_string(argument) or "").lower() for argument in response.args[2:]]
-    pairs = zip(headers[::2], headers[1::2], strict=False)
-    return any(name == "content-type" and value.startswith("text/html") for name, value in pairs)
+    are_html = headers.html_types(body, call) if call.name == "response" else []
+    if not any(are_html):
+        return None
+    # After content negotiation, one variable has several types, and a record goes with JSON.
+    is_record = context.types.of(call.args[1]).kind in MAPS
+    return None if is_record and not all(are_html) else call.args[1]
 
 
 def _template(context: CheckContext, body: Body, text: n.Expr) -> Iterator[Diagnostic]:

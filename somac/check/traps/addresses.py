@@ -7,7 +7,7 @@ text that fixes it.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from somart.core.values.response_marker import REDIRECT_STATUSES
@@ -15,26 +15,31 @@ from somart.core.values.response_marker import REDIRECT_STATUSES
 from ...flow.builtin_terms import BASE64URL
 from ...flow.term_graph import address_of, term_graph
 from ...flow.terms import OWN, Provider, Source, Term
-from ...flow.texts import Reading, TextFinder
+from ...flow.texts import ENCODED, Reading, TextFinder
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect, builtins_marked
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.code.effects import Operation
 from ..context import CheckContext, error
+from ..http.response_headers import ResponseHeaders
 from .findings import BuiltinUse, builtin_uses, trap
 
 _DIGESTS = builtins_marked("one-way") | builtins_marked("pathless")
-_URL = Reading(_DIGESTS, end=re.compile(r"[?#]|[^/:\\]/"), word=re.compile(r"[^/:\\?#\s]+"))
+_URL_WORD = re.compile(rf"(?:[^/:\\?#\s{ENCODED}]|{ENCODED}(?!\Z))+")
+_URL = Reading(_DIGESTS, end=re.compile(r"[?#]|[^/:\\\s]/"), word=_URL_WORD)
 _CHECKED_URL = replace(_URL, cleaners=_DIGESTS | {"external_url"})
-_REDIRECT = replace(_URL, cleaners=_CHECKED_URL.cleaners | {"url_encode"})
-_PATH = Reading(_DIGESTS | {BASE64URL}, end=re.compile(r"[^./\\]"), word=re.compile(r"[^./\\]+"))
+_REDIRECT = replace(_CHECKED_URL, encoders=frozenset({"url_encode"}))
+_NAME = r"[^./\\\s]"  # without white space, which `trim` may remove
+_PATH = Reading(_DIGESTS | {BASE64URL}, end=re.compile(_NAME), word=re.compile(f"{_NAME}+"))
 
-_FIXES_HOST = re.compile(r"/[^/\\\s]|[^/]*[?#]|[^/]*[^/:]/|(?:x:)?//[^/]+[/?#]")
+_FIXES_HOST = re.compile(r"/[^/\\\s]|[^/]*[?#]|[^/]*[^/:\s]/|(?:x:)?//[^/]+[/?#]")
 """Matches a beginning after which nothing can change the host."""
 _FIXES_SERVER = re.compile(f"/|{_FIXES_HOST.pattern}")
 """The same for a connection, which fails without a scheme."""
-_FIXES_FOLDER = re.compile(r"[./\\]*[^./\\]")
+_FIXES_FOLDER = re.compile(rf"[./\\\s]*{_NAME}")
 """Matches the beginning of a path that has a name. The runtime rejects any later `..`."""
+_OUTSIDE_HOST = ("", "/", "x:")
+"""The beginnings that an encoded value cannot make into a host. The last is as in `mailto:`."""
 
 _CALLERS = (Provider.CLIENT, Provider.COMMAND_LINE)
 _OPTION = "untrusted"
@@ -46,8 +51,12 @@ def _deciders(finder: TextFinder, address: Term, fixed: re.Pattern[str]) -> dict
     for text in finder.texts(address):
         beginning = ""
         for piece in text:
+            is_encoded = beginning.endswith(ENCODED)
+            beginning = beginning.removesuffix(ENCODED)
             if fixed.match(beginning):
                 break
+            if is_encoded and isinstance(piece, Source) and beginning in _OUTSIDE_HOST:
+                continue  # it may be empty, so `/{url_encode(a)}/{b}` may begin with `//`
             if isinstance(piece, Source):
                 deciders.setdefault(piece.provider, piece.name)
             beginning += piece if isinstance(piece, str) else OWN.text
@@ -58,32 +67,38 @@ def _deciders(finder: TextFinder, address: Term, fixed: re.Pattern[str]) -> dict
 
 
 def check_redirects(context: CheckContext) -> Iterator[Diagnostic]:
-    """Yield each redirect without a fallback whose address may come from a request."""
+    """Yield each redirect whose unchecked address or whose fallback may come from a request."""
     graph, finder = term_graph(context.program), TextFinder(_REDIRECT)
+    headers = ResponseHeaders(graph)
     for body in graph.bodies:
         if body.native:
             continue
         for use in builtin_uses(context, body):
-            addresses = (graph.term(body, address) for address in _unchecked_addresses(use))
-            if any(_deciders(finder, x, _FIXES_HOST).keys() & _CALLERS for x in addresses):
-                message = "a client can choose the site to which this redirects"
-                fix = (
-                    'write `redirect(…, "/")`, which uses "/" for an address on another site; if'
-                    " you have checked it against a list of your own, wrap it in `external_url(…)`"
-                )
-                # No edit: it would break a redirect to another site that the program has checked.
-                yield trap("A496", message, use.node, fix)
+            for address in _unchecked_addresses(headers, use):
+                if _deciders(finder, graph.term(body, address), _FIXES_HOST).keys() & _CALLERS:
+                    yield _open_redirect(use, address)
+                    break
 
 
-def _unchecked_addresses(use: BuiltinUse) -> list[n.Expr]:
-    """Return the address of `redirect(address)` or of `response(302, …, "Location", address)`."""
+def _open_redirect(use: BuiltinUse, address: n.Expr) -> Diagnostic:
+    message = "a client can choose the site to which this redirects"
+    fix = 'write `redirect(…, "/")`, which uses "/" for an address on another site'
+    if use.name == "redirect" and address is not use.args[0]:
+        fix = 'the fallback is used as it is, so give one of your own, such as "/"'
+    fix += "; if you have checked it against a list of your own, wrap it in `external_url(…)`"
+    # No edit: it would break a redirect to another site that the program has checked.
+    return trap("A496", message, use.node, fix)
+
+
+def _unchecked_addresses(headers: ResponseHeaders, use: BuiltinUse) -> Sequence[n.Expr]:
+    """Return the addresses to which a `redirect` or a `response` leads without a check."""
     if use.name == "redirect":
         is_status = len(use.args) == 2 and any(x.kind == "Int" for x in use.type(1).options)
-        return [use.args[0]] if len(use.args) == 1 or is_status else []
-    if use.name != "response" or use.integer(0) not in REDIRECT_STATUSES:
+        return use.args if len(use.args) == 1 or is_status else use.args[1:2]
+    # A status that is not a literal may be that of a redirect.
+    if use.name != "response" or use.integer(0) not in (None, *REDIRECT_STATUSES):
         return []
-    names = range(2, len(use.args) - 1, 2)
-    return [use.args[at + 1] for at in names if (use.string(at) or "").lower() == "location"]
+    return headers.values(use.body, use.node, "Location")
 
 
 # --- Connections ----------------------------------------------------------------------------------

@@ -87,6 +87,82 @@ def test_no_spelling_changes_a_diagnostic(value, code):
     assert codes == dict.fromkeys(codes, [code] if value == "tainted" else [])
 
 
+SETTINGS = {  # how a constant gets to the argument that makes a call a sink
+    "literal": "VALUE",
+    "variable": "kept",
+    "field": "{ a: VALUE }.a",
+    "if": 'if u == "" { VALUE } else { kept }',
+    "lambda": "same(VALUE)",
+}
+
+
+def codes_of(statements):
+    """Return the codes of a route whose client provides `u`, `w` and `parts`."""
+    text = f"""const BASE = "https://api.example"
+    cell A {{ on h(u: String, w: String, parts: List<String>) [POST "/", effects] {{
+        {statements}
+    }} }}"""
+    program = load_text(text.replace("; ", "\n"), "app.cell").program
+    return [d.code for d in check(program, Manifest()) if d.code in USES]
+
+
+@pytest.mark.parametrize("way", SETTINGS)
+@pytest.mark.parametrize(
+    ("use", "value", "codes"),
+    [
+        ('response(@, "", "Location", u)', "302", ["A496"]),
+        ('response(302, "", @, u)', '"location"', ["A496"]),
+        ('response(302, "", @, u)', '"X-Location"', []),
+        ('response(200, u, "Content-Type", @)', '"text/html"', ["A320"]),
+        ('response(200, u, "Content-Type", @)', '"text/plain"', []),
+        ('response(200, { u }, "Content-Type", @)', '"text/html"', ["A320"]),
+        ('response(200, u, @, "text/html")', '"Content-Type"', ["A320"]),
+    ],
+)
+def test_no_spelling_hides_a_sink(use, value, codes, way):
+    statements = f"let kept = VALUE; let same = v => v; {use.replace('@', SETTINGS[way])}"
+    assert codes_of(statements.replace("VALUE", value)) == codes
+
+
+@pytest.mark.parametrize(("body", "codes"), [("{ u }", []), ("u", ["A320"])])
+def test_a_record_goes_with_the_json_of_a_negotiated_type(body, codes):
+    kind = 'let kind = if w == "" { "text/html" } else { "application/json" }'
+    assert codes_of(f'{kind}; response(200, {body}, "Content-Type", kind)') == codes
+
+
+@pytest.mark.parametrize(
+    ("statements", "code"),
+    [
+        ("redirect(u, w)", "A496"),
+        ("redirect(u, w, 303)", "A496"),
+        ('redirect(u, "/notes/{w}")', None),
+        ('redirect("/{url_encode(u)}/{w}")', "A496"),
+        ('redirect("/{url_encode(u)}/{url_encode(w)}")', "A496"),
+        ('redirect("{BASE}{url_encode(u)}")', "A496"),
+        ('let f = x => url_encode(x); redirect("https://{f(u)}/")', "A496"),
+        ('let f = x => url_encode(x); redirect("/{f("a")}/{w}")', None),
+        ('redirect("/{url_encode(u)}")', None),
+        ('redirect("/{url_encode(u)}?q={w}")', None),
+        ('redirect("/notes/{url_encode(u)}/{w}")', None),
+        ('redirect("mailto:{url_encode(u)}")', None),
+        ("redirect(url_decode(url_encode(u)))", "A496"),
+        ("html(url_decode(url_encode(u)))", "A320"),
+        ('redirect(replace("/go/{u}", "/go/", ""))', "A496"),
+        ('redirect(replace("/go/{u}", "go", "to"))', None),
+        ('redirect(trim(" /{u}"))', "A496"),
+        ('read_file(trim(" {u}"))', "E570"),
+        ('read_file(join(["data", ...parts], "/"))', None),
+        ('read_file(join([...parts, "data"], "/"))', "E570"),
+        ('http_request("GET", join([BASE] + parts + [u], "/"))', None),
+        ('let p = [BASE]; for x in parts { p = push(p, x) }; redirect(join(p, "/"))', None),
+        ('let p = []; for x in parts { p = push(p, x) }; redirect(join(p, "/"))', "A496"),
+        ('let p = [BASE] |> filter(x => x == w); redirect(join(p + p + [u], "/"))', "A496"),
+    ],
+)
+def test_the_beginning_of_an_address_decides(statements, code):
+    assert codes_of(statements) == ([code] if code else [])
+
+
 def work_for(depth):
     """Count the questions about helpers of which each calls the next twice."""
     helpers = "\n".join(
