@@ -65,7 +65,7 @@ def is_in_the_table(table, call, slot, operation):
     """Return whether the text of the table shows that a route does this despite the policies."""
     text = table.full_text(table.routes[f"A.{call.route}"])
     if operation == "copy to board":
-        return "copy docs to board" in text or "write board.set" in text
+        return bool(re.search(r"copy docs (of all tenants )?to board|write board\.set", text))
     is_cascade = slot == "remarks" and "-> docs, cascade" in table.slots[slot].text
     return is_cascade or f"{'read' if operation == 'read' else 'write'} {slot}" in text
 
