@@ -17,6 +17,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtins import Builtin, Effect, Items, items_of
 from ..frontend.declarations.foreign_keys import KEY
 from ..frontend.declarations.settings import setting_read
+from ..frontend.declarations.tenant_slots import has_members_policy, tenant_path
 from ..frontend.program import Program, sections
 from ..resolve.access.audiences import audience_of, channels_of, named_row, named_slot
 from ..resolve.access.entry_names import slot_names
@@ -128,7 +129,7 @@ class Operations:
             return row_of(self._program, slot, name, key, result, is_hidden).value
         any_key = v.apply("key", result)
         row = row_of(self._program, slot, name, key or any_key, v.apply("row", result), is_hidden)
-        if self._trace.is_in_tenant and not self._trace.as_system:
+        if self._trace.tenant and not self._trace.as_system:
             self._trace.confined.add(row)
         if use.name in ("values", "list"):
             return v.with_item(result, row.value)
@@ -191,6 +192,11 @@ class Operations:
         if node.name == "map":
             return v.with_item(v.apply("map", args[0], results[0]), results[0])
         trace.filters += results
+        if node.name == "filter" and trace.tenant:
+            tests = (x for x in v.parts_of("&&", results[0]) if not self._selects_tenant(x))
+            results[0] = v.junction("&&", tests)
+            if results[0].digest == v.TRUE.digest:
+                return args[0]
         for test in (x for x in v.parts_of("&&", results[0]) if v.CALLER in x.uses):
             args[0] = v.decided(v.guarded(args[0], test), test, v.digest_of(node.name, test.digest))
         if node.name == args[0].operator == "filter":
@@ -200,6 +206,19 @@ class Operations:
             self._supersets[result.digest] = source
             return result
         return self._applied(node.name, builtin, args, results)
+
+    def _selects_tenant(self, test: Value) -> bool:
+        """Return whether a test only says that a row of a job within a tenant is in that tenant."""
+        tenant = self._trace.tenant
+        if tenant is None or test.operator != "==":
+            return False
+        others = [side for side in test.operands if side.digest != tenant.digest]
+        if len(others) != 1 or len(others[0].shows) != 1:
+            return False
+        ((row, path, _),) = others[0].shows
+        if row is None or row not in self._trace.confined or not has_members_policy(row.slot):
+            return False
+        return path == tenant_path(row.slot) and others[0].operator == f".{path}"
 
     def _applied(
         self, name: str, builtin: Builtin | None, args: list[Value], results: list[Value]
@@ -297,8 +316,8 @@ class Operations:
         if job is None or job.callee is None or job.cancels:
             return
         first, first_error = len(trace.requirements), len(trace.errors)
-        was_in_tenant, tenant = trace.is_in_tenant, tenant_of_job(node)
-        trace.is_in_tenant |= tenant is not None
+        outer_tenant, tenant = trace.tenant, tenant_of_job(node)
+        trace.tenant = code.value(tenant) if tenant else outer_tenant
         heading = f"later {node.name}" + (f" [tenant {code.text(tenant)}]" if tenant else "")
         with trace.in_job(code.value(tenant) if tenant else UNIT, heading):
             result = code.call(job.callee, args, node.args)
@@ -310,7 +329,7 @@ class Operations:
             if callback:
                 with trace.in_job(test, f"later {callback.name}"):
                     code.call(callback, [*args, given], node.args)
-        trace.is_in_tenant = was_in_tenant
+        trace.tenant = outer_tenant
         # Whoever is in its audience can look a job up by its key, and can follow its progress.
         if is_unique(node) or any(audience.kind != "caller" for audience in node.audience):
             self._send(node, v.apply("job", *args, result, *trace.errors[first_error:]), "a job")

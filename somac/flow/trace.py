@@ -129,8 +129,8 @@ class Trace:
     """The results of the lambdas that builtins have applied to items so far."""
     calls: tuple[HelperCall, ...] = ()
     """The enclosing calls of helpers that have several callers."""
-    is_in_tenant: bool = False
-    """Whether this is a job within one tenant. The rows that such jobs read are `confined`."""
+    tenant: Value | None = None
+    """The tenant within which this job runs. The rows that such jobs read are `confined`."""
     confined: set[Row] = field(default_factory=set)
 
     def text_of(self, test: Value) -> str:
