@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from .changes import Change, Details, Kind, difference, listed
-from .table import PART, Entry, Table, Use, is_implied
+from .table import FINGERPRINT_LENGTH, PART, Entry, Table, Use, is_implied
 from .table_file import input_lines, recorded_routes
-from .twins import WRITE, lacks_guard
+from .twins import VALUE, WRITE, lacks_guard
 
 _INDIRECT = "its lines read the same, but a variable or a helper in them is computed differently"
+_BY_DEFAULT = "an insertion that omits the field stores its default"
+_SAME_ROW = "a guard must be about that row or its tenant, or about an argument that equals it"
 _NO_ENTRY = Entry("")
 
 
@@ -83,9 +86,9 @@ class _RouteComparison:
 
     def _of_twins(self) -> Change | None:
         slots = self._recorded.slots
-        uses = [
-            x for x in self._new.uses if x.slot in slots and lacks_guard(x, slots[x.slot].named)
-        ]
+        uses = [x for x in self._new.uses if x.slot in slots and not x.is_precedent]
+        uses = [x for x in uses if lacks_guard(x, slots[x.slot].named)]
+        uses = [x for x in uses if not self._has_new_default(x)]
         if not uses:
             return None
         use = min(uses, key=lambda x: (not x.target.startswith(WRITE), x.slot, x.target))
@@ -93,14 +96,27 @@ class _RouteComparison:
             f"`{name}`: {'; '.join(_guard_lines(self._current.full_text(entry)))}"
             for name, entry in self._current.routes.items()
             if any(
-                (x.slot, x.target) == (use.slot, use.target)
+                x.slot == use.slot
+                and x.guards
+                and f"{x.target}{PART}".startswith(use.target + PART)
                 and not lacks_guard(x, slots[x.slot].named)
                 for x in entry.uses
             )
         ]
         sentence = f"`{self._name}` {_action(use)} without the guards of the routes that did so"
         details = (("now", use.text), *listed("unlike", twins))
+        if use.target.startswith(VALUE):
+            details += (("note", _BY_DEFAULT),)
+        elif use.guards:
+            details += (("note", _SAME_ROW),)
         return Change(Kind.CHANGED, sentence, self._new.location, details)
+
+    def _has_new_default(self, use: Use) -> bool:
+        """Return whether a use stores an input whose changed default is reported by itself."""
+        kind, path, *_ = use.target.split(PART)
+        if kind != VALUE or (name := f"{use.slot}{PART}{path}") not in self._inputs:
+            return False
+        return self._recorded.inputs[name] != self._current.inputs[name]
 
     def _failure(self, predicate: str, notes: Details = ()) -> Change:
         recorded, current = self._recorded, self._current
@@ -114,7 +130,7 @@ class _RouteComparison:
             edits = difference(*("\n".join(x.helpers.values()) for x in (recorded, current)))
             details = (*edits, *affected) if edits else (*affected, ("note", _INDIRECT))
             cause = edits or (*details, *notes)
-        details += notes or listed("exposes", _exposed(self._new))
+        details += notes or listed("exposes", _exposed(self._old, self._new))
         sentence = f"`{self._name}` {predicate}"
         return Change(Kind.CHANGED, sentence, self._new.location, details, cause=cause)
 
@@ -127,6 +143,10 @@ def _action(use: Use) -> str:
     match use.target.split(PART):
         case [_, "update", path, *constant]:
             return " to ".join([f"sets `{use.slot}.{path}`", *constant])
+        case ["value", path, name] if not re.fullmatch(f"[0-9a-f]{{{FINGERPRINT_LENGTH}}}", name):
+            return f"inserts rows with `{use.slot}.{path}` set to {name}"
+        case ["value", path, *_]:
+            return f"inserts rows with another value of `{use.slot}.{path}`"
         case ["write", operation]:
             return f"{operation}s rows of `{use.slot}`"
     return f"returns rows of `{use.slot}`"
@@ -137,10 +157,14 @@ def _guard_lines(text: str) -> list[str]:
     return [heading, *(line for line in lines if line.startswith("require ") and "req." in line)]
 
 
-def _exposed(entry: Entry) -> list[str]:
-    """Return which slots a route returns or writes within the policies."""
+def _exposed(old: Entry, new: Entry) -> list[str]:
+    """Return who gets a route's new copies, or else which slots it uses."""
+    if copies := {text for digest, text in new.exposures.items() if digest not in old.allowed}:
+        return sorted(copies)
+    if new.bypassed:
+        return [f"the rows of {_quoted(sorted(new.bypassed))}, whatever their policies say"]
     slots: dict[str, set[str]] = {}
-    for use in entry.uses:
+    for use in (use for use in new.uses if not use.target.startswith(VALUE)):
         slots.setdefault(use.target.partition(PART)[0], set()).add(f"`{use.slot}`")
     return [
         f"the rows of {', '.join(sorted(names))} that the policies let its caller {operation}"

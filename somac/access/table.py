@@ -42,7 +42,8 @@ class Use(NamedTuple):
     """A route's read or write of a slot, behind the fingerprints of its `guards`.
 
     `target` names it from the general to the specific, as in `write:update:status:Approved`.
-    The `implied` guards are those that the policies make in any route.
+    The `implied` guards are those that the policies make in any route. The `value:` target of an
+    update `is_precedent`: it sets the guards for insertions, and is not compared itself.
     """
 
     slot: str
@@ -50,6 +51,7 @@ class Use(NamedTuple):
     text: str
     guards: frozenset[str]
     implied: frozenset[str]
+    is_precedent: bool = False
 
 
 @dataclass
@@ -79,6 +81,10 @@ class Entry:
     unrecorded: set[str] = field(default_factory=set, compare=False)
     """The route's other requirements, which an earlier table may have had a reason to record."""
     uses: list[Use] = field(default_factory=list, compare=False)
+    exposures: dict[str, str] = field(default_factory=dict, compare=False)
+    """Who gets which field through each copy, by its fingerprint."""
+    bypassed: set[str] = field(default_factory=set, compare=False)
+    """The slots that the route uses without their policies."""
 
     @property
     def tenant(self) -> str:

@@ -4,7 +4,8 @@
     on approve_all(ids) [user] { … status: Approved … }            lacks the guard of its twin
 
 The entry of a slot records the guards of each target, such as `write:update:status:Approved`. A
-target that is not recorded has those of the next more general one, or else none.
+target that is not recorded has those of the next more general one, or else none. A target such
+as `value:status:Approved` has the guards that an insertion needs to store that value.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from ..flow import values as v
 from ..flow.trace import Trace, all_hold
-from ..flow.values import CALLER, Value
+from ..flow.values import CALLER, Row, Value
 from ..frontend import nodes as n
 from ..frontend.declarations.policies import READ, WRITES
 from ..frontend.program import Program
@@ -21,14 +22,18 @@ from ..resolve.access.policies import restricting
 from .normal_form import FALSE, Clause, clauses
 from .operations import is_read
 from .slots import any_row, policy_conditions, with_consequences
+from .subjects import Subjects
 from .table import PART, Use, clause_fingerprint, fingerprint, is_implied
-from .writes import Operation, Write
+from .writes import Operation, Write, stored_fields, with_defaults
 
 WRITE = "write"
 UPDATE = f"{WRITE}{PART}update"
+VALUE = "value"
 NEEDS_USER = fingerprint(v.apply("a user"))
 Guards = frozenset[str]
 _OPEN = [Guards()]
+_UNRELATED = v.apply("about another row")
+"""A further test in the clause of a guard, which makes it weaker than one about the used row."""
 
 
 class UseFinder:
@@ -36,41 +41,73 @@ class UseFinder:
 
     def __init__(self, program: Program) -> None:
         self._program = program
+        self._subjects = Subjects()
         self._outlines: dict[tuple[str, bool], Value] = {}
         self._by_policies: dict[tuple[int, str], list[str]] = {}
 
     def uses_in(
         self, trace: Trace, result: Value, writes: list[Write], declared: Collection[str]
     ) -> Iterator[Use]:
-        """Yield the uses within the policies of a route with some `declared` guards."""
+        """Yield the uses of a route with `declared` guards. A bypass has only `value:` ones."""
         failures = [x for failure in trace.requirements for x in clauses(failure)]
+        for write in writes:
+            yield from self._uses_of(write, failures, declared)
+        # A response is not limited to one branch, so any test may relate a row to a guard.
+        all_tests = (*trace.tests, *trace.filters, *trace.requirements)
+        facts = [x for test in all_tests for x in _atoms(test)]
         failures = [clause for clause in failures if any(map(_depends_on_caller, clause))]
-        for write in (write for write in writes if not write.step.bypasses):
-            step, row = write.step, write.row
-            held = {test.digest for test in v.parts_of("&&", all_hold(step.path))}
-            ways = [tuple(x for x in clause if x.digest not in held) for clause in failures]
-            ways += _failures_of(x.value for x in step.path if x.heading)
-            ways += _failures_of(test for origin in row.key.shows for test in origin.guards)
-            guards = self._guards(row.slot, step.operations[-1], ways, declared)
-            yield from (Use(row.name, target, step.text, *guards) for target in _targets(write))
-        known: dict[tuple[str, frozenset[Value]], tuple[Guards, Guards]] = {}
+        known: dict[tuple[Row, frozenset[Value]], tuple[Guards, Guards]] = {}
         for shown, field, tests in result.shows:
             if shown and not shown.is_unchecked:
-                if (key := (shown.name, tests)) not in known:
+                if (key := (shown, tests)) not in known:
                     ways = [*failures, *_failures_of(tests)]
-                    known[key] = self._guards(shown.slot, READ, ways, declared)
+                    known[key] = self._guards(shown, READ, ways, facts, declared)
                 text = f"return {shown.name}.{field}"
                 yield Use(shown.name, f"{READ}{PART}{field}", text, *known[key])
 
+    def _uses_of(
+        self, write: Write, failures: list[Clause], declared: Collection[str]
+    ) -> Iterator[Use]:
+        step, row = write.step, write.row
+        facts = list(v.parts_of("&&", all_hold(step.path)))
+        held, ways = {test.digest for test in facts}, []
+        for clause in failures:
+            way = tuple(test for test in clause if test.digest not in held)
+            if any(map(_depends_on_caller, clause)):
+                ways.append(way)
+            if len(way) == 1:
+                facts.append(v.negation(way[0]))
+        ways += _failures_of(x.value for x in step.path if x.heading)
+        ways += _failures_of(test for origin in row.key.shows for test in origin.guards)
+        guards = self._guards(row, step.operations[-1], ways, facts, declared)
+        if not step.bypasses:
+            yield from (Use(row.name, target, step.text, *guards) for target in _targets(write))
+        for path, value in with_defaults(self._program, row, write.fields).items():
+            for name in _value_names(value):
+                target = PART.join(filter(None, (VALUE, path, name)))
+                yield Use(row.name, target, step.text, *guards, write.operation is Operation.UPDATE)
+
     def _guards(
-        self, slot: n.Slot, operation: str, ways: list[Clause], declared: Collection[str]
+        self,
+        row: Row,
+        operation: str,
+        ways: list[Clause],
+        facts: list[Value],
+        declared: Collection[str],
     ) -> tuple[Guards, Guards]:
         """Return the guards that a route adds to the policies, and the others."""
-        implied = self._of_policies(slot, operation)
+        implied = self._of_policies(row.slot, operation)
         # Under a policy, finding a row that the caller may read is no further guard.
         is_guard = _names_caller if implied else _depends_on_caller
-        own = {*declared, *(self._fingerprint(way) for way in ways if any(map(is_guard, way)))}
-        others = {*implied, *map(self._fingerprint, filter(None, ways))}
+        related = self._subjects.related_to(row, facts) if ways else set()
+        own, others = {*declared}, {*implied}
+        for way in filter(None, ways):
+            tests = [test for test in way if is_guard(test)]
+            is_unrelated = any(self._subjects.is_unrelated(test, related) for test in tests)
+            guard = self._fingerprint((*way, _UNRELATED) if is_unrelated else way)
+            others.add(guard)
+            if tests:
+                own.add(guard)
         return frozenset(x for x in own if not is_implied(x, implied)), frozenset(others)
 
     def _of_policies(self, slot: n.Slot, operation: str) -> list[str]:
@@ -117,6 +154,14 @@ def _failures_of(tests: Iterable[Value]) -> Iterator[Clause]:
     return (x for test in tests if CALLER in test.uses for x in clauses(v.negation(test)))
 
 
+def _atoms(test: Value) -> Iterator[Value]:
+    """Yield the comparisons and other tests that a condition consists of."""
+    if test.operator in ("!", "&&", "||"):
+        yield from (atom for operand in test.operands for atom in _atoms(operand))
+    else:
+        yield test
+
+
 def _depends_on_caller(test: Value) -> bool:
     return CALLER in test.uses
 
@@ -147,17 +192,28 @@ def _constant_name(value: Value) -> str:
     return {v.TRUE.digest: "true", FALSE.digest: "false"}.get(value.digest, "")
 
 
+def _value_names(value: Value) -> set[str]:
+    """Return a name for each constant that a value may be, and "" if it may be computed."""
+    if value.operator == "if":
+        return _value_names(value.operands[1]) | _value_names(value.operands[2])
+    if name := _constant_name(value):
+        return {name}
+    is_constant = value.operator.partition(" ")[0] in ("number", "string", "constant", "()")
+    return {fingerprint(value) if is_constant else ""}
+
+
 # --- The record -----------------------------------------------------------------------------------
 
 
 def guards_by_target(program: Program, slot: n.Slot, uses: list[Use]) -> dict[str, list[str]]:
     """Return the weakest guards of each target of a slot, unless a general one has the same."""
+    recorded = _guards_of_values(program, slot, uses)
+    uses = [use for use in uses if not use.target.startswith(VALUE)]
     targets = sorted({target for use in uses for target in _with_general_ones(use.target)})
     weakest = {x: _weakest(use.guards for use in uses if _overlap(use.target, x)) for x in targets}
     # Where a policy tells users apart, it decides about whatever no route does yet.
     policies = (x for x in restricting(program, slot, writes=True) if not x.node.of_tenant)
     decided = {operation for policy in policies for operation in policy.operations}
-    recorded: dict[str, list[str]] = {}
     for target in targets:
         if target == READ:
             is_decided = READ in decided
@@ -167,6 +223,31 @@ def guards_by_target(program: Program, slot: n.Slot, uses: list[Use]) -> dict[st
             is_decided = target in (WRITE, UPDATE) and not decided.isdisjoint(WRITES)
         if not is_decided and weakest[target] != _recorded_guards(recorded, target):
             recorded[target] = [",".join(sorted(guards)) for guards in weakest[target]]
+    return recorded
+
+
+def _guards_of_values(program: Program, slot: n.Slot, uses: list[Use]) -> dict[str, list[str]]:
+    """Return the guards of the values of each field that a guarded update sets.
+
+    A field such as a title is left out: it is no Bool or variant, and updates compute it.
+    """
+    recorded: dict[str, list[str]] = {}
+    for path, params in stored_fields(program, slot):
+        general = f"{VALUE}{PART}{path}"
+        own = [use for use in uses if general in _with_general_ones(use.target)]
+        updates = [use for use in own if use.is_precedent]
+        is_choice = bool(params) and params[-1].type.name in ("Bool", *program.sums)
+        is_free = not is_choice and any(use.target == general for use in updates)
+        if is_free or not any(use.guards for use in updates):
+            continue
+        for target in sorted({general, *(use.target for use in own)}):
+            # That rows start with one value says nothing about who may store the others.
+            precedents = [use for use in own if use.target in (general, target)]
+            if target == general:
+                precedents += updates
+            weakest = _weakest(use.guards for use in precedents)
+            if weakest != _recorded_guards(recorded, target):
+                recorded[target] = [",".join(sorted(guards)) for guards in weakest]
     return recorded
 
 

@@ -63,7 +63,8 @@ def _write(program: Program, step: Step, row: Row) -> Write:
     }
     changed = {path: part for path, part in fields.items() if not _is_kept(row, path, part)}
     if len(changed) < len(fields):
-        return Write(step, row, Operation.UPDATE, changed)
+        # An update stores the same after the default has changed, if it names the value.
+        return Write(step, row, Operation.UPDATE, with_defaults(program, row, changed))
     return Write(step, row, Operation.INSERT if is_new(row.key) else Operation.REPLACE, fields)
 
 
@@ -76,6 +77,21 @@ def stored_fields(program: Program, slot: n.Slot) -> Iterator[tuple[str, tuple[n
             yield ".".join(param.name for param in params) or VALUE, params
         else:
             pending += ((field.type, (*params, field)) for field in record.fields)
+
+
+def with_defaults(program: Program, row: Row, fields: dict[str, Value]) -> dict[str, Value]:
+    """Return some fields of a written row, with the actual value in place of each `DEFAULT`."""
+    values = dict(fields)
+    for path, params in stored_fields(program, row.slot):
+        if fields.get(path) is DEFAULT:
+            value = row.value
+            for param in params:
+                if value.fields is not None and param.name not in value.fields:
+                    value = default_value(program, param)
+                    break
+                value = v.field(value, param.name)
+            values[path] = value
+    return values
 
 
 def _stored(program: Program, value: Value, path: str, params: tuple[n.Param, ...]) -> Value:
