@@ -14,8 +14,9 @@ from typing import NamedTuple
 
 from ..flow import values as v
 from ..flow.trace import HelperCall, Kind, Path, Step, Trace, all_hold
-from ..flow.typed_values import any_request, argument_of, constraints_of, narrowed
+from ..flow.typed_values import any_request, argument_of, constraints_of, default_text, narrowed
 from ..flow.values import Origin, Value
+from ..flow.wording import IDENTIFIER, shortened
 from ..frontend import nodes as n
 from ..frontend.declarations.foreign_keys import KEY
 from ..frontend.declarations.identity_handlers import identity_kind
@@ -35,7 +36,7 @@ from .inputs import Inputs, fields_read, path_remark
 from .normal_form import clauses
 from .operations import evaluator_of
 from .route_lines import RouteLines, indented
-from .slots import USER, tests_caller
+from .slots import USER, constant_texts, tests_caller
 from .table import PART, Entry, Reason, Use, clause_fingerprint, fingerprint
 from .twins import NEEDS_USER, UseFinder
 from .writes import DEFAULT, Operation, Write, is_new, writes_in
@@ -144,6 +145,7 @@ class RouteRecorder:
         self._add_copies()
         self._add_audiences()
         self._add_channels()
+        self._add_named_values()
         entry.news = self._news()
         has_guard = bool(guards) and not ([*guards] == [_USER] and self._needs_user_anyway())
         entry.is_recorded = has_guard or bool(entry.required or entry.allowed or entry.named)
@@ -152,6 +154,15 @@ class RouteRecorder:
         entry.text = "\n".join([self._heading(paths, [*guards]), *indented(self.lines.own)])
         entry.required, entry.allowed = sorted({*entry.required}), sorted({*entry.allowed})
         return entry
+
+    def _add_named_values(self) -> None:
+        """Show the constants and the defaults of parameters that the route's own lines name."""
+        words = {word for line in self.lines.own for word in IDENTIFIER.findall(line[-1])}
+        params = self._body.handler.params if self._body.handler else ()
+        values = {x.name: default_text(self._program, x) for x in params if x.default}
+        values |= constant_texts(self._program, self._body.cell.name)
+        named = [f"{name} = {values[name]}" for name in sorted(words & values.keys())]
+        self.lines.add_fields((), "with", named)
 
     def _news(self) -> str:
         if self._bypasses:
@@ -290,6 +301,9 @@ class RouteRecorder:
         ways = (clause for failure in trace.requirements for clause in clauses(failure))
         self._entry.required += map(clause_fingerprint, ways)
         self._require(constraint for _, constraint in self._constraints())
+        names = slot_names(self._program)
+        slots = (id(step.slot) for step in trace.steps if step.bypasses)
+        self._entry.bypassed = {names[slot] for slot in slots if slot in names}
         writes = {id(write.step): write for write in self._route.writes}
         for step in (step for step in trace.steps if step.kind not in _OF_EVENTS):
             # Whatever depends on a read has the conditions under which it is made.
@@ -358,6 +372,19 @@ class RouteRecorder:
             for copy in copies:
                 self._entry.copied.add(copy.source)
                 self._allow(copy.value, f"{start} {copy.field}", copy.sink.node, True)
+                readers = f"`{copy.sink.name}`" if copy.sink.is_stored else copy.sink.name
+                exposure = f"`{copy.source}.{copy.field}` to the readers of {readers}"
+                self._entry.exposures[fingerprint(copy.value, True)] = exposure
+            self._add_filters(copies[0])
+
+    def _add_filters(self, copy: Copy) -> None:
+        """Show the filters that select the rows of a copy by an input, such as `!note.draft`."""
+        rows = {x.row for x in copy.sink.value.shows if x.row and x.row.name == copy.source}
+        for test in self._trace.filters:
+            names = (f"{row.name}{PART}{path}" for row, path in fields_read([test]) if row in rows)
+            if rows and any(name in self._facts.inputs.by_name for name in names):
+                line = shortened(f"where {self._trace.text_of(test)}")
+                self.lines.add(copy.sink.path, line, copy.sink.calls)
 
     def _add_audiences(self) -> None:
         """Record who sees each event and job, which is their read policy."""

@@ -8,7 +8,7 @@ from ..flow import values as v
 from ..flow.trace import Trace
 from ..flow.typed_values import any_request, row_of
 from ..flow.values import UNIT, Origin, Row, Value
-from ..flow.wording import IDENTIFIER, declaration
+from ..flow.wording import IDENTIFIER, declaration, one_line
 from ..frontend import nodes as n
 from ..frontend.declarations.foreign_keys import CASCADE, KEY, ForeignKey, foreign_keys
 from ..frontend.declarations.policies import READ, WRITES
@@ -163,6 +163,14 @@ def written_cells(program: Program) -> dict[str, n.Cell]:
 def _policies(program: Program, cell: n.Cell, slot: n.Slot) -> list[n.Policy | n.Tenant]:
     parts = written_cells(program).get(cell.name, cell).sections
     return [x for x in parts if isinstance(x, n.Policy | n.Tenant) and x.slot == slot.name]
+
+
+def constant_texts(program: Program, cell: str) -> dict[str, str]:
+    """Return the source of the value of each constant that a cell can use by its plain name."""
+    constants = [constant for module in program.modules for constant in module.consts]
+    if written := written_cells(program).get(cell):
+        constants += sections(written, n.Const)
+    return {constant.name: one_line(constant.value, {}) for constant in constants}
 
 
 def helper_sources(program: Program) -> dict[str, str]:
