@@ -14,7 +14,6 @@ from ..frontend import nodes as n
 from ..frontend.declarations.foreign_keys import VALUE
 from ..frontend.declarations.policies import CALLER_FIELDS
 from ..frontend.program import Program
-from ..resolve.stored.constant_values import param_default
 from . import values as v
 from .values import Origin, Row, Value
 
@@ -48,7 +47,13 @@ def as_number(value: Value, in_string: bool = False) -> Fraction | None:
 
 def default_value(program: Program, param: n.Param) -> Value:
     """Return the default of a field or a parameter, with the digest of the same literal in code."""
-    return _constant(param_default(param, program))
+    return _constant(_default(program, param))
+
+
+def _default(program: Program, param: n.Param) -> runtime.Value:
+    from ..resolve.stored.constant_values import param_default  # loads the runtime's operators
+
+    return param_default(param, program)
 
 
 def _constant(value: object) -> Value:
@@ -70,7 +75,7 @@ def _constant(value: object) -> Value:
 
 def default_text(program: Program, param: n.Param) -> str:
     """Return a default in one spelling."""
-    value = param_default(param, program)
+    value = _default(program, param)
     if isinstance(value, Decimal):
         return f"{value.normalize():f}"
     return runtime.quote(value) if isinstance(value, str) else runtime.text(value)
