@@ -84,7 +84,8 @@ class RouteTrace:
 
     def _evaluated(self, trace: Trace) -> tuple[Trace, Value]:
         args = []
-        for param in self.body.handler.params if self.body.handler else ():
+        params = self.body.handler.params if self.body.handler else ()
+        for param in params:
             label = self.labels.get(param.name)
             args.append(argument_of(self.program, param, label) if label else any_request())
         return trace, evaluator_of(self.program, trace).call(self.body, args)
@@ -258,7 +259,8 @@ class RouteRecorder:
         return any(origin.row is None and origin in stored for x in tests for origin in x.uses)
 
     def _constraints(self) -> Iterator[tuple[str, Value]]:
-        for param in self._body.handler.params if self._body.handler else ():
+        params = self._body.handler.params if self._body.handler else ()
+        for param in params:
             if label := self._route.labels.get(param.name):
                 yield from constraints_of(self._program, param, label)
 
@@ -315,7 +317,8 @@ class RouteRecorder:
                 step.kind is not Kind.READ and (step.as_system or value.is_unchecked)
             ):
                 line, write = self.lines.add_step(step), writes.get(id(step))
-                for part in self._written_parts(write) if write else [value]:
+                parts = self._written_parts(write) if write else [value]
+                for part in parts:
                     if trace.has_commits:
                         earlier = v.junction("||", trace.requirements[: step.earlier])
                         part = v.apply("after", part, earlier)

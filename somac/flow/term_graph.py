@@ -242,8 +242,9 @@ class _Operations:
 
     def _response(self, use: Operation, address: Term, args: list[Term]) -> Term:
         response = t.Response(address, args)
-        for option in STREAM_OPTIONS if use.name == "http_request" and args[2:] else ():
-            self._code.applied(t.Part(args[2], option), response)
+        if use.name == "http_request" and args[2:]:
+            for option in STREAM_OPTIONS:
+                self._code.applied(t.Part(args[2], option), response)
         return response
 
     def _of_run(self, use: Operation, args: list[Term]) -> Term | None:

@@ -188,7 +188,8 @@ class _Operations:
             return
         rows, last = call.args[0], call.args[-1]
         if name in ROW_STREAMS or name == "response":
-            for content in call.args[1:2] if name == "response" else [rows]:
+            contents = call.args[1:2] if name == "response" else [rows]
+            for content in contents:
                 yield from self._wire_names(content)
         elif isinstance(call, n.Merge):
             yield from self._nested_patches(last)

@@ -91,7 +91,9 @@ class _DataMutator:
                     yield Mutant("data", "drop a write", use.node.span, "()", body)
 
     def deciding_entries(self, slot, row):
-        for key, value in row.entries if isinstance(row, n.RecordBuilder) else ():
+        if not isinstance(row, n.RecordBuilder):
+            return
+        for key, value in row.entries:
             name = getattr(key, "value", None)
             if (slot.type.args[-1].name, name) in self.fields and name != tenant_path(slot):
                 yield value

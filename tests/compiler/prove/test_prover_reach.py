@@ -282,7 +282,8 @@ PAIRS = {
     "UUIDs in a timeout": (TIMEOUT % ("UUID", "uuid"), "0", "1"),
     "a count in each process": (
         "memory { sold: Map<String, Int> [persistent]  seen: Map<Int, Int> [§] }"
-        ' rule "r" [unchecked] sold.len == (seen[1] ?? 0) && sold.len <= 1 on init() { seen.set(1, sold.len) }'
+        ' rule "r" [unchecked] sold.len == (seen[1] ?? 0) && sold.len <= 1'
+        " on init() { seen.set(1, sold.len) }"
         " on f(id: String) { require (seen[1] ?? 0) == 0 else no"
         "  sold.set(id, 1)  seen.set(1, 1) }",
         "persistent",
