@@ -11,9 +11,9 @@ from ..flow.evaluator import Evaluator
 from ..flow.trace import Condition, Kind, Step, Trace, all_hold
 from ..flow.typed_values import default_value, row_of
 from ..flow.values import UNIT, Origin, Row, Value
-from ..flow.wording import conjuncts, one_line
+from ..flow.wording import one_line
 from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
+from ..frontend.ast_walk import conjuncts, walk
 from ..frontend.catalogue.builtins import Builtin, Effect, Items, items_of
 from ..frontend.declarations.foreign_keys import KEY
 from ..frontend.declarations.settings import setting_read

@@ -14,7 +14,7 @@ from typing import Protocol
 from somart.core.model.workflow_spec import UNTIL
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import children, walk
+from ..frontend.ast_walk import children, conjuncts, walk
 from ..frontend.catalogue.builtins import has_trait
 from ..frontend.program import Program, per_program
 from ..frontend.source import Span
@@ -29,7 +29,7 @@ from .limits import NODES_PER_ROUTE
 from .trace import Condition, Kind, Path, Step, Trace, all_hold
 from .typed_values import narrowed
 from .values import NEVER, UNIT, Value
-from .wording import argument_text, conjuncts, one_line
+from .wording import argument_text, one_line
 
 
 @dataclass

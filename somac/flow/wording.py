@@ -80,11 +80,3 @@ def _operands(condition: str) -> Iterator[str]:
         is_space = token.isspace() or token.startswith("//")
         line = f"{line.rstrip()} " if is_space else line + token
     yield line.strip()
-
-
-def conjuncts(test: n.Node) -> Iterator[n.Node]:
-    if isinstance(test, n.Binary) and test.op == "&&":
-        yield from conjuncts(test.left)
-        yield from conjuncts(test.right)
-    else:
-        yield test

@@ -172,3 +172,12 @@ def variable_starts(nodes: Iterable[n.Node]) -> dict[str, int]:
             start = {n.Let: node.span.end, n.Assign: 0}.get(type(node), node.span.start)
             starts[name] = min(start, starts.get(name, start))
     return starts
+
+
+def conjuncts(test: N) -> Iterator[N | n.Expr]:
+    """Yield the operands of a chain of `&&`, or else the test itself."""
+    if isinstance(test, n.Binary) and test.op == "&&":
+        yield from conjuncts(test.left)
+        yield from conjuncts(test.right)
+    else:
+        yield test

@@ -12,9 +12,8 @@ from functools import partial
 from ...flow import terms as t
 from ...flow.term_graph import term_graph
 from ...flow.texts import CONTENT, Argument, Path, Reading, TextFinder
-from ...flow.wording import conjuncts
 from ...frontend import nodes as n
-from ...frontend.ast_walk import walk
+from ...frontend.ast_walk import conjuncts, walk
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.annotations.routes import route_of

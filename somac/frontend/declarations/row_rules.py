@@ -14,7 +14,7 @@ from functools import reduce
 from typing import NamedTuple
 
 from .. import nodes as n
-from ..ast_walk import rewrite, walk
+from ..ast_walk import conjuncts, rewrite, walk
 from ..base.spelling import nearest
 from ..diagnostics import Diagnostic, Severity
 from ..expansion.builtin_types import has_int_keys
@@ -200,19 +200,11 @@ def _links_first(rows: n.ForRows, guard: n.Expr, slots: list[n.Slot]) -> n.Expr:
                 return any(x == second.row and y in (first.row, first.key) for x, y in pairs)
         return False
 
-    tests = [*_conjuncts(guard)]
+    tests = [*conjuncts(guard)]
     ordered = sorted(tests, key=lambda test: not is_link(test))
     if ordered == tests:
         return guard
     return reduce(lambda left, right: n.Binary("&&", left, right, span=guard.span), ordered)
-
-
-def _conjuncts(test: n.Expr) -> Iterator[n.Expr]:
-    if isinstance(test, n.Binary) and test.op == "&&":
-        yield from _conjuncts(test.left)
-        yield from _conjuncts(test.right)
-    else:
-        yield test
 
 
 def _looked_up(program: Program, rows: n.ForRows, outer: n.Slot, inner: n.Slot) -> n.Let | None:

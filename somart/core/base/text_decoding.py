@@ -72,7 +72,7 @@ def codec_name(encoding: str) -> str:
 
     The labels mean what people's files contain: "shift_jis" includes the characters of Windows.
     """
-    import webencodings
+    import webencodings  # type: ignore[import-untyped]
 
     try:
         labelled = webencodings.lookup(encoding)

@@ -288,8 +288,10 @@ class IncrementalCheck:
                 continue
             for key, old, new in await fetched(self._versions, source):
                 conflict = partial(self._conflict, read, source, key)
-                is_conflict = await conflict(new, one)
-                if is_conflict and not (old and await self._before(partial(conflict, old), one)):
+                if not await conflict(new, one):
+                    continue
+                earlier = await self._before(partial(conflict, old), one) if old else ""
+                if not earlier:
                     return True
         return False
 

@@ -217,7 +217,10 @@ class RandomRun:
         inputs = {
             parameter_symbol(step.run.name, name): _value(value) for name, value in args.items()
         }
-        inputs |= {f"{name} user": v.field_of(value, "user") for name, value in inputs.items()}
+        for request in (args[name] for name in ("req", "who") if name in args):
+            inputs[f"{step.run.name} the caller user"] = v.field_of(_value(request), "user")
+        if step.fills:
+            inputs[f"{step.run.name} row"] = _value(args["row"])
         # The axioms about stored rows and inputs must hold for the real ones.
         closed = [x for x in t.subterms(claims) if not (x.free or x.height)]
         claims += axioms(closed, self._model.context.tables.by_name)

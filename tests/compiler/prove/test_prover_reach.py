@@ -159,7 +159,7 @@ PAIRS = {
     ),
     "a counter of all line items": (
         "memory { m: Map<Int, Int> [persistent] }"
-        ' rule "r" for x in m { x == sum(orders.values |> map(o => sum_by(o.lines, "n"))) }'
+        ' rule "r" [scan] for x in m { x == sum(orders.values |> map(o => sum_by(o.lines, "n"))) }'
         ' rule "one counter" for (k, x) in m { k == 1 }'
         " on open() { require orders.len == 0 else no  m.set(1, 0) } "
         + BUY
@@ -262,7 +262,7 @@ PAIRS = {
         "l.price == line.price",
     ),
     "different pairs in a slot": (
-        'memory { m: Map<Int, Order> [persistent] } rule "r"'
+        'memory { m: Map<Int, Order> [persistent] } rule "r" [scan]'
         " len(m.values |> map(o => (o.id, o.n)) |> distinct()) == m.len"
         " on f(key: Int, id: Int, n: Int) { require !any(m.values, o => §) else no"
         "  m.set(key, { id, n }) }",

@@ -70,6 +70,6 @@ class InventoryTests(_InventoryTestsBase):
     async def _assert_11(self) -> tuple[Value, Value]:
         return ops.entry(await self.app.Inventory.release("O3"), "status"), "released"
 
-    @test_assert('report() == list(map literal("item", "tea", "stock", 6))', op="==")
+    @test_assert('report() == list(map("item", "tea", "stock", 6))', op="==")
     async def _assert_12(self) -> tuple[Value, Value]:
         return await self.app.Inventory.report(), [{"item": "tea", "stock": 6}]

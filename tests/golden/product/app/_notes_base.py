@@ -51,6 +51,7 @@ class _NotesBase(Cell):
             of_caller=("user",),
             tables=("Orgs.members",),
             clauses=(("user",), ("0a4fc04f662b",)),
+            tenant=("org",),
         ),
         PolicySpec(
             "authors and admins change a note",
@@ -64,6 +65,7 @@ class _NotesBase(Cell):
             of_caller=("user",),
             tables=("Orgs.members",),
             clauses=(("user",), ("e14ce3e19b87", "80b628024a7a")),
+            tenant=("org",),
         ),
     )
     soma_rules = (

@@ -66,6 +66,7 @@ class _OrgsBase(Cell):
             of_caller=("user",),
             tables=("Orgs.members",),
             clauses=(("user",), ("3cbeaf0cadd7",)),
+            tenant=("_key",),
         ),
         PolicySpec(
             "admins change an organisation",
@@ -79,6 +80,7 @@ class _OrgsBase(Cell):
             of_caller=("user",),
             tables=("Orgs.members",),
             clauses=(("user",), ("603d60193035",)),
+            tenant=("_key",),
         ),
         PolicySpec(
             "members see each other",
@@ -94,6 +96,7 @@ class _OrgsBase(Cell):
             of_caller=("user",),
             tables=("Orgs.members",),
             clauses=(("user",), ("d9315f26e5e2",)),
+            tenant=("_key[0]",),
         ),
         PolicySpec(
             "joining takes an invitation",
@@ -107,6 +110,7 @@ class _OrgsBase(Cell):
             of_caller=("user",),
             tables=("Accounts.accounts", "Orgs.invitations"),
             clauses=(("user",), ("25881aef3334",), ("70ce13a58d71",)),
+            tenant=("_key[0]",),
         ),
         PolicySpec(
             "admins assign roles",
@@ -120,6 +124,7 @@ class _OrgsBase(Cell):
             of_caller=("user",),
             tables=("Orgs.members",),
             clauses=(("user",), ("80b628024a7a",)),
+            tenant=("_key[0]",),
         ),
         PolicySpec(
             "members leave or are removed",
@@ -133,6 +138,7 @@ class _OrgsBase(Cell):
             of_caller=("user",),
             tables=("Orgs.members",),
             clauses=(("user",), ("25881aef3334", "80b628024a7a")),
+            tenant=("_key[0]",),
         ),
         PolicySpec(
             "admins invite",
@@ -146,6 +152,7 @@ class _OrgsBase(Cell):
             of_caller=("user",),
             tables=("Orgs.members",),
             clauses=(("user",), ("80b628024a7a",)),
+            tenant=("org",),
         ),
         PolicySpec(
             "either side ends an invitation",
@@ -159,6 +166,7 @@ class _OrgsBase(Cell):
             of_caller=("user",),
             tables=("Accounts.accounts", "Orgs.members"),
             clauses=(("user",), ("75dc8c2a9a64", "80b628024a7a")),
+            tenant=("org",),
         ),
         PolicySpec(
             "an invitation lapses when its sender is no admin",
@@ -172,6 +180,7 @@ class _OrgsBase(Cell):
             of_caller=("user",),
             tables=("Orgs.members",),
             clauses=(("user",), ("ab29602b24c7", "80b628024a7a")),
+            tenant=("org",),
         ),
     )
     soma_rules = (
