@@ -101,6 +101,8 @@ class Runs:
     def __init__(self, spec: ProgramSpec, calls: list[Call], ids: tuple[str, ...]) -> None:
         self._engine = StandaloneEngine()
         self._app = App(spec, self._engine)
+        if self._app.rules:  # the explorer runs as if commits did not check the rule
+            self._app.rules.check_only_enforced()
         self._calls = calls
         self._ids = ids
 

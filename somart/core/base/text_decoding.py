@@ -64,7 +64,10 @@ def codec_of(data: bytes, encoding: str | None = None) -> str:
     """Return the codec for `data`. As in browsers, a byte-order mark overrides `encoding`."""
     named = None if encoding is None else codec_name(encoding)
     unicode_form = json.detect_encoding(data)
-    return unicode_form if named is None or unicode_form in _MARKED else named
+    if unicode_form in _MARKED:
+        return unicode_form
+    # A single zero byte is a stray one, or the start of binary data.
+    return named or (unicode_form if data.count(0, 0, 4) > 1 else "utf-8")
 
 
 def codec_name(encoding: str) -> str:

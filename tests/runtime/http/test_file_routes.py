@@ -104,12 +104,11 @@ def test_an_upload_without_a_type_gets_that_of_its_name_and_stays_untrusted(
 
 
 @pytest.mark.slow
-def test_the_prover_treats_a_streamed_content_as_bytes(soma_on):
+def test_the_verifier_treats_a_streamed_content_as_bytes(soma_on):
     done = soma_on(ALBUM, "verify", manifest=MANIFEST)
     assert done.code == 0, done.output
-    assert any(
-        "photos are not empty" in line and "proved" in line for line in done.output.splitlines()
-    )
+    (verdict,) = (line for line in done.output.splitlines() if "photos are not empty" in line)
+    assert verdict.endswith("(checked)")
 
 
 @pytest.mark.parametrize(

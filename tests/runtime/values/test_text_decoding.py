@@ -40,7 +40,7 @@ def test_a_label_names_what_browsers_read(label, codec, text):
 
 
 def test_a_stray_zero_byte_does_not_make_a_file_utf16():
-    assert decode_text(b"ab\0") == "ab\0"
+    assert decode_text(b"a\0") == "a\0"
     assert decode_text(b"one\0two\0three four five\n") == "one\0two\0three four five\n"
 
 

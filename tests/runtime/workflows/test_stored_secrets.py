@@ -68,7 +68,7 @@ def workflow(app, text):
         (SLEEP, CARDS + 'on f() { for (k, v) in cards.entries { pay("a", v) } }'),
         (FETCH, fetch("{ headers: { key: KEY } }")),
         (FETCH, fetch('require false else 400 "bad {KEY}"  1')),
-        (FETCH, fetch("fail(KEY)  1")),
+        (FETCH, fetch("fail(400, KEY)  1")),
         (FETCH, fetch(GET.replace("OPTIONS", "{ query: { key: KEY } }"))),
         (FETCH, CARDS + fetch('to_int(cards["a"])  1')),
     ],
