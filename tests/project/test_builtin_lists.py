@@ -51,7 +51,8 @@ EXCEPTIONS = {
         data/exposed_fields._SENT_ARGUMENT plan/scan_advice._TEXT_TESTS
         rules/literal_parsers._ENCODERS storage/id_uses._FROM_THE_END storage/id_uses._NEW_ITEMS
         storage/streamed_files._implicit_reads traps/calls._MISREAD traps/calls.check_calls
-        traps/misread_values._NEED_STRINGS types/time_units._TAKE_COUNTS""",
+        traps/misread_values._NEED_STRINGS typecheck/encoded_urls._RECODING
+        types/time_units._TAKE_COUNTS""",
 }
 """The constants and functions that may have a list, by the reason."""
 
