@@ -64,10 +64,10 @@ class GuardLog:
                     vars(method)["body"] = list(map(rewriter.visit, vars(method)["body"]))
         return tree
 
-    def branches(self) -> frozenset[tuple[int, bool]]:
-        """Return the number and the outcome of each `if` in `guards`."""
+    def branches(self) -> frozenset[int]:
+        """Return the number of each `if` in `guards` whose block has run."""
         guards = self.guards.items()
-        return frozenset((site, taken) for site, (kind, taken, _, _) in guards if kind == BRANCH)
+        return frozenset(site for site, (kind, taken, _, _) in guards if kind == BRANCH and taken)
 
     def branch(self, site: int, test: Any) -> Any:
         """Record the outcome of an `if`, and return its test unchanged."""
