@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parents[1]
 PROGRAMS = [
-    ("examples/shop/main.cell", "sale_starts < event", "sale_starts <= event"),
+    ("examples/shop/main.cell", "size >= quota.taken", "size > quota.taken"),
     ("bench/proofs/warehouse/main.cell", "quantity > line.shipped", "quantity > line.shipped + 1"),
     ("bench/proofs/leave/main.cell", "days + balance.carried >=", "days + balance.carried >"),
     ("examples/helpdesk/main.cell", "change.assignee == () ||", "change.assignee != () &&"),

@@ -29,6 +29,7 @@ def assert_only_policies_stop(service, monkeypatch, *request):
     assert "secret" not in response.body
     assert service.data() == before
     monkeypatch.setattr("somart.core.policies.slot_policy.current_caller", lambda: SYSTEM)
+    service.app.rules.check_only_enforced()  # or a rule would stop some requests too
     assert "secret" in service.send(*request).body or service.data() != before
 
 
