@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parents[1]
 PROGRAMS = [
-    ("examples/shop/main.cell", "size >= quota.taken", "size > quota.taken"),
+    ("examples/shop/main.cell", "sale_starts < event", "sale_starts <= event"),
     ("bench/proofs/warehouse/main.cell", "quantity > line.shipped", "quantity > line.shipped + 1"),
     ("bench/proofs/leave/main.cell", "days + balance.carried >=", "days + balance.carried >"),
     ("examples/helpdesk/main.cell", "change.assignee == () ||", "change.assignee != () &&"),
@@ -60,6 +60,10 @@ def measure(checkout: Path, entry: Path, old: str, new: str) -> tuple[Run, Run]:
         cold = verify(checkout, folder / entry.name, cache)
         [file] = [path for path in folder.rglob("*.cell") if old in path.read_text("utf-8")]
         file.write_text(file.read_text("utf-8").replace(old, new, 1), "utf-8")
+        if any(folder.glob("*.access.toml")):  # the edit may change a recorded condition
+            command = [sys.executable, "-m", "somac", "access", "--write"]
+            environment = os.environ | {"PYTHONPATH": str(checkout)}
+            subprocess.run(command, cwd=folder, env=environment, check=True, capture_output=True)
         return cold, verify(checkout, folder / entry.name, cache)
 
 
