@@ -18,7 +18,8 @@ from .terms import ABSENT, OWN, Term
 from .trace import Trace
 from .values import Value
 
-_SCALARS = frozenset({"Int", "Nat", "Float", "Decimal", "Bool"})
+_NUMBERS = frozenset({"Int", "Nat", "Float", "Decimal"})
+_SCALARS = _NUMBERS | {"Bool"}
 _FORMATS = ("Date", "DateTime", "UUID")
 _LENGTHS = ("len", "length", "size")
 _ERROR_FIELDS = ("error", "detail", "message", "reason")
@@ -92,8 +93,10 @@ class TermEvaluator(Evaluator):
             given = self._types.of(node)
             is_length = isinstance(node, n.Field) and node.name in _LENGTHS and given.kind == "Any"
             if is_length or self._is_scalar(given):
-                term = t.Scalar(term)
+                term = t.Scalar(term, is_length or _may_be_numeric(given))
             self._evaluated.append(term)
+        elif isinstance(node, n.Int):
+            term = t.Scalar(term, is_numeric=True)
         self._of_nodes.setdefault(id(node), []).append(term)
         return value_of(term)
 
@@ -228,3 +231,11 @@ class TermEvaluator(Evaluator):
         if given.kind == "List":
             return self._is_scalar(given.element)
         return given.kind in _SCALARS or (given.kind == "String" and given.name in _FORMATS)
+
+
+def _may_be_numeric(given: Type) -> bool:
+    """Return whether a type admits a number or a List of numbers."""
+    return any(
+        _may_be_numeric(option.element) if option.kind == "List" else option.kind in _NUMBERS
+        for option in given.options
+    )

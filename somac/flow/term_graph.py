@@ -203,7 +203,7 @@ class _Operations:
             case "set" | "append":
                 return value_of(t.ABSENT)
             case "len" | "has" | "delete" | "backend":
-                return value_of(t.Scalar(t.Derived(use.name, args)))
+                return value_of(t.Scalar(t.Derived(use.name, args), use.name == "len"))
         return value_of(t.Choice([t.item_of(rows), t.ABSENT]))
 
     def builtin(self, node: n.Call) -> Value:
@@ -219,8 +219,9 @@ class _Operations:
         use = graph.effects.at(body, node)
         result = self._with_effects(builtin, use, args) if use else None
         result = result or pure_result(builtin, node, args, self._code.applied)
-        is_scalar = builtin.format or builtin.result in ("Int", "Float", "Bool")
-        return value_of(t.Scalar(result) if is_scalar else result)
+        is_numeric = builtin.result in ("Int", "Float")
+        is_scalar = is_numeric or builtin.format or builtin.result == "Bool"
+        return value_of(t.Scalar(result, is_numeric) if is_scalar else result)
 
     def _with_effects(self, builtin: Builtin, use: Operation, args: list[Term]) -> Term | None:
         graph = self._graph

@@ -74,9 +74,13 @@ OWN = Literal("x")
 
 @dataclass(eq=False)
 class Scalar(Term):
-    """A value whose type has no room for arbitrary text, such as a number or a date."""
+    """A value whose type has no room for arbitrary text, such as a number or a date.
+
+    `is_numeric` also holds for a List of numbers.
+    """
 
     value: Term
+    is_numeric: bool
 
 
 @dataclass(eq=False)

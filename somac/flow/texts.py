@@ -37,6 +37,8 @@ class Argument:
 Piece = str | Source | Argument | t.Function
 Text = tuple[Piece, ...]
 _OWN: Text = (t.OWN.text,)
+ANY_NUMBER = "0"
+"""Stands for a number of the program's own, under a reading that `follows_numbers`."""
 ENCODED = "\0"
 """Ends the literal before a source that has passed through one of a reading's `encoders`."""
 
@@ -50,6 +52,7 @@ class Reading:
     * Nothing matters after a match of `end`, whatever precedes it.
     * Each match of `word` counts as one letter, so that similar literals are the same text.
     * An `is_exact` reading follows unchanged values of any type, within one call.
+    * A number has the sources that it is computed from only if the reading `follows_numbers`.
     """
 
     cleaners: frozenset[str] = frozenset()
@@ -57,6 +60,7 @@ class Reading:
     word: re.Pattern[str] = re.compile(r".+", re.DOTALL)
     is_exact: bool = False
     encoders: frozenset[str] = frozenset()
+    follows_numbers: bool = False
 
 
 class _Question(NamedTuple):
@@ -130,10 +134,8 @@ class TextFinder:
                 return [(term,)]
             case t.Literal(text):
                 return [self._normalized((text,), path)] if _is_ordered(path) else [_OWN, (ABSENT,)]
-            case t.Scalar(value) if self._reading.is_exact:
-                return self._ask(value, path, is_closed)
             case t.Scalar():
-                return [_OWN] if _is_ordered(path) else [_OWN, (ABSENT,)]
+                return self._scalar(term, path, is_closed)
             case t.Choice(options):
                 return self._any_of(options, path, is_closed)
             case t.Part(whole, selector):
@@ -182,6 +184,16 @@ class TextFinder:
 
     def _any_of(self, terms: Iterable[Term], path: Path, is_closed: bool) -> list[Text]:
         return [text for term in terms for text in self._ask(term, path, is_closed)]
+
+    def _scalar(self, term: t.Scalar, path: Path, is_closed: bool) -> list[Text]:
+        is_followed = term.is_numeric and self._reading.follows_numbers
+        if is_followed and _is_ordered(path):
+            # `+` adds numbers and does not concatenate them, so their operands have no order.
+            content = self._ask(term.value, CONTENT, is_closed)
+            return [(ANY_NUMBER,), *(text for text in content if text not in (_OWN, (ABSENT,)))]
+        if is_followed or self._reading.is_exact:
+            return self._ask(term.value, path, is_closed)
+        return [_OWN] if _is_ordered(path) else [_OWN, (ABSENT,)]
 
     def _in_entries(self, entries: t.Entries, path: Path, is_closed: bool) -> list[Text]:
         if _is_ordered(path) or isinstance(path[0], Applied):

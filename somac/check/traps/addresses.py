@@ -1,7 +1,7 @@
 """Redirects and connections whose host, and files whose folder, a client can choose.
 
 The beginning of an address decides both. Each check asks which sources may come before the literal
-text that fixes it.
+text that fixes it. A number cannot end a host name, but it can be an IP address or a port.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from somart.core.values.response_marker import REDIRECT_STATUSES
 from ...flow.builtin_terms import BASE64URL
 from ...flow.term_graph import address_of, term_graph
 from ...flow.terms import OWN, Provider, Source, Term
-from ...flow.texts import ENCODED, Reading, TextFinder
+from ...flow.texts import ANY_NUMBER, ENCODED, Piece, Reading, TextFinder
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect, builtins_marked
 from ...frontend.diagnostics import Diagnostic
@@ -29,6 +29,13 @@ _URL_WORD = re.compile(rf"(?:[^/:\\?#\s{ENCODED}]|{ENCODED}(?!\Z))+")
 _URL = Reading(_DIGESTS, end=re.compile(r"[?#]|[^/:\\\s]/"), word=_URL_WORD)
 _CHECKED_URL = replace(_URL, cleaners=_DIGESTS | {"external_url"})
 _REDIRECT = replace(_CHECKED_URL, encoders=frozenset({"url_encode"}))
+_NUMERIC_URL = Reading(
+    _DIGESTS - {"format_number", "len", "to_int"},
+    end=_URL.end,
+    word=re.compile(r"[^\W\d][\w-]*"),  # keeps the digits and punctuation of an IP address
+    follows_numbers=True,
+)
+_CHECKED_NUMERIC_URL = replace(_NUMERIC_URL, cleaners=_NUMERIC_URL.cleaners | {"external_url"})
 _NAME = r"[^./\\\s]"  # without white space, which `trim` may remove
 _PATH = Reading(_DIGESTS | {BASE64URL}, end=re.compile(_NAME), word=re.compile(f"{_NAME}+"))
 
@@ -40,6 +47,14 @@ _FIXES_FOLDER = re.compile(rf"[./\\\s]*{_NAME}")
 """Matches the beginning of a path that has a name. The runtime rejects any later `..`."""
 _OUTSIDE_HOST = ("", "/", "x:")
 """The beginnings that an encoded value cannot make into a host. The last is as in `mailto:`."""
+
+_CHOSEN = "\1"
+"""Stands for the number whose position in an address is in question."""
+_AUTHORITY = r"(?:[^/?#]*@)?(?P<host>\[[^/?#\]]*\]?|[^/?#:]*)(?P<port>[^/?#]*)"
+_SITE = re.compile(rf"\s*(?:[^/?#]*:)?//{_AUTHORITY}")
+_SERVER = re.compile(rf"\s*(?:[^/?#]*://)?{_AUTHORITY}")  # `link` takes no scheme
+_IP_ADDRESS = re.compile(rf"\[.*|(?:.*\.)?(?:[\d{_CHOSEN}]+|0x[^.]*)\.?\s*")
+"""Matches an IPv6 address, or a host that ends in a number, as in `127.1` or `0x7f000001`."""
 
 _CALLERS = (Provider.CLIENT, Provider.COMMAND_LINE)
 _OPTION = "untrusted"
@@ -63,19 +78,45 @@ def _deciders(finder: TextFinder, address: Term, fixed: re.Pattern[str]) -> dict
     return deciders
 
 
+def _numeric_deciders(
+    finder: TextFinder, address: Term, authority: re.Pattern[str]
+) -> dict[Provider, str]:
+    """Return who may provide a number in an IP address or a port, each with a name."""
+    deciders: dict[Provider, str] = {}
+    for text in finder.texts(address):
+        for source in (piece for piece in text if isinstance(piece, Source)):
+            parts = authority.match("".join(_spelled(piece, source) for piece in text))
+            if parts is None:
+                continue
+            is_in_ip_address = _CHOSEN in parts["host"] and _IP_ADDRESS.fullmatch(parts["host"])
+            # A port selects any service of the host, including those that are not public.
+            if is_in_ip_address or _CHOSEN in parts["port"]:
+                deciders.setdefault(source.provider, source.name)
+    return deciders
+
+
+def _spelled(piece: Piece, chosen: Source) -> str:
+    if isinstance(piece, str):
+        return piece
+    return _CHOSEN if piece == chosen else ANY_NUMBER
+
+
 # --- Redirects ------------------------------------------------------------------------------------
 
 
 def check_redirects(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield each redirect whose unchecked address or whose fallback may come from a request."""
     graph, finder = term_graph(context.program), TextFinder(_REDIRECT)
-    headers = ResponseHeaders(graph)
+    numbers, headers = TextFinder(_CHECKED_NUMERIC_URL), ResponseHeaders(graph)
     for body in graph.bodies:
         if body.native:
             continue
         for use in builtin_uses(context, body):
             for address in _unchecked_addresses(headers, use):
-                if _deciders(finder, graph.term(body, address), _FIXES_HOST).keys() & _CALLERS:
+                term = graph.term(body, address)
+                deciders = _deciders(finder, term, _FIXES_HOST)
+                deciders |= _numeric_deciders(numbers, term, _SITE)
+                if deciders.keys() & _CALLERS:
                     yield _open_redirect(use, address)
                     break
 
@@ -108,12 +149,16 @@ def check_connections(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield each connection to a host that is not the program's own, unless the call says so."""
     graph = term_graph(context.program)
     of_requests, of_sockets = TextFinder(_URL), TextFinder(_CHECKED_URL)
+    request_numbers, socket_numbers = TextFinder(_NUMERIC_URL), TextFinder(_CHECKED_NUMERIC_URL)
     for use in context.effects.in_bodies(graph.bodies, Effect.NETWORK):
         if (address := address_of(use)) is None or _states_trust(context, of_requests, use):
             continue
         is_request = use.name.startswith("http_")
         finder = of_requests if is_request else of_sockets
-        deciders = _deciders(finder, graph.term(use.body, address), _FIXES_SERVER)
+        numbers = request_numbers if is_request else socket_numbers
+        term = graph.term(use.body, address)
+        deciders = _deciders(finder, term, _FIXES_SERVER)
+        deciders = _numeric_deciders(numbers, term, _SERVER) | deciders
         action = "sends a request" if is_request else "connects"
         # No edit: it would break a request to an internal host that the program has checked.
         if entry := next(filter(None, map(deciders.get, (*_CALLERS, Provider.SERVER))), None):

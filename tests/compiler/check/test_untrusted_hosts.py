@@ -9,6 +9,8 @@ from somac.manifest import Manifest
 
 PROGRAM = """
 setting API: String = "https://api.example"
+setting NETWORK: String
+setting PORT: Int = 8080
 setting ITEMS: String = "https://api.example/items/"
 type Url = String [max_length(200)]
 cell type Hook { url: String, name: String }
@@ -16,6 +18,7 @@ cell type Target { variants { Web { url: String }, Off } }
 cell A {
     memory {
         hooks: Map<Int, Hook> [persistent]
+        ports: Map<String, Int> [persistent]
         urls: Map<String, String> [persistent]
     }
     on add(req: Request, text: Url, hook: Hook, id: Int, target: Target) [POST "/"] { BODY }
@@ -26,6 +29,7 @@ cell A {
     on recursive(a: String, b: String, c: String, n: Int) -> String {
         if n == 0 { a } else { recursive(b, c, a, n - 1) }
     }
+    on numbered(n: Int) -> String { "http://10.0.0.{n}/" }
     on options() { { untrusted: true } }
     workflow ping(id: String, url: String) {
         step first: send(API)
@@ -81,7 +85,57 @@ REPORTED = [
     'print(write_file("config/url.txt", text)); later send(read_file("config/url.txt"))',
     "later send(try { stored(to_int(text) ?? fail(400, text)) }.error ?? API)",
 ]
-SOCKETS = ["ws_connect(text)", 'subscribe("wss://{text}/")', 'link("{text}:7000")']
+CHOSEN_NUMBERS = [
+    'http_get("http://{id}/")',
+    'http_get("http://10.0.0.{id}/")',
+    'http_get("http://{id}.{id}.{id}.{id}/")',
+    'http_get("http://10.{id}.0.1:8080/a")',
+    'http_get("http://10.{id}.0.{PORT}/")',
+    'http_get("http://10.0.0.1{id}./")',
+    'http_get("http://{NETWORK}.{id}/")',
+    'http_get("http://0x7f00000{id}/")',
+    'http_get("http://[fd00::a{id}]/")',
+    'http_get("http://name:secret@{id}/")',
+    'http_get("http://localhost:{id}/")',
+    'http_get("http://[::1]:80{id}/")',
+    'http_get("{API}:{id}")',
+    'http_get("http://{id + 1}/")',
+    'http_get("http://{to_int(text) ?? 1}/")',
+    'http_get("http://10.0.0.{len(text)}/")',
+    'http_get("http://" + to_string(id * 2))',
+    'http_get("http://" + join([10, id, 0, 1], "."))',
+    'http_get(replace("http://10.0.0.N/", "N", "{id}"))',
+    'for n in [1, id] { http_get("http://10.0.0.{n}/") }',
+    "later send(numbered(id))",
+    'ports.set("a", id); let port = ports["a"] ?? 80; later send("http://localhost:{port}/")',
+]
+HARMLESS_NUMBERS = [
+    'http_get("http://shard{id}.internal/")',
+    'http_get("http://shard-{id}:{PORT}/")',
+    'http_get("http://{id}.shards.internal/")',
+    'http_get("http://name:{id}@10.0.0.1/")',
+    'http_get("http://10.0.0.1:8080/{id}")',
+    'http_get("http://10.0.0.1?page={id}")',
+    'http_get("http://10.0.0.{PORT}/{id}/a:{id}")',
+    'http_get("{NETWORK}/{id}")',
+    'http_get("{ITEMS}{id}")',
+    'http_get("http://10.0.0.{random(1, 9)}:{PORT + 1}/")',
+    'let port = [8080, 8081][id]; http_get("http://localhost:{port}/")',
+    'let n = if id > 1 { 1 } else { 2 }; http_get("http://10.0.0.{n}/")',
+    'http_get("http://{id > 1}/")',
+    'http_request("GET", "http://10.0.0.{id}/", { untrusted: false })',
+    'link(external_url("10.0.0.{id}:7000"))',
+    "later send(numbered(7)); print(numbered(id))",
+    'ports.set(text, 81); let port = ports[text] ?? 80; later send("http://localhost:{port}/")',
+]
+SOCKETS = [
+    "ws_connect(text)",
+    'subscribe("wss://{text}/")',
+    'link("{text}:7000")',
+    'ws_connect("ws://{id}/")',
+    'link("10.0.0.{id}:7000")',
+    'link("localhost:{id}")',
+]
 UNKNOWN = [
     'later send(http_request("GET", ITEMS + text).body.next)',
     'http_request("GET", API, { on_event: event => http_get(event.data) })',
@@ -123,6 +177,19 @@ def errors_of(body):
 def test_a_host_from_a_client_is_reported(body):
     expected = ["a client of 'add' can choose the host to which this sends a request"]
     assert [error.message for error in errors_of(body)] == (expected if body in REPORTED else [])
+
+
+@pytest.mark.parametrize("body", CHOSEN_NUMBERS + HARMLESS_NUMBERS)
+def test_a_number_from_a_client_is_reported_in_an_ip_address_or_a_port(body):
+    assert [error.code for error in errors_of(body)] == (["A520"] if body in CHOSEN_NUMBERS else [])
+
+
+@pytest.mark.parametrize(
+    ("address", "codes"),
+    [("http://{id}/", ["A496"]), ("//1.2.3.{id}", ["A496"]), ("/{id}", []), ("{id}/edit", [])],
+)
+def test_a_redirect_to_an_ip_address_from_a_client_is_reported(address, codes):
+    assert [error.code for error in errors_of(f'redirect("{address}")')] == codes
 
 
 @pytest.mark.parametrize("body", SOCKETS)

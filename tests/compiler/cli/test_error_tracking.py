@@ -39,7 +39,8 @@ cell Shop {
     every 20ms { let _ = _share(0) }
     on pay(port: Int) [POST "/pay", public] { later charge(port) [tries 2, pause 1ms..2ms] }
     on charge(port: Int) [outside] {
-        http_request("GET", "http://127.0.0.1:{port}/hook/{API_KEY}?note={notes[1]}")
+        let url = "http://127.0.0.1:{port}/hook/{API_KEY}?note={notes[1]}"
+        http_request("GET", url, { untrusted: false })
     }
     on charge_failed(port: Int, error: Map) { notes.set(2, "failed") }
 }

@@ -31,7 +31,8 @@ cell Shop [public] {
     on charge_outside() [outside] { response(402, "declined") }
     on show() [GET "/sent"] { sent[1] }
     on pay(port: Int) [POST "/pay", effects] {
-        let _ = http_request("POST", "http://127.0.0.1:{port}/", { json: sent[1] })
+        let options = { json: sent[1], untrusted: false }
+        let _ = http_request("POST", "http://127.0.0.1:{port}/", options)
         sent.set(1, 3)
     }
     on begin() [POST "/begin"] { ship("r1") }
