@@ -89,8 +89,8 @@ class Entry:
     @property
     def tenant(self) -> str:
         """The annotation that names the tenant of a slot, with which its text begins."""
-        found = re.match(r"// (tenant\(.*?\)|no_tenant)", self.text)
-        return found[1] if found else ""
+        annotation = re.match(r"// (tenant\(.*?\)|no_tenant)", self.text)
+        return annotation[1] if annotation else ""
 
     def allow(self, digest: str, text: str, location: Span) -> None:
         """Add an `allowed` fingerprint, with the line and the code behind it."""

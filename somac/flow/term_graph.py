@@ -1,6 +1,6 @@
 """The terms of a whole program, linked through calls, jobs and slots.
 
-A body is evaluated when a question first reaches it, and at most once.
+A body is evaluated when a query first reaches it, and at most once.
 """
 
 from __future__ import annotations
@@ -137,7 +137,7 @@ class TermGraph:
     # --- Stored values ----------------------------------------------------------------------------
 
     def stored(self, key: Hashable, load: Callable[[], Term]) -> Term:
-        """Return the one term of a store, which is loaded when a question reaches it."""
+        """Return the one term of a store, which is loaded when a query reaches it."""
         if key not in self._stores:
             self._stores[key] = t.Shared(cache(load))
         return self._stores[key]

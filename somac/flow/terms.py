@@ -5,7 +5,7 @@
     Part(Entries({"url": Joined([Literal("https://…"), Literal("/"), Parameter(…)])}), "url")
 
 Terms form a graph, which has cycles for loops, recursion and slots. `term_graph.py` builds it, and
-`texts.py` answers questions about it.
+`texts.py` evaluates queries on it.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
-"""Finds the texts that a term may have, as sequences of literals and sources.
+"""Finds the strings that a term may have, as sequences of literals and sources.
 
     on _link(path: String) { "https://api.example" + path }         x://x, the parameter `path`
     on fetch(name: String) [GET "/"] { _link(name) }                x://x, a client of `fetch`
     on list_all() [GET "/all"] { _link("/items") }                  x://x/
 
-The texts of a function's result are found once, with its parameters in them, and each call puts its
-own arguments there. The work therefore grows with the program, and not with its paths of calls.
+The strings of a function's result are found once, with its parameters in them, and each call puts
+its own arguments there. The work therefore grows with the program, and not with its paths of calls.
 """
 
 from __future__ import annotations
@@ -45,12 +45,12 @@ ENCODED = "\0"
 
 @dataclass(frozen=True)
 class Reading:
-    """What matters about a text to the checks of one kind of sink.
+    """What matters about a string to the checks of one kind of sink.
 
     * The results of the builtins in `cleaners` are harmless.
     * A source in the result of one of the `encoders` follows the mark `ENCODED`.
     * Nothing matters after a match of `end`, whatever precedes it.
-    * Each match of `word` counts as one letter, so that similar literals are the same text.
+    * Each match of `word` counts as one letter, so that similar literals are the same string.
     * An `is_exact` reading follows unchanged values of any type, within one call.
     * A number has the sources that it is computed from only if the reading `follows_numbers`.
     """
@@ -63,8 +63,8 @@ class Reading:
     follows_numbers: bool = False
 
 
-class _Question(NamedTuple):
-    """Asks for the texts at `path` in a term. If it `is_closed`, they contain no `Argument`."""
+class _Query(NamedTuple):
+    """Selects the strings at `path` in a term. If it `is_closed`, they contain no `Argument`."""
 
     term: Term
     path: Path
@@ -72,24 +72,24 @@ class _Question(NamedTuple):
 
 
 class TextFinder:
-    """Answers questions under one reading, by iterating to a fixed point.
+    """Evaluates queries under one reading, by iterating to a fixed point.
 
     Dicts serve as ordered sets, so that a message names the same source in each run.
     """
 
     def __init__(self, reading: Reading) -> None:
         self._reading = reading
-        self._answers: dict[_Question, dict[Text, None]] = {}
-        self._readers: dict[_Question, dict[_Question, None]] = {}
-        self._pending: dict[_Question, None] = {}
-        self._empty_parts: list[_Question] = []
+        self._solutions: dict[_Query, dict[Text, None]] = {}
+        self._readers: dict[_Query, dict[_Query, None]] = {}
+        self._pending: dict[_Query, None] = {}
+        self._empty_parts: list[_Query] = []
         self._results: dict[tuple[Term, Applied], Term] = {}
-        self._current: _Question | None = None
+        self._current: _Query | None = None
 
     def texts(self, term: Term, path: Path = (), is_closed: bool = True) -> list[Text]:
-        """Return the texts of a term for all callers, or else with its function's parameters."""
-        question = _Question(term, path, is_closed)
-        self._ask(*question)
+        """Return the strings of a term for all callers, or else with its function's parameters."""
+        query = _Query(term, path, is_closed)
+        self._known(*query)
         while self._pending or self._empty_parts:
             if self._pending:
                 self._current = self._pending.popitem()[0]
@@ -98,33 +98,35 @@ class TextFinder:
                 # A part without any value, such as an unused parameter, must not hide the others.
                 self._add(part, [_OWN])
         self._current = None
-        return list(self._answers[question])
+        return list(self._solutions[query])
 
     def sources(self, term: Term, path: Path = CONTENT) -> list[Source]:
-        """Return the sources of a term, wherever they are in its texts."""
+        """Return the sources of a term, wherever they are in its strings."""
         texts = self.texts(term, path)
         return [piece for text in texts for piece in text if isinstance(piece, Source)]
 
-    def _ask(self, term: Term, path: Path, is_closed: bool) -> list[Text]:
-        """Return the texts that are known so far. The current question is repeated for others."""
-        question = _Question(term, path, is_closed)
-        if question not in self._answers:
-            self._answers[question], self._readers[question] = {}, {}
-            self._pending[question] = None
+    def _known(self, term: Term, path: Path, is_closed: bool) -> list[Text]:
+        """Return the strings that are known so far. The current query is repeated for others."""
+        query = _Query(term, path, is_closed)
+        if query not in self._solutions:
+            self._solutions[query], self._readers[query] = {}, {}
+            self._pending[query] = None
         if self._current is not None:
-            self._readers[question][self._current] = None
-        return list(self._answers[question])
+            self._readers[query][self._current] = None
+        return list(self._solutions[query])
 
-    def _add(self, question: _Question, texts: list[Text]) -> None:
-        answer = self._answers[question]
-        count = len(answer)
-        new = [text for text in texts if text not in answer]
-        answer.update(dict.fromkeys(_scattered(new) if count + len(new) > TEXTS_PER_VALUE else new))
-        if len(answer) > count:
-            self._pending.update(self._readers[question])
+    def _add(self, query: _Query, texts: list[Text]) -> None:
+        solution = self._solutions[query]
+        count = len(solution)
+        new = [text for text in texts if text not in solution]
+        solution.update(
+            dict.fromkeys(_scattered(new) if count + len(new) > TEXTS_PER_VALUE else new)
+        )
+        if len(solution) > count:
+            self._pending.update(self._readers[query])
 
-    def _present(self, question: _Question) -> list[Text]:
-        return [text for text in self._ask(*question) if text != (ABSENT,)]
+    def _present(self, query: _Query) -> list[Text]:
+        return [text for text in self._known(*query) if text != (ABSENT,)]
 
     # --- Terms ------------------------------------------------------------------------------------
 
@@ -139,18 +141,18 @@ class TextFinder:
             case t.Choice(options):
                 return self._any_of(options, path, is_closed)
             case t.Part(whole, selector):
-                return self._ask(whole, _within(selector, path), is_closed)
+                return self._known(whole, _within(selector, path), is_closed)
             case t.Entries():
                 return self._in_entries(term, path, is_closed)
             case t.Merged(first, second):
-                texts = self._ask(second, path, is_closed)
+                texts = self._known(second, path, is_closed)
                 is_field = bool(path) and isinstance(path[0], str)
                 if is_field and all(isinstance(piece, str) for text in texts for piece in text):
                     return texts
                 own = (text for text in texts if text != (ABSENT,))
-                return [*own, *self._ask(first, path, is_closed)]
+                return [*own, *self._known(first, path, is_closed)]
             case t.Joined(parts) if _is_ordered(path):
-                return self._joined([_Question(part, path, is_closed) for part in parts], path)
+                return self._joined([_Query(part, path, is_closed) for part in parts], path)
             case t.Joined(parts):
                 return self._in_lists(parts, path, is_closed)
             case t.Replaced():
@@ -159,7 +161,7 @@ class TextFinder:
                 # Whoever chooses the host also chooses the response.
                 if path[-1:] == CONTENT:
                     return [(t.RESPONSE,), *self._any_of(request, CONTENT, is_closed)]
-                return [(t.RESPONSE,), *self._ask(address, (), is_closed)]
+                return [(t.RESPONSE,), *self._known(address, (), is_closed)]
             case t.Derived():
                 return self._derived(term, path, is_closed)
         return self._across_calls(term, path, is_closed)
@@ -167,32 +169,34 @@ class TextFinder:
     def _across_calls(self, term: Term, path: Path, is_closed: bool) -> Iterable[Text]:
         match term:
             case t.Shared(load):
-                return [_OWN] if self._reading.is_exact else self._ask(load(), path, True)
+                return [_OWN] if self._reading.is_exact else self._known(load(), path, True)
             case t.Parameter(arguments):
-                return self._ask(arguments, path, True) if is_closed else [(Argument(term, path),)]
+                return (
+                    self._known(arguments, path, True) if is_closed else [(Argument(term, path),)]
+                )
             case t.Function() if path and isinstance(path[0], Applied):
-                return self._ask(self._result(term, path[0]), path[1:], is_closed)
+                return self._known(self._result(term, path[0]), path[1:], is_closed)
             case t.Function(_, result):
-                return self._ask(result, path, is_closed) if path == CONTENT else [(term,)]
+                return self._known(result, path, is_closed) if path == CONTENT else [(term,)]
             case t.IndirectArgument(argument, callee, function):
                 # A lambda that has passed through an operation of unknown effect may be any.
-                callees = self._ask(callee, (), True)
+                callees = self._known(callee, (), True)
                 is_called = (function,) in callees or _OWN in callees
-                return self._ask(argument, path, True) if is_called else []
+                return self._known(argument, path, True) if is_called else []
         assert isinstance(term, t.Invocation)
         return self._invoked(term, path, is_closed)
 
     def _any_of(self, terms: Iterable[Term], path: Path, is_closed: bool) -> list[Text]:
-        return [text for term in terms for text in self._ask(term, path, is_closed)]
+        return [text for term in terms for text in self._known(term, path, is_closed)]
 
     def _scalar(self, term: t.Scalar, path: Path, is_closed: bool) -> list[Text]:
         is_followed = term.is_numeric and self._reading.follows_numbers
         if is_followed and _is_ordered(path):
             # `+` adds numbers and does not concatenate them, so their operands have no order.
-            content = self._ask(term.value, CONTENT, is_closed)
+            content = self._known(term.value, CONTENT, is_closed)
             return [(ANY_NUMBER,), *(text for text in content if text not in (_OWN, (ABSENT,)))]
         if is_followed or self._reading.is_exact:
-            return self._ask(term.value, path, is_closed)
+            return self._known(term.value, path, is_closed)
         return [_OWN] if _is_ordered(path) else [_OWN, (ABSENT,)]
 
     def _in_entries(self, entries: t.Entries, path: Path, is_closed: bool) -> list[Text]:
@@ -220,9 +224,9 @@ class TextFinder:
             return self._any_of(lists, path, is_closed)
         if path[0] == 0 and not self._reading.is_exact:
             first = lists[0]
-            texts = self._ask(first, path, is_closed)
+            texts = self._known(first, path, is_closed)
             is_literal = isinstance(first, t.Entries) and 0 in first.known
-            # A List that may be empty has a source among these texts, if only `ABSENT`.
+            # A List that may be empty has a source among these strings, if only `ABSENT`.
             if is_literal or all(isinstance(piece, str) for text in texts for piece in text):
                 return texts
         return [*self._any_of(lists, (Step.ANY, *path[1:]), is_closed), (ABSENT,)]
@@ -241,20 +245,20 @@ class TextFinder:
         return texts
 
     def _replaced(self, term: t.Replaced, path: Path, is_closed: bool) -> list[Text]:
-        """Return the template's own texts, and those with the first match replaced."""
+        """Return the template's own strings, and those with the first match replaced."""
         if not _is_ordered(path):
             return self._any_of([term.template, term.new], CONTENT, is_closed)
         if self._reading.is_exact:
             return [_OWN]
-        texts = self._ask(term.template, path, is_closed)
-        for template in self._ask(term.template, _SPELLING, is_closed=True):
+        texts = self._known(term.template, path, is_closed)
+        for template in self._known(term.template, _SPELLING, is_closed=True):
             letters: list[Piece] = []
             for piece in template:
                 letters += piece if isinstance(piece, str) else [piece]
             spelled = "".join(x if isinstance(x, str) else t.OWN.text for x in letters)
-            new = _Question(term.new, path, is_closed)
+            new = _Query(term.new, path, is_closed)
             if not template:  # there were too many to keep
-                texts += self._ask(*new)
+                texts += self._known(*new)
             elif match := term.pattern.search(spelled):
                 before = self._normalized(tuple(letters[: match.start()]), _SPELLING)
                 after = self._normalized(tuple(letters[match.end() :]), _SPELLING)
@@ -275,29 +279,29 @@ class TextFinder:
         function = call.load()
         passed: dict[Term, Term] = {x: x.default for x in function.parameters}
         passed.update(zip(function.parameters, call.arguments, strict=False))
-        for text in self._ask(function.result, _moved(path, None), is_closed=False):
-            parts: list[Piece | _Question] = []
+        for text in self._known(function.result, _moved(path, None), is_closed=False):
+            parts: list[Piece | _Query] = []
             for piece in text:
                 if isinstance(piece, Argument):  # perhaps of the function around a lambda
                     given = passed.get(piece.parameter, piece.parameter)
-                    parts.append(_Question(given, _moved(piece.path, call), is_closed))
+                    parts.append(_Query(given, _moved(piece.path, call), is_closed))
                 else:
                     parts.append(piece)
             match parts:
-                case [_Question() as only]:
-                    yield from self._ask(*only)
+                case [_Query() as only]:
+                    yield from self._known(*only)
                 case _:
                     yield from self._joined(parts, path)
 
     # --- Concatenation ----------------------------------------------------------------------------
 
-    def _joined(self, parts: Sequence[Piece | _Question], path: Path) -> list[Text]:
+    def _joined(self, parts: Sequence[Piece | _Query], path: Path) -> list[Text]:
         """Return the concatenations of some parts. What follows the end is not even evaluated."""
         ended: list[Text] = []
         texts: list[Text] = [()]
         for part in parts:
-            endings = self._present(part) if isinstance(part, _Question) else [(part,)]
-            if isinstance(part, _Question) and not endings:
+            endings = self._present(part) if isinstance(part, _Query) else [(part,)]
+            if isinstance(part, _Query) and not endings:
                 self._empty_parts.append(part)
             longer = [self._normalized(text + end, path) for text in texts for end in endings]
             texts = list(dict.fromkeys(longer))
@@ -331,7 +335,7 @@ class TextFinder:
 
 
 def _is_ordered(path: Path) -> bool:
-    """Return whether a path asks for the pieces of a String in their order."""
+    """Return whether a path selects the pieces of a String in their order."""
     return path in ((), _SPELLING)
 
 
@@ -351,6 +355,6 @@ def _moved(path: Path, leaving: t.Invocation | None) -> Path:
 
 
 def _scattered(texts: Iterable[Text]) -> list[Text]:
-    """Return few texts in place of many. Each source may then come first, as may what follows."""
+    """Return few strings in place of many. Each source may then come first, as may what follows."""
     pieces = (piece for text in texts for piece in text if not isinstance(piece, str))
     return [(), *((piece,) for piece in dict.fromkeys(pieces))]

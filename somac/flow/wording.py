@@ -48,7 +48,7 @@ def argument_text(text: str) -> str | None:
 def negated(text: str) -> str:
     """Return the opposite of a condition."""
     if not re.search(r"&&|\|\|| \?\? ", text) and text.count(" == ") + text.count(" != ") == 1:
-        return re.sub(r" [=!]= ", lambda found: " != " if "==" in found[0] else " == ", text)
+        return re.sub(r" [=!]= ", lambda match: " != " if "==" in match[0] else " == ", text)
     if _SIMPLE.fullmatch(text.removeprefix("!")):
         return text[1:] if text.startswith("!") else f"!{text}"
     return f"!({text})" if text else ""

@@ -64,8 +64,8 @@ def literal_fields(value: n.Node, program: Program) -> Sequence[tuple[str, n.Nod
         return None if value.name in program.variants else value.fields
     if not isinstance(value, n.MapLit):
         return None
-    found = [(name, part) for name, part in written_entries(value) if name is not None]
-    return found if len(found) == len(value.entries) else None
+    named = [(name, part) for name, part in written_entries(value) if name is not None]
+    return named if len(named) == len(value.entries) else None
 
 
 def check_values(context: CheckContext) -> Iterator[Diagnostic]:
@@ -88,7 +88,7 @@ def _expected(context: CheckContext, body: Body) -> Iterator[tuple[n.TypeRef, n.
         if isinstance(node, n.Record) and node.name in records:
             if node.name not in context.program.variants:
                 yield n.TypeRef(node.name), node
-        elif (one := context.effects.at(body, node)) and one.slot and one.name in ("set", "append"):
-            wanted = one.slot[1].type.args
-            if one.args and wanted and wanted[-1].name in records:
-                yield wanted[-1], one.args[-1]
+        elif (use := context.effects.at(body, node)) and use.slot and use.name in ("set", "append"):
+            wanted = use.slot[1].type.args
+            if use.args and wanted and wanted[-1].name in records:
+                yield wanted[-1], use.args[-1]

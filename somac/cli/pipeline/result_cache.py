@@ -123,8 +123,8 @@ def _shipped() -> dict[str, Any]:
 def load_model_results(path: str) -> dict[str, Any]:
     """Return the results saved by this exact version for `somac.verify.logic.model_cache`."""
     try:
-        found = json.loads(_read_checked(_models_file(path)))
-        return found if isinstance(found, dict) else {}
+        models = json.loads(_read_checked(_models_file(path)))
+        return models if isinstance(models, dict) else {}
     except (OSError, ValueError):
         return {}
 

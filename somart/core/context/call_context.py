@@ -62,7 +62,7 @@ SYSTEM = Identity()
 
 _CLAIMS = "claims "
 TENANT = "tenant"
-"""The field of a stored caller that confines it to a tenant."""
+"""The field of a job's caller that confines the job to a tenant."""
 
 
 class JobAudience(NamedTuple):
@@ -106,7 +106,7 @@ class JobIdentity(Identity):
 
 
 def job_identity(caller: Mapping[str, Any] | None, audience: JobAudience) -> Identity:
-    """Return the identity for a stored caller, which is None for the system."""
+    """Return the identity under which a job runs. `caller` is None for the system."""
     if caller is None:
         return SYSTEM
     identity = JobIdentity(*Identity.of(caller))
