@@ -74,13 +74,12 @@ class PolicyComparison:
             exists, before, narrow_run = self._permitted(narrow, table, operation, "narrow")
             _, after, wide_run = self._permitted(wide, table, operation, "wide")
             formula = t.and_(exists, after, t.not_(before), *narrow_run.choices, *wide_run.choices)
-            is_readable = _has_small_numbers(formula)
-            query = Query(self.new, formula, [is_readable], self._declared_variants)
+            bounds = _small_number_bounds(formula)
+            query = Query(self.new, formula, bounds, self._declared_variants)
             query.load(self._solver)
             if not query.may_hold():
                 return Verdict(Outcome.NO_WIDER)
-            if not query.may_hold([is_readable]):
-                query.may_hold()
+            _prefer(query, bounds)
             example = tuple(_Example(self.new, table, query).lines())
         except (SolverError, Unmodelled, RecursionError):
             return Verdict(Outcome.UNDECIDED)
@@ -114,10 +113,22 @@ class PolicyComparison:
         )
 
 
-def _has_small_numbers(formula: Term) -> Term:
-    """Return the condition that an example has only Ints from 1 to 99."""
+def _small_number_bounds(formula: Term) -> list[Term]:
+    """Return, for each Int in a formula, the condition that it is from 1 to 99."""
     ints = (x for x in t.subterms([formula]) if x.op == "apply" and x.sort == "Int" and not x.free)
-    return t.and_(*(t.and_(t.le(t.ONE, x), t.le(x, t.number(99))) for x in ints))
+    return [t.and_(t.le(t.ONE, x), t.le(x, t.number(99))) for x in ints]
+
+
+def _prefer(query: Query, conditions: Sequence[Term]) -> None:
+    """Leave a satisfiable query with a model that meets each condition that it still can."""
+    if query.may_hold(conditions):
+        return
+    # One value that must be large, such as a time, is no reason for a large key.
+    kept: list[Term] = []
+    for condition in conditions:
+        if query.may_hold([*kept, condition]):
+            kept.append(condition)
+    query.may_hold(kept)
 
 
 class _Example:

@@ -95,6 +95,17 @@ def test_the_example_has_the_caller_the_row_and_the_data_that_decide():
     assert details["given"] == 'levels["id1"] has the value = 29'
 
 
+@pytest.mark.parametrize("until", [0, 1_700_000_000_000])
+def test_the_example_has_a_small_key_even_if_a_field_cannot_be_small(until):
+    old, new = (
+        sheets(condition, "[any_caller]").replace("for s in", "for (id, s) in")
+        for condition in (OWN, f"{OWN} || (s.until == {until} && (id > 9999 || id == 7))")
+    )
+    (change,) = changes_between(old, new)
+    key = dict(change.details)["row"].removeprefix("sheets[").partition("]")[0]
+    assert key == "7"
+
+
 @pytest.mark.parametrize(
     ("old", "new"),
     [
