@@ -70,9 +70,10 @@ class _RoleAssigner:
             n.Const: self.head,
             n.Setting: self.head,
             n.Ensure: self.head,
+            n.Refusal: self.refusal,
             n.MapPattern: self.record,
             n.VariantPattern: self.record,
-            n.VariantDecl: self.record,
+            n.VariantDecl: self.variant,
             n.ExprStmt: self.statement,
             n.TypeRef: self.type,
             n.Option: self.option,
@@ -193,6 +194,10 @@ class _RoleAssigner:
         if self.words[end] == "}":
             self.marks.lists.add(self.tokens.partner[end])
 
+    def variant(self, node: n.VariantDecl) -> None:
+        if node.shape == "struct":
+            self.marks.lists.add(self.brace(node))
+
     def call(self, node: n.Call) -> None:
         if node.sugar:
             self.record(node)
@@ -219,6 +224,10 @@ class _RoleAssigner:
     def head(self, node: n.Node) -> None:
         """Mark the first token as a keyword, so that `assert (a)` is not formatted as a call."""
         self.marks.words.add(self.at[node.span.start])
+
+    def refusal(self, node: n.Refusal) -> None:
+        if node.at is not None:
+            self.marks.words.add(self.word_before(node.at))
 
     def audience(self, node: n.Audience) -> None:
         if node.value is not None:

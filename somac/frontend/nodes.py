@@ -570,10 +570,14 @@ class Ensure(Node):
 
 
 class Refusal(Node):
-    """The status and value returned when a `require` fails: `else 404 "no order {id}"`."""
+    """The status and value returned when a `require` fails: `else 404 "no order {id}"`.
+
+    `at` is the input that is to blame, as in `else 409 "Too many." at draft.qty`.
+    """
 
     status: int
     value: Expr
+    at: Expr | None = None
 
 
 class Require(Node):
@@ -927,6 +931,7 @@ class VariantDecl(Node):
     fields: tuple[tuple[str, TypeRef], ...] = ()
     was: Was | None = None
     wire: str | int | None = None  # its name outside the program: `InProgress = "in_progress"`
+    label: str | None = None  # its name on a page: `InProgress [label("Under way")]`
 
 
 class Variants(Node):

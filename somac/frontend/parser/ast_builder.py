@@ -482,17 +482,24 @@ class AstBuilder:
         return n.Variants(self.all(tree.kids), span=self.span(tree))
 
     def visit_variant_decl(self, tree: ParseTree) -> n.VariantDecl:
-        name, *payload = _without_was(tree)
-        span, was = self.span(tree), self._was(tree)
+        name, *payload = tree.kids
+        notes = payload.pop().kids if payload and payload[-1].name == "variant_notes" else []
+        labels = [self.plain_string(note.kids[0]) for note in notes if note.name == "variant_label"]
         has_wire = payload and payload[-1].name == "wire_name"
-        wire = self.build(payload.pop()) if has_wire else None
+        variant = n.VariantDecl(
+            word(name),
+            "unit",
+            was=self._was(tree),
+            wire=self.build(payload.pop()) if has_wire else None,
+            label=labels[-1] if labels else None,
+            span=self.span(tree),
+        )
         if not payload:
-            return n.VariantDecl(word(name), "unit", was=was, wire=wire, span=span)
+            return variant
         items = self.all(payload[0].kids)
         if payload[0].name == "variant_types":
-            return n.VariantDecl(word(name), "tuple", items, was=was, wire=wire, span=span)
-        fields = tuple((p.name, p.type) for p in items)
-        return n.VariantDecl(word(name), "struct", fields=fields, was=was, wire=wire, span=span)
+            return replace(variant, shape="tuple", types=items)
+        return replace(variant, shape="struct", fields=tuple((p.name, p.type) for p in items))
 
     def visit_wire_name(self, tree: ParseTree) -> str | int:
         name = tree.kids[0]
@@ -832,22 +839,20 @@ class AstBuilder:
         return n.Ensure(self.only(tree), span=self.span(tree))
 
     def visit_require(self, tree: ParseTree) -> n.Require:
-        constraint, otherwise = tree.kids
+        constraint, otherwise, *blamed = tree.kids
+        condition, span = self.build(constraint), self.span(tree)
+        at = self.only(blamed[0]) if blamed else None
         if otherwise.name == "refusal":
-            rejection = self.build(otherwise)
-            return n.Require(self.build(constraint), "", rejection, span=self.span(tree))
-        text = word(otherwise)
-        if otherwise.name == "string":
-            reason = self.visit_string(otherwise)
-            text = reason.value
-            if any(isinstance(part, n.Hole) for part in reason.parts):
-                rejection = n.Refusal(_CONFLICT, reason, span=reason.span)
-                return n.Require(self.build(constraint), "", rejection, span=self.span(tree))
-        return n.Require(self.build(constraint), text, span=self.span(tree))
-
-    def visit_refusal(self, tree: ParseTree) -> n.Refusal:
-        status, value = self.all(tree.kids)
-        return n.Refusal(status.value, value, span=self.span(tree))
+            status, value = self.all(otherwise.kids)
+            refusal = n.Refusal(status.value, value, at, span=self.span(otherwise))
+            return n.Require(condition, "", refusal, span=span)
+        if otherwise.name != "string":
+            return n.Require(condition, word(otherwise), span=span)
+        reason = self.visit_string(otherwise)
+        if at or any(isinstance(part, n.Hole) for part in reason.parts):
+            refusal = n.Refusal(_CONFLICT, reason, at, span=reason.span)
+            return n.Require(condition, "", refusal, span=span)
+        return n.Require(condition, reason.value, span=span)
 
     def visit_emit(self, tree: ParseTree) -> n.Emit:
         name, arguments, *audiences = tree.kids
@@ -1380,7 +1385,15 @@ def _path(source: Source, text: str, offsets: Sequence[int]) -> n.Expr | None:
     return expr
 
 
-_WAS_LISTS = ("was_note", "cell_options", "field_notes", "properties", "annotations", "python")
+_WAS_LISTS = (
+    "was_note",
+    "cell_options",
+    "field_notes",
+    "variant_notes",
+    "properties",
+    "annotations",
+    "python",
+)
 
 
 def _without_was(tree: ParseTree) -> list[ParseTree]:

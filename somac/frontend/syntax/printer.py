@@ -294,6 +294,7 @@ class ExpressionPrinter:
                 reason = otherwise if is_name(otherwise) else quoted(otherwise)
                 if refusal is not None:
                     reason = f"{refusal.status} {value(refusal.value)}"
+                    reason += f" at {self.expr(refusal.at)}" if refusal.at else ""
                 return f"require {self.constraint(constraint)} else {reason}"
             case n.Emit(name, args):
                 return f"emit {name}({self.args(args)}){self._options(stmt.audience)}"
