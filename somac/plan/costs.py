@@ -173,13 +173,13 @@ class ProgramCosts:
         """Return the cost of evaluating a part of a rule for one id or row."""
         instance = self.plans.pipelines.of(body)
         call = self.calls[instance] = _CallCost(self, instance, ())
-        nodes = [one.body for one in part.lambdas] if part.over else [part.node]
+        nodes = [function.body for function in part.lambdas] if part.over else [part.node]
         return _FREE if part.effects else sum(map(call.of, nodes), _FREE)
 
     def of_policies(self, policies: Iterable[RowPolicy], rows: Bound) -> Cost:
         """Return the cost of evaluating policies for some rows. None applies to their own reads."""
         inner, pipelines = self.of_system, self.plans.pipelines
-        once = sum((inner.of_call(pipelines.of(one.body), ())[0] for one in policies), _FREE)
+        once = sum((inner.of_call(pipelines.of(policy.body), ())[0] for policy in policies), _FREE)
         # An evaluation starts over after each wait.
         return replace(once, rows=once.rows * rows * (once.round_trips + ONE))
 
@@ -296,29 +296,29 @@ class _CallCost:
         return self.repeated(once, times, loop) + Cost(ZERO, batches if ahead else ZERO)
 
     def repeated(self, once: Cost, times: Bound, node: n.Node) -> Cost:
-        found = Cost(once.rows * times, once.round_trips * times, once.causes)
+        total = Cost(once.rows * times, once.round_trips * times, once.causes)
         if once:
-            for symbol in (*times.open, *found.rows.open):
+            for symbol in (*times.open, *total.rows.open):
                 slot = self._code.resolution.find_slot(self._body.cell, symbol.slot)
                 text = f"grows with {symbol.text}"
-                found += (
+                total += (
                     self._costs.scan(slot[1], node) if slot else _unbounded(Growth.KEY, text, node)
                 )
-        return found
+        return total
 
     def applied(self, argument: n.Expr, times: Bound, name: str) -> Cost:
         """Return the cost of the builtin `name` calling an argument, if that is a lambda."""
         function = self._code.function(self._body, argument)
         once = self.of(function and function.body)
-        found = self.repeated(once, times, argument)
+        total = self.repeated(once, times, argument)
         if not (function and once.round_trips) or name == "reduce":
-            return found
+            return total
         if not self._batching.is_batched(self._body, function):
-            return found
+            return total
         batches = (times * once.rows).pages(limits.READ_BATCH_ITEMS)
         if name in ("any", "all", "find"):
             batches += Bound.of(2)  # these start with small ones
-        return replace(found, round_trips=once.round_trips * batches)
+        return replace(total, round_trips=once.round_trips * batches)
 
     def _operands(self, node: n.Node) -> Cost:
         """Return the cost of a node's children, with the lambdas that it applies."""
@@ -341,7 +341,7 @@ class _CallCost:
     # --- calls and single reads -------------------------------------------------------------------
 
     def _callees(self, node: n.Node) -> Cost:
-        found = _FREE
+        total = _FREE
         for edge in self._code.graph.edges_at(self._body, node):
             copy, handler = self._instance.calls.get(id(node)), edge.callee.handler
             omitted = handler.params[len(edge.args) :] if handler else ()
@@ -354,21 +354,23 @@ class _CallCost:
             cost, result = self._costs.of_call(callee, args)
             if result is not None and edge.kind == "call":
                 self.amounts.known[id(node)] = result
-            found = found | cost if edge.computed else found + cost
-        return found
+            total = total | cost if edge.computed else total + cost
+        return total
 
     def _operation(self, node: n.Node) -> Cost:
-        found = self._code.effects.at(self._body, node)
-        if found is None or self._code.source(self._body, node):
+        operation = self._code.effects.at(self._body, node)
+        if operation is None or self._code.source(self._body, node):
             return _FREE
-        if found.slot is not None:
-            cost = self._slot_operation(found, found.slot)
-        elif found.effects & Effect.CANCEL:
+        if operation.slot is not None:
+            cost = self._slot_operation(operation, operation.slot)
+        elif operation.effects & Effect.CANCEL:
             cost = _unbounded(Growth.KEY, "grows with the pending jobs", node)
         else:
-            rows = Bound.of(sum(x for effect, x in _BOOKKEEPING.items() if effect & found.effects))
+            rows = Bound.of(
+                sum(x for effect, x in _BOOKKEEPING.items() if effect & operation.effects)
+            )
             lookups = 3 if is_unique(node) else 0
-            if found.name == "job_status":
+            if operation.name == "job_status":
                 lookups += 1
             if lookups:
                 calls = (call for call in job_calls(self._code.program) if is_unique(call.node))
@@ -381,8 +383,8 @@ class _CallCost:
         if is_lookup and self._batching.is_prefetched(self._body, node):
             self._prefetched[-1] += ONE
             cost = replace(cost, round_trips=ZERO)
-        cost += self._policies(found)
-        return cost + self._rules(found) if found.effects & Effect.WRITE_DATA else cost
+        cost += self._policies(operation)
+        return cost + self._rules(operation) if operation.effects & Effect.WRITE_DATA else cost
 
     def _policies(self, operation: Operation) -> Cost:
         policies = policies_at(self._code.program, operation)
@@ -420,12 +422,12 @@ class _CallCost:
 
     def _rules(self, write: Operation) -> Cost:
         """Return the cost of the rules that a write makes the commit evaluate."""
-        found = _FREE
+        total = _FREE
         cascades = self._code.effects.cascades(write)
-        for one in cascades:
-            assert one.slot is not None
-            text = f"grows with the rows of {one.slot[1].name} that it reaches by cascade"
-            found += _unbounded(Growth.KEY, text, write.node)
+        for cascade in cascades:
+            assert cascade.slot is not None
+            text = f"grows with the rows of {cascade.slot[1].name} that it reaches by cascade"
+            total += _unbounded(Growth.KEY, text, write.node)
         for body, part in parts_reading(self._code.program, write.slot and write.slot[1]):
             reads = [
                 read
@@ -434,8 +436,8 @@ class _CallCost:
                 or (isinstance(read.member, n.Machine) and write.effects & Effect.WRITE_STATE)
             ]
             if reads:  # for the ids that the old and the new row belong to
-                found += self._rule_part(body, part, reads, write)
-        return found
+                total += self._rule_part(body, part, reads, write)
+        return total
 
     def _rule_part(self, body: Body, part: RuleReads, reads: list[Read], write: Operation) -> Cost:
         program = self._code.program
@@ -444,8 +446,8 @@ class _CallCost:
             text = f'if rule "{body.name}" holds, and a new parent has few children'
             assumed = Cause(Growth.BOUNDED, text, write.node.span, is_accepted=True)
             cost = Cost(lookups, lookups) + Cost(causes=(assumed,))
-            found = balances(program, body, part)
-            summed = {id(total.read.node) for total in found.sums} if found else set()
+            balanced = balances(program, body, part)
+            summed = {id(total.read.node) for total in balanced.sums} if balanced else set()
             reads = [read for read in reads if id(read.node) not in summed]
         else:
             once = self._costs.of_system.of_part(body, part) + Cost(Bound.of(2), Bound.of(2))
@@ -462,8 +464,10 @@ class _CallCost:
                 return Cost(first, Bound.of(3) if self._costs.has_shared_cells else ZERO)
             text = f"grows with the rows of {read.parent.member.name} that refer to it"
             return _unbounded(Growth.KEY, text, write.node)
-        listed = (one.member for one in part.reads if read.rows == "any" != one.rows)
-        scans = (self._costs.scan(one, read.node) for one in listed if isinstance(one, n.Slot))
+        listed = (other.member for other in part.reads if read.rows == "any" != other.rows)
+        scans = (
+            self._costs.scan(member, read.node) for member in listed if isinstance(member, n.Slot)
+        )
         return sum(scans, _FREE)
 
 
@@ -519,7 +523,7 @@ def _with_policy_filters(
     costs: ProgramCosts, slot: FoundSlot, filters: Sequence[PolicyFilter], query: Cost
 ) -> Cost:
     """Add the operands of read policies, and the one row that is tested if they admit none."""
-    policies = [one.policy for one in filters]
+    policies = [policy_filter.policy for policy_filter in filters]
     operands = sum(
         max(_reading_operands(costs, reading.condition) for reading in policy.readings)
         for policy in filters
@@ -529,14 +533,14 @@ def _with_policy_filters(
 
 
 def _reading_operands(costs: ProgramCosts, condition: Condition) -> int:
-    terms = (x for one in operands_of(condition) for x in inlined_terms(costs.code, one))
+    terms = (x for operand in operands_of(condition) for x in inlined_terms(costs.code, operand))
     effects = (costs.code.effects_in(term.body, term.node) for term in terms)
-    return sum(bool(one & (Effect.READ_SLOT | Effect.STATE)) for one in effects)
+    return sum(bool(effect & (Effect.READ_SLOT | Effect.STATE)) for effect in effects)
 
 
 def _lambdas(costs: ProgramCosts, pipeline: Pipeline, rows: Bound, skipped: int) -> Cost:
     """Return the cost of a pipeline's lambdas, except for the first `skipped` filters."""
-    found = _FREE
+    total = _FREE
     for instance, stage in pipeline.stages:
         call, is_filter = costs.calls[instance], stage.steps[0][0].name == "filter"
         is_replaced, skipped = is_filter and skipped > 0, skipped - is_filter
@@ -549,10 +553,10 @@ def _lambdas(costs: ProgramCosts, pipeline: Pipeline, rows: Bound, skipped: int)
             continue
         for arg in stage.evaluates:
             if isinstance(stage.node, n.For):
-                found += call.repeated(call.of(arg), times, arg)
+                total += call.repeated(call.of(arg), times, arg)
             else:
-                found += call.applied(arg, times, stage.method)
-    return found
+                total += call.applied(arg, times, stage.method)
+    return total
 
 
 def _is_confined(case: Case, plan: Plan) -> bool:
@@ -587,14 +591,16 @@ class _QueryCost:
                 total += _unbounded(Growth.KEY, f"grows with {symbol.text}", self._read)
         rows = ONE if total.growth else total.rows
         filters = [step.name for step in pipeline.steps[: self._plan.head]].count("filter")
-        is_trusted = route.exact and all(one.index for one in route.accesses or ())
+        is_trusted = route.exact and all(access.index for access in route.accesses or ())
         trusted_filters = filters if is_trusted else 0
         key = id(pipeline), repr(rows), trusted_filters
         if key not in self._lambdas:
             self._lambdas[key] = _lambdas(self._costs, pipeline, rows, trusted_filters)
         total += self._lambdas[key]
         if self._case.is_restricted:
-            total += self._costs.of_policies((one.policy for one in pipeline.policies), rows)
+            total += self._costs.of_policies(
+                (policy_filter.policy for policy_filter in pipeline.policies), rows
+            )
         if self._plan.indexes and (scan := self._costs.missing_index(self._slot[1], self._read)):
             capacity = capacity_of(self._slot)
             total += Cost(Bound.of(capacity)) if capacity else scan
@@ -719,16 +725,16 @@ class _QueryCost:
     def _has_only_flags(self) -> bool:
         """Return whether a range is selected by yes-or-no tests, and so is a share of the slot."""
         return any(
-            all(self._case.is_share(clause[at]) for at in one.used)
-            for one, clause in zip(self._route.accesses or (), self._case.clauses, strict=False)
+            all(self._case.is_share(clause[at]) for at in access.used)
+            for access, clause in zip(self._route.accesses or (), self._case.clauses, strict=False)
         )
 
     def _ranges(self) -> Bound:
-        found = ZERO
+        ranges = ZERO
         for access, clause in zip(self._route.accesses or (), self._case.clauses, strict=False):
             lists = [clause[at] for at in access.equal if clause[at].op == q.IN]
-            found += self._length(lists[0]) if lists else ONE
-        return found or ONE
+            ranges += self._length(lists[0]) if lists else ONE
+        return ranges or ONE
 
     def _length(self, comparison: q.Comparison[Term]) -> Bound:
         """Return a bound on the length of the List of an IN."""
@@ -738,7 +744,7 @@ class _QueryCost:
         if isinstance(operand.node, n.ListLit):
             return Bound.of(len(operand.node.items))
         for instance, stage in self._case.pipeline.stages:
-            is_own = any(one is comparison for one in parts_of(stage.condition))
+            is_own = any(part is comparison for part in parts_of(stage.condition))
             if is_own and instance.body.root is operand.body.root:
                 size = self._costs.calls[instance].amounts.of(operand.node).size
                 # A join counts the slot's rows, and scans them if they are few.
@@ -752,7 +758,7 @@ class _QueryCost:
         cell, slot = self._slot
         is_enforced = can_enforce_unique(cell, is_replicated(plans.program, cell, slot))
         if is_enforced and unique_fields(plans.program, slot):
-            keys += [one.columns for one in plans.declared(self._slot, UNIQUE)]
+            keys += [index.columns for index in plans.declared(self._slot, UNIQUE)]
         for access, clause in zip(self._route.accesses or (), self._case.clauses, strict=False):
             fixed = set()
             for column, op, operand in (clause[at] for at in access.equal):

@@ -127,14 +127,15 @@ def with_blocked_entities(report: VerifyReport) -> VerifyReport:
         wanted = verdict.prop
         if wanted is None or wanted.kind not in LIVENESS or not verdict.passed:
             return verdict
-        for found in report.findings:
-            if found.stuck and found.stuck[0] == machine and found.stuck[1] not in wanted.names:
-                return verdict.on(wanted, found.sentence)
+        for finding in report.findings:
+            stuck = finding.stuck
+            if stuck and stuck[0] == machine and stuck[1] not in wanted.names:
+                return verdict.on(wanted, finding.sentence)
         return verdict
 
     temporal = tuple(
-        replace(one, verdicts=tuple(combined(one.machine, verdict) for verdict in one.verdicts))
-        for one in report.temporal
+        replace(result, verdicts=tuple(combined(result.machine, x) for x in result.verdicts))
+        for result in report.temporal
     )
     return replace(report, temporal=temporal)
 
@@ -150,7 +151,10 @@ def without_verdicts(
         for _, rule in _rules(ruled)
         if rule.name not in selection.skipped_rules
     ]
-    named += ((f'policy "{one.node.name}"', one.node.span) for one in selection.policies_in(ruled))
+    named += (
+        (f'policy "{policy.node.name}"', policy.node.span)
+        for policy in selection.policies_in(ruled)
+    )
     findings = list(report.findings)
     judge = _Judge(ruled, manifest, {})
     keys = [key for key in sorted(DATA_KEYS - machines - {"rules"}) if manifest.verify.get(key)]
@@ -186,29 +190,31 @@ class _Judge:
         self._rules = _rules(program)
         self._requires_proofs = manifest.verify.get(REQUIRE_PROOF) is True
 
-    def decide(self, found: TracedFinding) -> Finding:
+    def decide(self, finding: TracedFinding) -> Finding:
         """Return a finding with its verdict, if it is about a property."""
-        if not found.prop:
-            return found
-        if found.kind == "possible":  # a witness is all that it needs
-            return replace(found, verdict=_OF_GOALS[found.status])
-        decided = self._verdict(found, self._proofs.get(found.prop))
+        if not finding.prop:
+            return finding
+        if finding.kind == "possible":  # a witness is all that it needs
+            return replace(finding, verdict=_OF_GOALS[finding.status])
+        decided = self._verdict(finding, self._proofs.get(finding.prop))
         levels = set(map(consistency_of, self._cells(decided)))
         weakest = next((level for level in (*_WEAK, "strong") if level in levels), None)
         decided = replace(decided, consistency=weakest)
         remarks = (*decided.remarks, *self._consistency(decided))
         return self.with_requirement(replace(decided, remarks=remarks))
 
-    def _verdict(self, found: TracedFinding, proof: Proof | None) -> TracedFinding:
-        if found.is_malformed:
-            return replace(found, status="fail", verdict=INCONCLUSIVE)
-        rule = self._rule(found)
+    def _verdict(self, finding: TracedFinding, proof: Proof | None) -> TracedFinding:
+        if finding.is_malformed:
+            return replace(finding, status="fail", verdict=INCONCLUSIVE)
+        rule = self._rule(finding)
         unproved = self._without_proof(rule[1] if rule else None)
-        if found.status == "fail" or found.trace:  # With a fault or a stub, calls are a warning.
+        if (
+            finding.status == "fail" or finding.trace
+        ):  # With a fault or a stub, calls are a warning.
             remarks = (("bug", _PROVER_BUG),) if proof and proof.proved else ()
-            verdict = VIOLATED if found.status == "fail" else unproved
-            return replace(found, verdict=verdict, remarks=remarks)
-        holding = replace(found, status="pass", location=found.declared, extent="")
+            verdict = VIOLATED if finding.status == "fail" else unproved
+            return replace(finding, verdict=verdict, remarks=remarks)
+        holding = replace(finding, status="pass", location=finding.declared, extent="")
         if proof and proof.vacuous:
             return replace(holding, status="warning", sentence=proof.vacuous, verdict=unproved)
         if proof and proof.proved:
@@ -217,10 +223,10 @@ class _Judge:
             return replace(holding, sentence=sentence, verdict=PROVED)
         is_enforced = rule is not None and rule[1].enforced
         if unproved == ENFORCED:
-            found = replace(holding, sentence=_BY_REJECTION)
+            finding = replace(holding, sentence=_BY_REJECTION)
         elif is_enforced and proof is None:
-            found = replace(holding, sentence=_BY_REQUESTS, extent=_BY_REQUESTS)
-        return replace(found, verdict=unproved, remarks=tuple(self._why_open(proof, is_enforced)))
+            finding = replace(holding, sentence=_BY_REQUESTS, extent=_BY_REQUESTS)
+        return replace(finding, verdict=unproved, remarks=tuple(self._why_open(proof, is_enforced)))
 
     def _without_proof(self, rule: n.DataRule | None) -> VerdictKind:
         """Return the verdict on a rule, or a property of entities, that is not decided."""
@@ -246,61 +252,63 @@ class _Judge:
             if rule and not (REFERENCES in rule[1].annotations or self._is_required(finding)):
                 yield finding.prop
 
-    def _is_required(self, found: Finding) -> bool:
-        rule = self._rule(found)
-        policies = (one.node for one in policies_of(self._program))
-        node = rule[1] if rule else next((x for x in policies if x.span == found.declared), None)
+    def _is_required(self, finding: Finding) -> bool:
+        rule = self._rule(finding)
+        policies = (policy.node for policy in policies_of(self._program))
+        node = rule[1] if rule else next((x for x in policies if x.span == finding.declared), None)
         is_marked = node is not None and "proved" in node.annotations
-        return self._requires_proofs or (is_marked and found.prop not in self._excused)
+        return self._requires_proofs or (is_marked and finding.prop not in self._excused)
 
-    def with_requirement(self, found: Finding) -> Finding:
+    def with_requirement(self, finding: Finding) -> Finding:
         """Make a property fail that lacks the proof that the user requires."""
-        if found.verdict == PROVED or not self._is_required(found):
-            return found
-        found = replace(found, remarks=(*found.remarks, ("proof", "required")))
-        if found.verdict == VIOLATED:
-            return found
-        sentence = f"a proof is required, but there is none; {found.sentence}"
-        return replace(found, status="fail", sentence=sentence, extent="")
+        if finding.verdict == PROVED or not self._is_required(finding):
+            return finding
+        finding = replace(finding, remarks=(*finding.remarks, ("proof", "required")))
+        if finding.verdict == VIOLATED:
+            return finding
+        sentence = f"a proof is required, but there is none; {finding.sentence}"
+        return replace(finding, status="fail", sentence=sentence, extent="")
 
-    def _rule(self, found: Finding) -> tuple[n.Cell, n.DataRule] | None:
-        wanted = found.prop, found.declared
-        return next((one for one in self._rules if (one[1].name, one[1].span) == wanted), None)
+    def _rule(self, finding: Finding) -> tuple[n.Cell, n.DataRule] | None:
+        wanted = finding.prop, finding.declared
+        return next(
+            (entry for entry in self._rules if (entry[1].name, entry[1].span) == wanted), None
+        )
 
     # --- Consistency levels -----------------------------------------------------------------------
 
-    def _cells(self, found: Finding) -> list[n.Cell]:
+    def _cells(self, finding: Finding) -> list[n.Cell]:
         """Return the cells whose data a property reads."""
-        rule = self._rule(found)
+        rule = self._rule(finding)
         if rule is None:
             return [cell for cell in self._program.all_cells if sections(cell, n.Machine)]
         return [read.cell for read in rule_reads(self._program, *rule).reads]
 
-    def _consistency(self, found: TracedFinding) -> Iterator[Remark]:
+    def _consistency(self, finding: TracedFinding) -> Iterator[Remark]:
         """Say whether a property survives the weakest level of the replicated cells it reads."""
-        level = found.consistency
-        if level is None or found.is_malformed:
+        level = finding.consistency
+        if level is None or finding.is_malformed:
             return
         declared = f"`consistency: {level}`"
-        if any(step.node for step in found.trace):
+        if any(step.node for step in finding.trace):
             fix = "; `strong` prevents this" if level in _WEAK else ""
             yield "replicas", f"does not survive {declared}: the calls run on two nodes{fix}"
-        elif found.verdict in (PROVED, ENFORCED) or found.extent == _BY_REQUESTS:
-            is_free = level == "strong" and self._is_confluent(found)
+        elif finding.verdict in (PROVED, ENFORCED) or finding.extent == _BY_REQUESTS:
+            is_free = level == "strong" and self._is_confluent(finding)
             also = ", and would survive `eventual`" if is_free else ""
             yield "replicas", f"survives {declared}{also}"
-        elif level not in _WEAK or found.trace or found.verdict == VIOLATED:
+        elif level not in _WEAK or finding.trace or finding.verdict == VIOLATED:
             yield "replicas", f"with {declared}, the verdict is the same as on one node"
         else:
             yield "replicas", f"there is no proof that it survives {declared}"
 
-    def _is_confluent(self, found: Finding) -> bool:
-        proof = self._proofs.get(found.prop)
-        return found.verdict == PROVED and proof is not None and proof.confluent is True
+    def _is_confluent(self, finding: Finding) -> bool:
+        proof = self._proofs.get(finding.prop)
+        return finding.verdict == PROVED and proof is not None and proof.confluent is True
 
     def weaker_levels(self, findings: Sequence[Finding]) -> Iterator[str]:
         """Yield a note for each `strong` cell whose properties all survive concurrent writers."""
-        safety = [one for one in findings if one.prop and one.kind != "possible"]
+        safety = [finding for finding in findings if finding.prop and finding.kind != "possible"]
         readers: dict[int, list[Finding]] = {}
         for finding in safety:
             for cell in self._cells(finding):

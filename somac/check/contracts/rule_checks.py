@@ -84,12 +84,12 @@ def _costly(rule: n.DataRule, obstacle: Obstacle, choices: str) -> Diagnostic:
     if not rule.enforced:
         return error(obstacle.code, _KIND, message, obstacle.node, f"mark the rule {choices}")
     fix = f"add {_PAY}, or replace `[enforced]` with {_PROVE}, or with {_SKIP}"
-    found = error(obstacle.code, _KIND, message, obstacle.node, fix)
+    diagnostic = error(obstacle.code, _KIND, message, obstacle.node, fix)
     # Requests rely on this check, so paying for it is the only choice that keeps their meaning.
     written = _UP_TO_ENFORCED.match(rule.span.source.text, rule.span.start)
     if written is None or obstacle.node.site.source is not rule.span.source:
-        return found
-    return replace(found, edits=(Edit(written.end(), written.end(), f", {SCAN}"),))
+        return diagnostic
+    return replace(diagnostic, edits=(Edit(written.end(), written.end(), f", {SCAN}"),))
 
 
 def _unindexed_links(program: Program, cell: n.Cell, rule: n.DataRule) -> Iterator[Obstacle]:
