@@ -145,6 +145,18 @@ def test_the_rejection_that_aborts_a_run_is_logged_once(body, state, caplog):
     assert len(logged) == (state == "failed")
 
 
+def test_a_step_that_breaks_a_plain_rule_is_retried():
+    body = 'step a: act(1)  go.set(id, go["stock"] ?? -1)'
+    more = 'rule "not negative" for n in go { n >= 0 }  on restock() { go.set("stock", 7) }'
+    with TestApp(spec_of(CELL.format(body, more)), None) as app:
+        app.Shop.flow("r")
+        app.clock.move(seconds=5)
+        assert app.Shop.result() == ["a", None]
+        app.Shop.restock()
+        app.clock.move(minutes=10)
+        assert app.Shop.result() == ["done", 7]
+
+
 @pytest.mark.parametrize(
     ("code", "warnings"),
     [
