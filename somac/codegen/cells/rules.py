@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import count
@@ -72,7 +72,11 @@ class RuleLowering:
         """Return the routine of a condition, unless evaluating it once more would have effects."""
         routine = self._module.routines.of(root)
         effects = (x for part in rule_parts(self._program, routine.source) for x in part.effects)
-        return None if any(one.effects & ~Effect.REPEATABLE for one in effects) else routine
+        return (
+            None
+            if any(operation.effects & ~Effect.REPEATABLE for operation in effects)
+            else routine
+        )
 
     def _digest(self, routine: Routine) -> str:
         return condition_digest(self._program, routine.source)
@@ -96,7 +100,7 @@ class RuleLowering:
 
     def _invariants(self) -> Iterator[RuleSpec]:
         numbers = count(1)
-        for memory in (one for one in sections(self._cell, n.Memory) if one.slots):
+        for memory in (section for section in sections(self._cell, n.Memory) if section.slots):
             tables = tuple(self._stored.of(self._cell, slot) for slot in memory.slots)
             for expr, number in zip(memory.invariants, numbers, strict=False):
                 if routine := self._routine(expr):
@@ -108,10 +112,10 @@ class RuleLowering:
     def _invariant_parts(
         self, routine: Routine, method: str, tables: Sequence[str]
     ) -> Iterator[RulePart]:
-        for found in rule_parts(self._program, routine.source):
-            is_whole = found.node is routine.body and not found.over
-            part = self._part(routine, found, method if is_whole else "")
-            used = [name for name in routine.params if n.Name(name) in walk(found.node)]
+        for condition in rule_parts(self._program, routine.source):
+            is_whole = condition.node is routine.body and not condition.over
+            part = self._part(routine, condition, method if is_whole else "")
+            used = [name for name in routine.params if n.Name(name) in walk(condition.node)]
             if not used:
                 yield part
                 continue
@@ -119,48 +123,48 @@ class RuleLowering:
                 own = RuleRead(table, uses=()) if "_key" in used else RuleRead(table, "any")
                 yield part._replace(reads=(own, *part.reads), slot=table, sized="_slot_len" in used)
 
-    def _part(self, routine: Routine, found: RuleReads, method: str = "") -> RulePart:
-        reads = [self._read(routine, found, one) for one in found.reads]
-        if found.other_uses:  # any key may then be a value of `_id` that matters
-            reads += [RuleRead(one.table) for one in reads]
+    def _part(self, routine: Routine, part: RuleReads, method: str = "") -> RulePart:
+        reads = [self._read(routine, part, read) for read in part.reads]
+        if part.other_uses:  # any key may then be a value of `_id` that matters
+            reads += [RuleRead(read.table) for read in reads]
         sums = None
-        if routine.source.kind == "rule" and not found.other_uses:
-            sums = balances(self._program, routine.source, found)
+        if routine.source.kind == "rule" and not part.other_uses:
+            sums = balances(self._program, routine.source, part)
         if sums:
             for total in sums.sums:
-                at = found.reads.index(total.read)
+                at = part.reads.index(total.read)
                 reads[at] = reads[at]._replace(summed=total.read.operation)
-        if not (found.over or sums or any(one.via for one in reads)):
+        if not (part.over or sums or any(read.via for read in reads)):
             reads = list(dict.fromkeys(reads))
         return RulePart(
-            method or self._method(routine, found),
+            method or self._method(routine, part),
             tuple(reads),
-            found.over,
-            measure=self._measure(routine, found),
-            change=self._change(routine, found, sums) if sums else "",
-            shares_aggregates=bool(self._aggregates(routine, found)),
+            part.over,
+            measure=self._measure(routine, part),
+            change=self._change(routine, part, sums) if sums else "",
+            shares_aggregates=bool(self._aggregates(routine, part)),
         )
 
     def _read(self, routine: Routine, part: RuleReads, read: Read) -> RuleRead:
         uses = None if read.uses is None else tuple(sorted(read.uses))
         table = self._stored.of(read.cell, read.member)
-        found = RuleRead(table, read.rows, read.field or "", uses=uses, needs_row=read.needs_row)
-        found = found._replace(skips_null=read.skips_null, key_part=read.key_part)
+        spec = RuleRead(table, read.rows, read.field or "", uses=uses, needs_row=read.needs_row)
+        spec = spec._replace(skips_null=read.skips_null, key_part=read.key_part)
         if part.over and read.rows == "key":
             guards = {*(uses or ())} - read.required_uses - {""}
-            found = found._replace(guards=tuple(sorted(guards)))
+            spec = spec._replace(guards=tuple(sorted(guards)))
         if read.quantifier is not None:
             method = self._method(routine, part, partners=read)
-            found = found._replace(pair_method=method, items=read.items)
+            spec = spec._replace(pair_method=method, items=read.items)
         plans = plans_for(self._program, self._cell)
         index = plans.referring.get(read)
         if index is None or read.parent is None or read.link is None:
-            return found
+            return spec
         is_tuple = read.field is None and isinstance(read.member, n.Slot) and tuple_key(read.member)
         components = tuple(read.link) if is_tuple else ()
         if further := tuple(further_columns(plans.code, read)):
             components = tuple(range(1 + len(further)))
-        return found._replace(
+        return spec._replace(
             rows="key" if read.field is None else "field",
             parent=part.reads.index(read.parent),
             via=str(index),
@@ -175,12 +179,12 @@ class RuleLowering:
         if source.kind != "rule" or is_checked_by_change(self._program, source, part):
             return {}
         deferred = pipelines_of(self._program).of(source).deferred
-        found = shared_aggregates(self._program, source, part)
-        return {at: inputs for at, inputs in found.items() if at not in deferred}
+        aggregates = shared_aggregates(self._program, source, part)
+        return {at: inputs for at, inputs in aggregates.items() if at not in deferred}
 
     def _measure(self, routine: Routine, part: RuleReads) -> str:
         """Add a method that tells a probe by how much a part is false, if it compares anything."""
-        tests = required_tests(part)
+        tests = required_tests(self._program, routine.source, part)
         if routine.source.kind != "rule":  # of an invariant, only a total has a tolerance
             is_total = n.Name("_slot_len") in walk(part.node) or any(
                 read.rows != "key" and not read.link for read in part.reads
@@ -206,16 +210,11 @@ class RuleLowering:
             helper, out = self._module.routines.of(body.root), CodeWriter(body.root.span)
             lowering = ConditionLowering(self._module, helper, out, Instance(body))
             lowering.use_written_rows(part, sums, names)
-            lowering.begin()
-            lowering.convert_parameters()
-            assert isinstance(body.root, n.Block)
-            lowering.block(body.root.statements, RETURN)
-            params = self._module.parameters.of(helper, self._module.use)
-            self._add(lowering, [f"{PROBE}: Value", *params], body.root.span)
+            self._lower_helper(lowering)
         out = CodeWriter(part.node.span)
         lowering = ConditionLowering(self._module, routine, out, Instance(routine.source))
         lowering.use_written_rows(part, sums, names)
-        lowering.probe(sums.equalities)
+        lowering.probe(dict(enumerate(sums.equalities)), {})
         return self._lower(lowering, part, f"{PROBE}: Value")
 
     def _method(
@@ -234,8 +233,8 @@ class RuleLowering:
             stages |= {id(partners.node), id(partners.quantifier)}
         instance = replace(  # the stages get a List instead of a query
             planned,
-            deferred={at: one for at, one in planned.deferred.items() if at not in stages},
-            runs={at: one for at, one in planned.runs.items() if at not in stages},
+            deferred={at: plan for at, plan in planned.deferred.items() if at not in stages},
+            runs={at: plan for at, plan in planned.runs.items() if at not in stages},
         )
         lowering = ConditionLowering(self._module, routine, CodeWriter(part.node.span), instance)
         lowering.aggregates = self._aggregates(routine, part)
@@ -243,9 +242,42 @@ class RuleLowering:
             lowering.substitutes[id(partners.node)] = _parameter(_PARTNERS, k.LIST)
             return self._lower(lowering, part, f"{_PARTNERS}: list[Value]")
         if tests:
-            lowering.probe(tests)
+            self._probe(lowering, dict(enumerate(tests)))
             return self._lower(lowering, part, f"{PROBE}: Value")
         return self._lower(lowering, part)
+
+    def _probe(
+        self, lowering: ConditionLowering, tests: Mapping[int, RequiredTest], depth: int = 0
+    ) -> None:
+        """Have the numbered `tests`, whose first `depth` calls lead to this code, report.
+
+        Each call gets its own copy of its helper, so that two calls report under other numbers.
+        """
+        own = {number: test for number, test in tests.items() if len(test.calls) == depth}
+        by_call: dict[int, dict[int, RequiredTest]] = {}
+        for number, test in tests.items():
+            if number not in own:
+                by_call.setdefault(id(test.calls[depth][0]), {})[number] = test
+        copies = {}
+        for call, inner_tests in by_call.items():
+            _, body = next(iter(inner_tests.values())).calls[depth]
+            helper, out = self._module.routines.of(body.root), CodeWriter(body.root.span)
+            copy = ConditionLowering(
+                self._module, helper, out, pipelines_of(self._program).of(body)
+            )
+            copy.cell = self._cell
+            self._probe(copy, inner_tests, depth + 1)
+            copies[call] = helper, self._lower_helper(copy)
+        lowering.probe(own, copies)
+
+    def _lower_helper(self, lowering: ConditionLowering) -> str:
+        """Add a copy of a helper that takes the probe, and return its name."""
+        block = lowering.routine.source.block
+        lowering.begin()
+        lowering.convert_parameters()
+        lowering.block(block.statements, RETURN)
+        params = self._module.parameters.of(lowering.routine, self._module.use)
+        return self._add(lowering, [f"{PROBE}: Value", *params], block.span)
 
     def _lower(self, lowering: ConditionLowering, part: RuleReads, *more_params: str) -> str:
         params = ["_id: str"] if lowering.routine.source.kind == "rule" else [*self._params]

@@ -88,7 +88,7 @@ def handler_call(
     method = lowering.routines.names.of(routine.cell).handlers[routine.source.name]
     if routine.in_steps:
         return _call_in_steps(lowering, routine, name, values)
-    listed = _handler_arguments(lowering, routine, values)
+    listed = handler_arguments(lowering, routine, values)
     static = lowering.module.parameters.types.result(routine)
     kind = lowering.kinds.call_result(routine)
     kind = k.ANY if kind in (k.UNIT, k.NONE) else kind
@@ -98,12 +98,12 @@ def handler_call(
 def copy_call(lowering: Lowering, copy: Instance, args: Sequence[n.Expr]) -> PyExpr:
     """Lower a call of a helper that takes or returns a query."""
     routine = lowering.routines.of(copy.body.root)
-    listed = _handler_arguments(lowering, routine, lowering.operands(args))
+    listed = handler_arguments(lowering, routine, lowering.operands(args))
     method = lowering.routines.copies[copy]
     return lowering.method_call(routine, method, listed)._replace(static="Value")
 
 
-def _handler_arguments(lowering: Lowering, callee: Routine, values: Sequence[PyExpr]) -> str:
+def handler_arguments(lowering: Lowering, callee: Routine, values: Sequence[PyExpr]) -> str:
     pairs = zip(values, lowering.parameter_types(callee), strict=False)
     return ", ".join(as_argument(value, annotation, lowering.use) for value, annotation in pairs)
 
@@ -118,7 +118,7 @@ def _call_in_steps(
     if lowering.routine.source.kind not in ("assert", "property"):
         return lowering.after(values, lowering.type_error(several_transactions(name).message))
     method = lowering.routines.names.of(routine.cell).handlers[routine.source.name]
-    listed = _handler_arguments(lowering, routine, values)
+    listed = handler_arguments(lowering, routine, values)
     text = f"{lowering.cell_path(routine.cell)}.{method}({listed})"
     if not routine.is_async:
         return PyExpr(f"{lowering.use('ops')}.within({text})")

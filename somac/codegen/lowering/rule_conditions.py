@@ -11,7 +11,7 @@ See `somart/core/rules/probe.py`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from ...frontend import nodes as n
 from ...plan.pipelines import Instance
@@ -23,6 +23,7 @@ from ..naming.variable_names import RULE_PARAMETERS
 from ..python.code_writer import CodeWriter
 from ..python.literals import literal, string
 from ..python.py_expr import AND, OR, PyExpr
+from .calls import handler_arguments
 from .context import ModuleContext
 from .routine import RoutineLowering
 
@@ -32,20 +33,28 @@ Aggregates = Mapping[int, Sequence[Input]]
 
 
 class ConditionLowering(RoutineLowering):
-    """Lowers a rule, an invariant, or a helper that adds up rows for a rule."""
+    """Lowers a rule, an invariant, or a helper that adds up rows or compares for a rule."""
 
     def __init__(
         self, module: ModuleContext, routine: Routine, writer: CodeWriter, instance: Instance
     ) -> None:
         super().__init__(module, routine, writer, instance)
         self.aggregates: Aggregates = {}
-        self._probed: list[int] = []
+        self.cell = routine.cell  # whose class gets the method
+        self._probed: dict[int, tuple[int, str]] = {}
+        self._probed_calls: Mapping[int, tuple[Routine, str]] = {}
         self._sums: dict[int, tuple[int, Sum]] = {}
         self._helpers: Mapping[int, str] = {}
 
-    def probe(self, tests: Iterable[RequiredTest]) -> None:
-        """Have some comparisons report their operands to the probe."""
-        self._probed = [id(test.node) for test in tests]
+    def probe(
+        self, tests: Mapping[int, RequiredTest], calls: Mapping[int, tuple[Routine, str]]
+    ) -> None:
+        """Have some comparisons report their operands to the probe, under their numbers.
+
+        `calls` has the helpers that report further ones, and their methods, by the id of the call.
+        """
+        self._probed = {id(test.node): (number, test.op) for number, test in tests.items()}
+        self._probed_calls = calls
 
     def use_written_rows(self, part: RuleReads, sums: Balances, helpers: Mapping[int, str]) -> None:
         """Have the sums take their rows from the probe. `helpers` has the methods that do so."""
@@ -63,12 +72,28 @@ class ConditionLowering(RoutineLowering):
         if id(node) not in self._probed:
             return super().compare(op, left, right, node)
         left, right = self.spill(left, node.left), self.spill(right, node.right)
-        number = self._probed.index(id(node))
-        probed = f"{PROBE}.compares({number}, {left.text}, {string(op)}, {right.text})"
+        number, required = self._probed[id(node)]
+        probed = f"{PROBE}.compares({number}, {left.text}, {string(required)}, {right.text})"
+        is_negated = required != node.op
         if self._sums:  # a part of a sum decides nothing by itself
-            return PyExpr(f"bool({probed})", k.BOOL)
+            return PyExpr(f"(not {probed})" if is_negated else f"bool({probed})", k.BOOL)
         otherwise = super().compare(op, left, right, node)
+        if is_negated:
+            return PyExpr(f"not {probed} and {otherwise.at(AND)}", k.BOOL, AND)
         return PyExpr(f"bool({probed}) or {otherwise.at(AND)}", k.BOOL, OR)
+
+    def call_of(self, node: n.Call) -> PyExpr:
+        if id(node) not in self._probed_calls:
+            return super().call_of(node)
+        helper, method = self._probed_calls[id(node)]
+        listed = handler_arguments(self, helper, self.operands(node.args))
+        args = ", ".join(filter(None, (PROBE, listed)))
+        return self.awaited(f"self.{method}({args})", helper.is_async)
+
+    def cell_path(self, cell: n.Cell) -> str:
+        if cell is self.routine.cell and cell is not self.cell:
+            return f"self.app.{self.routines.names.of(cell).class_name}"
+        return super().cell_path(cell)
 
     def method_call(self, callee: Routine, method: str, listed: str, kind: str = k.ANY) -> PyExpr:
         if name := self._helpers.get(id(callee.source.root)):

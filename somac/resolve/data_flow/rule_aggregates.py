@@ -24,6 +24,8 @@ from ..code.name_resolution import resolve
 from .rule_reads import Read, RuleReads, builtin_of, comparisons, is_range, printed
 
 _MEASURED = ("<", "<=", ">", ">=", "==")
+_OPPOSITES = {"<": ">=", "<=": ">", ">": "<=", ">=": "<", "!=": "=="}
+_MAX_NESTED_HELPERS = 4
 _TOTALS = ("sum", "sum_by", "count", "len")
 _ROW_BY_ROW = ("filter", "map", "pluck")
 
@@ -36,10 +38,15 @@ class Input(NamedTuple):
 
 
 class RequiredTest(NamedTuple):
-    """A comparison that must hold for its rule to hold, unless it is under a guard that fails."""
+    """A comparison that must hold for its rule to hold, unless it is under a guard that fails.
+
+    Under a negation, `op` is the opposite of the node's. `calls` lead to the helper that has it.
+    """
 
     node: n.Binary
+    op: str
     is_guarded: bool
+    calls: tuple[tuple[n.Call, Body], ...]
 
 
 class Sum(NamedTuple):
@@ -61,27 +68,70 @@ class Balances:
     helpers: dict[int, Body] = field(default_factory=dict)  # by the id of their call
 
 
-def required_tests(part: RuleReads) -> list[RequiredTest]:
+def required_tests(program: Program, body: Body, part: RuleReads) -> list[RequiredTest]:
     """Return the comparisons that tell by how much a part of a rule is violated."""
     if part.over == n.CHANGES:
         return []
-    return list(_required(part.condition if part.over else part.node, False))
+    context = _Context(program, body)
+    if not part.over or part.condition:
+        return list(_required(part.condition or part.node, context))
+    # No row may satisfy the last lambda of `!any(…)` or `count(…) == 0`.
+    names = [_stage(program, body, stage)[0] for stage in part.stages[1:]]
+    if not part.lambdas or names[-2:] == ["map", "len"]:
+        return []
+    context = context._replace(outcome=False, is_guarded=len(part.lambdas) > 1)
+    return list(_required(part.lambdas[-1].written, context))
 
 
-def _required(node: n.Node | None, is_guarded: bool) -> Iterator[RequiredTest]:
+class _Context(NamedTuple):
+    """Where a condition stands in a rule, and the `outcome` that the rule needs of it."""
+
+    program: Program
+    body: Body
+    outcome: bool = True
+    is_guarded: bool = False
+    calls: tuple[tuple[n.Call, Body], ...] = ()
+
+    def guarded(self, is_guarded: bool) -> _Context:
+        return self._replace(is_guarded=self.is_guarded or is_guarded)
+
+
+def _required(node: n.Node | None, context: _Context) -> Iterator[RequiredTest]:
     match node:
         case n.Block((*_, last)) | n.ExprStmt(last):
-            yield from _required(last, is_guarded)
+            yield from _required(last, context)
         case n.If(condition, then, otherwise):
             for branch in (then, otherwise):
-                yield from _required(branch, is_guarded or condition != n.Bool(True))
-        case n.Binary("&&", left, right):
-            yield from _required(left, is_guarded)
-            yield from _required(right, is_guarded)
-        case n.Binary("||", left, right):
-            yield from _required(right, is_guarded or not _tests_absence(left))
-        case n.Binary(op) if op in _MEASURED:
-            yield RequiredTest(node, is_guarded)
+                yield from _required(branch, context.guarded(condition != n.Bool(True)))
+        case n.Unary("!", operand):
+            yield from _required(operand, context._replace(outcome=not context.outcome))
+        case n.Binary("&&" | "||" as op, left, right) if context.outcome == (op == "&&"):
+            yield from _required(left, context)
+            yield from _required(right, context)
+        case n.Binary("&&" | "||" as op, left, right):
+            yield from _required(right, context.guarded(op == "&&" or not _tests_absence(left)))
+        case n.Binary(op):
+            required = op if context.outcome else _OPPOSITES.get(op, "")
+            if required in _MEASURED:
+                yield RequiredTest(node, required, context.is_guarded, context.calls)
+        case n.Call() if len(context.calls) < _MAX_NESTED_HELPERS:
+            yield from _required_by_helper(node, context)
+
+
+def _required_by_helper(call: n.Call, context: _Context) -> Iterator[RequiredTest]:
+    helper = resolve(context.program).callee(context.body, call)
+    if helper is None or not helper.takes(len(call.args)):
+        return
+    # The rule's cell gets a copy of the helper, which could not batch another cell's reads.
+    is_foreign = helper.cell is not context.body.cell
+    if is_foreign and effects_of(context.program).summary(helper) & Effect.IMPURE:
+        return
+    inner = context._replace(body=helper, calls=(*context.calls, (call, helper)))
+    yield from _required(helper.root, inner)
+    # A comparison that a loop returns may concern another item after the write.
+    for node in walk(helper.root, lambda outer: not isinstance(outer, n.Lambda | n.For | n.While)):
+        if isinstance(node, n.Return):
+            yield from _required(node.value, inner.guarded(True))
 
 
 def _tests_absence(node: n.Node) -> bool:
@@ -98,33 +148,35 @@ def balances(program: Program, body: Body, part: RuleReads) -> Balances | None:
     """Return the equalities of a part, if all the ranges that it reads are added up in those."""
     if not any(read.operation == "len" or is_range(read.operation) for read in part.reads):
         return None
-    found = Balances()
-    finder = _SumFinder(program, part, found)
-    for test in (test for test in required_tests(part) if test.node.op == "=="):
-        known = len(found.sums)
+    balanced = Balances()
+    finder = _SumFinder(program, part, balanced)
+    for test in required_tests(program, body, part):
+        if test.op != "==" or test.calls:
+            continue
+        known = len(balanced.sums)
         finder.add_terms(body, test.node.left)
         finder.add_terms(body, test.node.right)
-        if len(found.sums) > known:
-            found.equalities.append(test)
-    summed = {id(one.read.node) for one in found.sums}
+        if len(balanced.sums) > known:
+            balanced.equalities.append(test)
+    summed = {id(total.read.node) for total in balanced.sums}
     ranges = (read for read in part.reads[bool(part.over) :] if is_range(read.operation))
     if not summed or any(id(read.node) not in summed for read in ranges):
         return None
     # A helper that is also called outside the equalities would see only the written rows there.
-    helpers = {id(helper.root) for helper in found.helpers.values()}
-    for owner, root in ((body, part.node), *((x, x.root) for x in found.helpers.values())):
-        for call in (node for node in walk(root) if id(node) not in found.helpers):
+    helpers = {id(helper.root) for helper in balanced.helpers.values()}
+    for owner, root in ((body, part.node), *((x, x.root) for x in balanced.helpers.values())):
+        for call in (node for node in walk(root) if id(node) not in balanced.helpers):
             callee = resolve(program).callee(owner, call) if isinstance(call, n.Call) else None
             if callee and (id(callee.root) in helpers or _reads_range(program, callee)):
                 return None
-    return found
+    return balanced
 
 
 class _SumFinder:
     """Collects the sums among the terms of an equality."""
 
-    def __init__(self, program: Program, part: RuleReads, found: Balances) -> None:
-        self._program, self._found = program, found
+    def __init__(self, program: Program, part: RuleReads, balanced: Balances) -> None:
+        self._program, self._balanced = program, balanced
         self._resolution, self._effects = resolve(program), effects_of(program)
         self._reads = {id(read.node): read for read in part.reads}
 
@@ -142,12 +194,12 @@ class _SumFinder:
                 if (var := self._resolution.scopes(body).var(node)) and var.reads == 1:
                     self.add_terms(body, let.value)
             case n.Call() if callee := self._resolution.callee(body, node):
-                is_new = id(node) not in self._found.helpers
+                is_new = id(node) not in self._balanced.helpers
                 if is_new and callee.cell is body.cell and _reads_range(self._program, callee):
-                    self._found.helpers[id(node)] = callee
+                    self._balanced.helpers[id(node)] = callee
                     self.add_terms(callee, callee.root)
             case _:
-                self._found.sums += filter(None, [self._sum(body, node)])
+                self._balanced.sums += filter(None, [self._sum(body, node)])
 
     def _sum(self, body: Body, node: n.Node) -> Sum | None:
         read = self._reads.get(id(node))
@@ -163,7 +215,10 @@ class _SumFinder:
         if read is None or read.operation not in ("values", "keys") or not _is_map(read):
             return None
         operations = self._effects.within(body, walk(node))
-        if any(one.effects & Effect.IMPURE and one.node is not rows for one in operations):
+        if any(
+            operation.effects & Effect.IMPURE and operation.node is not rows
+            for operation in operations
+        ):
             return None
         inputs = inputs_of(self._program, body, node)
         selector = read.selector and _input(read.selector)
@@ -180,7 +235,9 @@ def has_only_links(program: Program, total: Sum) -> bool:
     tests = (node.body for node in walk(total.node) if isinstance(node, n.Lambda))
     operands = (right for test in tests for _, right in comparisons(test, "=="))
     links = [_input(printed(program, total.body, operand)) for operand in operands]
-    return all(one in links for one in total.inputs) and bool(total.selector or not total.inputs)
+    return all(given in links for given in total.inputs) and bool(
+        total.selector or not total.inputs
+    )
 
 
 def may_add_floats(program: Program, total: Sum) -> bool:
@@ -190,8 +247,12 @@ def may_add_floats(program: Program, total: Sum) -> bool:
         return False
     row = total.read.member.type.args[-1:]
     record = program.records.get(row[0].name) if row else None
-    floats = {one.name for one in record.fields if one.type.name == "Float"} if record else set()
-    return any(one.name == "Float" for one in row) or any(
+    floats = (
+        {member.name for member in record.fields if member.type.name == "Float"}
+        if record
+        else set()
+    )
+    return any(row_type.name == "Float" for row_type in row) or any(
         isinstance(node, n.Float)
         or (isinstance(node, n.Field) and node.name in floats)
         or (isinstance(node, n.Str) and literal_string(node) in floats)
@@ -216,9 +277,11 @@ def shared_aggregates(
     has_ids = any(read.rows != "any" for read in part.reads)
     if not has_ids or not any(x.rows == "any" and is_range(x.operation) for x in part.reads):
         return {}
-    found: dict[int, tuple[Input, ...]] = {}
+    aggregates: dict[int, tuple[Input, ...]] = {}
     pairs = {id(read.quantifier) for read in part.reads}
-    pending: list[n.Node] = [one.body for one in part.lambdas] if part.over else [part.node]
+    pending: list[n.Node] = (
+        [function.body for function in part.lambdas] if part.over else [part.node]
+    )
     for node in pending:  # grows during iteration
         if id(node) in pairs or isinstance(node, n.Lambda | n.Assign):
             continue
@@ -227,8 +290,8 @@ def shared_aggregates(
         if isinstance(node, n.Name) or not _is_aggregate(program, body, node):
             pending += children(node)
         elif (inputs := inputs_of(program, body, node)) is not None:
-            found[id(node)] = inputs
-    return found
+            aggregates[id(node)] = inputs
+    return aggregates
 
 
 def _is_aggregate(program: Program, body: Body, node: n.Node) -> bool:
@@ -250,21 +313,21 @@ def inputs_of(program: Program, body: Body, node: n.Node) -> tuple[Input, ...] |
         return None
     own = {None, *(scopes.var(x) for x in walk(node) if not isinstance(x, n.Name))}
     functions = [scopes.functions.get(id(x)) for x in walk(node) if isinstance(x, n.Lambda)]
-    found: list[Input] = []
+    inputs: list[Input] = []
     pending = [node]
-    for one in pending:  # grows during iteration
-        if (given := _input(one)) is None:
-            pending += children(one)
+    for operand in pending:  # grows during iteration
+        if (given := _input(operand)) is None:
+            pending += children(operand)
         elif (var := scopes.var(given.variable)) in own or (var and var.function in functions):
             continue
         elif _is_aggregate(program, body, given.variable):  # it may be a query that has not run
             let = _definition(program, body, given.variable)
             if let is None or (more := inputs_of(program, body, let.value)) is None:
                 return None
-            found += more
+            inputs += more
         else:
-            found.append(given)
-    return tuple(found)
+            inputs.append(given)
+    return tuple(inputs)
 
 
 def _input(node: n.Node) -> Input | None:

@@ -64,6 +64,54 @@ def test_old_violations_block_only_writes_that_make_them_worse(backend):
     trio.run(test)
 
 
+RANGE_HELPERS = """
+    on _at_most(low: Int, high: Int) -> Bool { low <= high }
+    on _in_range(q: Quota) -> Bool { _at_most(0, q.left) && _at_most(q.left, 100) }
+    on _is_outside(left: Int) -> Bool {
+        if left > 50 { return left > 100 }
+        return left < 0
+    }"""
+RANGE_CELL = """
+cell Ranges {
+    on is_below(low: Int, high: Int) -> Bool { _same(low) < high }
+    on _same(n: Int) -> Int { n }
+}"""
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        "for q in quotas { _in_range(q) }",
+        "for q in quotas { !_is_outside(q.left) }",
+        "for q in quotas { Ranges.is_below(-1, q.left) && !Ranges.is_below(100, q.left) }",
+        "for q in quotas { !(q.left < 0 || q.left > 100) }",
+        "!(quotas.values |> any(q => q.left < 0 || q.left > 100))",
+        "!(quotas.values |> any(q => q.taken == 0 && !_in_range(q)))",
+        "(quotas.values |> count(q => _is_outside(q.left))) == 0",
+    ],
+)
+@pytest.mark.parametrize("backend", BACKENDS[:1], indirect=True)
+def test_a_partial_repair_succeeds_through_helpers_and_negations(backend, rule):
+    calls = [
+        (False, 1, -6),
+        (True, 1, -3),
+        (False, 1, -4),
+        (False, 1, 101),  # it is off by less, but violates the other comparison
+        (False, 2, -1),
+        (True, 1, 0),
+        (False, 1, -1),
+    ]
+    source = SHOP.replace("RULES", f'rule "r" {rule} {RANGE_HELPERS}') + RANGE_CELL
+
+    async def test():
+        async with backend.deploy(SHOP.replace("RULES", "")) as shop:
+            await shop("restock", 1, -5)
+        async with backend.deploy(source) as shop:
+            assert [(await shop.accepts("restock", *call), *call) for _, *call in calls] == calls
+
+    trio.run(test)
+
+
 @pytest.mark.parametrize(
     ("annotation", "kind"), [("", "bug"), ("[proved]", "bug"), ("[enforced]", "enforced")]
 )
