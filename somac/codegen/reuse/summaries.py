@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from ...check.storage.affinity import has_links
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
-from ...frontend.program import slots_of
+from ...frontend.program import sections, slots_of
 from ...plan.isolated_cells import isolated_cells
 from ...plan.key_fields import key_field
 from ...plan.pipelines import pipelines_of
@@ -34,6 +34,7 @@ from ...resolve.code.call_syntax import calls
 from ...resolve.code.jobs import batched_jobs
 from ...resolve.code.name_resolution import FoundSlot
 from ...resolve.data_flow.fresh_keys import inserting_handlers
+from ...resolve.data_flow.rule_checks import is_checked
 from ...resolve.stored.meaning import condition_digest
 from ...resolve.web.download_checks import granted_statements
 from ...resolve.web.error_statuses import rolls_back_on_error
@@ -79,7 +80,7 @@ class Summaries:
     def of_program(self) -> Summary:
         """Yield what any code may depend on, besides the declarations."""
         context, routines, program = self._context, self._routines, self._program
-        yield self._streams_files
+        yield self._streams_files, routines.enforces_rules
         yield routines.passes_failures, self._types.reads_failures
         yield context.effects.lambdas, context.kinds.checked.assumptions
         yield context.parameters.types.hidden, has_links(program)
@@ -137,6 +138,8 @@ class Summaries:
         """Yield what only the code of one cell, which has these routines, depends on."""
         cell = lowering.cell
         yield lowering.declarations
+        # A write in any cell may make a check costly, which `[proved]` then skips.
+        yield [is_checked(self._program, rule) for rule in sections(cell, n.DataRule)]
         yield [plans_of(self._program).packaged(slot) for slot in self._shared_slots(cell)]
         for routine in routines:
             yield from self._of_operations(routine.source)

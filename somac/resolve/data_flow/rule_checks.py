@@ -8,11 +8,14 @@ from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import REFERENCES
+from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.program import Program, per_program, sections
+from ...frontend.syntax.printer import expr_text
 from ..annotations.scale_settings import consistency_of, is_replicated, scale_of
 from ..annotations.slot_annotations import slot_annotations
 from ..annotations.unique_fields import unique_fields
 from ..code.bodies import Body, rule_body
+from .field_changes import changing_write
 from .rule_aggregates import Balances, balances, has_only_links, may_add_floats
 from .rule_reads import Read, RuleReads, is_range, may_be_null, rule_parts
 
@@ -182,6 +185,47 @@ def scans(program: Program, cell: n.Cell, rule: n.DataRule) -> Iterator[Obstacle
                     f" of '{subjects[0].member.name}', unless the selection tests it with `!= ()`"
                 )
                 yield Obstacle("E571", read.node, reason)
+            elif read.is_watched and (children := _referrers(program, read)):
+                yield from _parent_changes(program, read, children)
+
+
+def _referrers(program: Program, read: Read) -> Read | None:
+    """Return the read of which many rows may lead to the one row that `read` gets."""
+    if is_range(read.operation) and not _selects_one_row(program, read):
+        return None
+    while (referrer := read.parent) is not None:
+        has_fixed_key = referrer.rows == "any" and referrer.operation == "get" and not referrer.link
+        if not (has_fixed_key or _is_one_to_one(program, read, referrer)):
+            return referrer
+        read = referrer
+    return None
+
+
+def _is_one_to_one(program: Program, read: Read, referrer: Read) -> bool:
+    """Return whether a link consists of the whole key, or of unique fields, of its own row."""
+    origins = [*(read.link or {}).values(), *(origin for _, origin in read.further_links)]
+    if not isinstance(referrer.member, n.Slot) or any(x.in_key and not x.steps for x in origins):
+        return True
+    steps = {origin.steps[0] for origin in origins if len(origin.steps) == 1}
+    key_parts = range(len(referrer.member.type.args[0].args)) if tuple_key(referrer.member) else ()
+    identities = [key_parts, *unique_fields(program, referrer.member)]
+    return any(identity and steps.issuperset(identity) for identity in identities)
+
+
+def _parent_changes(program: Program, read: Read, children: Read) -> Iterator[Obstacle]:
+    """Yield the writes that change what a rule uses of a row, and so check all its children."""
+    if not isinstance(read.member, n.Slot):
+        return
+    used_fields = [""] if read.uses is None else sorted(read.uses - {""})
+    for field in used_fields:
+        if write := changing_write(program, read.member, field):
+            changed = f"`{field}` of a row" if field else "a row"
+            reason = (
+                f"`{read.member.name}.set({expr_text(write.args[0])}, …)` in"
+                f" {write.body.cell.name}.{write.body.name} can change {changed}, which would check"
+                f" all rows of '{children.member.name}' that refer to it"
+            )
+            yield Obstacle("E571", read.node, reason)
 
 
 def _is_optional(program: Program, read: Read) -> bool:
@@ -199,9 +243,9 @@ def unfollowed(subject: Read, read: Read) -> Obstacle:
 
 def _ranges(program: Program, body: Body, part: RuleReads) -> Iterator[Obstacle]:
     """Yield the ranges that one evaluation reads."""
-    found = balances(program, body, part)
-    exception = found and _full_sum(program, part, found)
-    if found and not exception:
+    sums = balances(program, body, part)
+    exception = sums and _full_sum(program, part, sums)
+    if sums and not exception:
         return
     for read in part.reads[bool(part.over) :]:
         if is_range(read.operation) and not _selects_one_row(program, read):
@@ -215,15 +259,15 @@ def _ranges(program: Program, body: Body, part: RuleReads) -> Iterator[Obstacle]
 
 def is_checked_by_change(program: Program, body: Body, part: RuleReads) -> bool:
     """Return whether a correct write to a stored parent reads only the children that it writes."""
-    found = balances(program, body, part)
-    return found is not None and not _full_sum(program, part, found)
+    sums = balances(program, body, part)
+    return sums is not None and not _full_sum(program, part, sums)
 
 
-def _full_sum(program: Program, part: RuleReads, found: Balances) -> str:
+def _full_sum(program: Program, part: RuleReads, sums: Balances) -> str:
     """Return when or why a correct write needs a whole sum, or "" if only a new parent does."""
-    if any(test.is_guarded for test in found.equalities):
+    if any(test.is_guarded for test in sums.equalities):
         return "whenever the rule begins to apply to a row"
-    for total in found.sums:
+    for total in sums.sums:
         read = total.read
         origins = (read.link or {}).values()
         is_own_slot = read.parent is not None and read.parent.member is read.member

@@ -33,7 +33,7 @@ IMPOSSIBLE = "for q in quotas { q.taken < now_ms() }"
 def outcome(rule, source=SHOP):
     program = load_text(source.replace("RULE", rule)).program
     cell = next(cell for cell in program.all_cells if cell.name == "Shop")
-    (written,) = sections(cell, n.DataRule)
+    (written,) = (rule for rule in sections(cell, n.DataRule) if rule.name == "r")
     return commit_check(program, written), list(check(program, Manifest()))
 
 
@@ -111,3 +111,76 @@ def test_a_bounded_handler_may_write_under_a_sum_but_not_under_a_scan():
     assert outcome(f"for q in quotas {{ q.taken == {SUM} }}", bounded)[1] == []
     assert outcome(f"[proved] {COSTLY}", bounded)[1] == []
     assert "bounded" in outcome(f"[scan] {COSTLY}", bounded)[1][0].message
+
+
+ORDERS = """cell type Order { id: Int, currency: String, note: String }
+cell type Line { order: Int, currency: String }
+cell type Note { note: String }
+cell Shop {
+    memory { orders: Map<Int, Order>  lines: Map<Int, Line> [references(order -> orders)] }
+    rule "r" RULE
+    on edit(id: Int, given: Order, patch: Note) [PUT "/orders/{id}"] { WRITE }
+    on _order(id: Int) -> Order { orders[id] ?? fail(404, "no order") }
+    on _save(order: Order) { orders.set(order.id, order) }
+    on touch(id: Int) { _save(_order(id)) }
+}"""
+SAME_CURRENCY = "for l in lines { orders[l.order]?.currency == l.currency }"
+
+
+def outcome_of_write(write, rule=SAME_CURRENCY, source=ORDERS):
+    kind, diagnostics = outcome(rule, source.replace("WRITE", write))
+    return kind, [diagnostic for diagnostic in diagnostics if diagnostic.code.startswith("E")]
+
+
+@pytest.mark.parametrize(
+    "write",
+    [
+        "orders.set(next_id(), given)",
+        "_save({ ...given, id: next_id() })  _save({ ...(_order(id)), note: given.note })",
+        'require !orders.has(id) else 409 "exists"  orders.set(id, given)',
+        "let old = orders[id]  if old != () { return 1 }  _save(given)  2",
+        "let order = { ...given, id }  if !orders.has(id) { orders.set(order.id, order) }",
+        "if orders[id] == () { orders.set(id, given) }",
+        "orders.set(id, { ...(orders[id] ?? given), note: given.note })",
+        "orders.set(id, { ...given, currency: orders[id]?.currency ?? given.currency })",
+        "orders.set(id, { ...(_order(id)), ...patch })",
+        "let order = _order(id)  order = { ...order, note: given.note }  _save(order)",
+        'for o in orders.values |> filter(o => o.note == "") { _save({ ...o, note: "a" }) }',
+        "orders.delete(id)",
+    ],
+)
+def test_a_write_that_keeps_the_field_of_a_parent_is_cheap(write):
+    assert outcome_of_write(write) == (CommitCheck.CHEAP, [])
+
+
+@pytest.mark.parametrize(
+    ("write", "site"),
+    [
+        ("orders.set(id, given)", "edit"),
+        ("orders.set(id, { ...(_order(id)), currency: given.note })", "edit"),
+        ("orders.set(id, { ...(_order(id)), currency: _order(id).note })", "edit"),
+        ("orders.set(id, { ...(_order(id)), ...given })", "edit"),
+        ("if orders.has(id) { orders.set(id, given) }", "edit"),
+        ("if !orders.has(id + 1) { orders.set(id, given) }", "edit"),
+        (
+            "let order = _order(id)  order = { ...order, currency: given.note }  _save(order)",
+            "_save",
+        ),
+        ("_save(_order(id))  _save(given)", "_save"),
+    ],
+)
+def test_a_write_that_changes_the_field_of_a_parent_is_costly(write, site):
+    _, (error,) = outcome_of_write(write)
+    assert error.code == "E571"
+    assert f"in Shop.{site} can change `currency` of a row" in error.message
+    assert all(f"`[{word}]`" in error.fix for word in ("scan", "proved", "unchecked"))
+
+
+def test_a_changing_parent_needs_an_annotation_only_if_it_has_many_children():
+    write = "orders.set(id, given)"
+    assert outcome_of_write(write, f"[scan] {SAME_CURRENCY}") == (CommitCheck.SCAN, [])
+    assert outcome_of_write(write, f"[proved] {SAME_CURRENCY}") == (CommitCheck.BY_PROOF, [])
+    first_line = 'lines[0] == () || orders[lines[0]?.order ?? 0]?.currency != ""'
+    assert outcome_of_write(write, first_line) == (CommitCheck.CHEAP, [])
+    one_line = ORDERS.replace("[references", "[unique(order), references")
+    assert outcome_of_write(write, source=one_line) == (CommitCheck.CHEAP, [])

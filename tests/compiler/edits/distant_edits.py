@@ -217,6 +217,14 @@ CASES = {
             "[persistent, references(parent -> rows«|, cascade»)] }",
         ),
     ),
+    "a write makes the check of a proved rule costly": Case(
+        ROWS
+        % """memory { links: Map<Int, Row> [persistent] }
+        rule "same" [proved] for link in links { rows[link.n]?.name == link.name }
+        rule "positive" for row in rows { row.n > 0 }
+        on put(row: Row) { rows.set(row.id, row) }""",
+        route('Lib.put({ ...(rows[1] ?? fail(404, "no row")), «n: 1|name: "a"» })'),
+    ),
     "a foreign rule reads more": Case(
         ROWS % 'on put(row: Row) [POST "/put", public, bounded] { rows.set(1, row) }',
         route(

@@ -47,6 +47,7 @@ SUMMARIZED = """
     _values batched_jobs client_handlers file_uses granted_statements has_links infer
     internal_handlers isolated_cells plans_of rights_of _served_bodies _responding_with_errors
     _bodies_of_requesting_jobs roles_handler note_url_values ValueOrigins._parameter
+    _commit_checks _Write.may_change
 """
 """These have their results in `somac/codegen/reuse/summaries.py`."""
 
@@ -56,7 +57,7 @@ OF_USED_PARTS = """
     Routines.looping TypeInference._solve _Analysis _cascades_by_parent _closed_policies
     _contested_names _costs_by_plans _has_converging_cell _resolver
     backfills_of batched_reads call_graph effects_of checked_parts job_calls open_repetitions
-    pipelines_of policies_of resolve stored_names tenant_of _parts_by_slot _commit_checks
+    pipelines_of policies_of resolve stored_names tenant_of _parts_by_slot
 """
 """What these say of some code depends only on the declarations, and on the parts that it needs."""
 

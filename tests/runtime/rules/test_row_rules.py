@@ -20,7 +20,7 @@ cell Shop {
     }
     SCALE(bills, customers)
     rule "positive" [enforced] for (id, bill) in bills where id > 0 { bill.amount > 0 }
-    rule "within the limit" [enforced]
+    rule "within the limit" [enforced, scan]
         for bill in bills, (name, c) in customers where name == bill.customer {
             let left = c.limit - bill.amount
             left >= 0
