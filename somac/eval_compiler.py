@@ -33,6 +33,7 @@ from .frontend.program import Program, handlers_of, sections, slots_of
 from .frontend.source import Source
 from .frontend.syntax.shorthands import without_patterns
 from .load import type_constant
+from .pages import with_pages_lowered
 from .resolve.code.bodies import Body, handler_bodies
 from .resolve.code.call_syntax import calls
 from .resolve.code.effects import effects_of
@@ -59,9 +60,8 @@ def compile_code(request: dict[str, Any]) -> dict[str, Any]:
     program, modules, handler = _running_program(request, handler)
     cell = _home(program, handler, request["cell"])
     program = program.with_cells(tuple(_with(one, cell, handler) for one in program.cells))
-    program, errors = desugar(
-        replace(program, sources=(*program.sources, handler.span.source)), modules
-    )
+    program = replace(program, sources=(*program.sources, handler.span.source))
+    program, errors = desugar(program, modules, with_pages_lowered)
     _reject(errors)
     program, errors = with_workflows_lowered(_without_requests(program))
     _reject(errors)

@@ -32,6 +32,7 @@ from .frontend.parser import ParseResult, parse
 from .frontend.program import Program
 from .frontend.source import Source, Span
 from .input_files import Digests, installed_inputs
+from .pages import imports_of, with_pages_lowered
 from .resolve.code.scenario_helpers import with_scenario_helpers
 from .workflows import with_workflows_lowered
 
@@ -165,7 +166,7 @@ class _Loader:
         )
         program, invalid = with_program_scale(with_former_cells(program, files))
         if not invalid:
-            program, invalid = desugar(program, modules)
+            program, invalid = desugar(program, modules, with_pages_lowered)
         if not invalid:
             program, invalid = with_scenario_helpers(program)
         if not invalid and files:
@@ -196,7 +197,7 @@ class _Loader:
             return []
         self.modules.append(parsed.module)
         targets: list[tuple[Path, Root, Span | None]] = []
-        for use in parsed.module.uses:
+        for use in imports_of(parsed.module):
             self.depend_on(searched_paths(use, root))
             try:
                 path, home = resolve(use, root)

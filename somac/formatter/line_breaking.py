@@ -191,7 +191,9 @@ class _LineBreaker:
         if self.fits(start, end, 0):
             self.plain(start, end)
             return
-        if (condition := self.marks.conditions.get(start)) is not None:
+        brace = self.marks.headers.get(start)
+        has_short_header = brace is not None and self.fits(start, brace, len(" {"))
+        if not has_short_header and (condition := self.marks.conditions.get(start)) is not None:
             self.plain(start, condition)
             self.out.start_line(depth + 1)
             self.value(condition, end, depth + 1, 0)

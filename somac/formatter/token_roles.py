@@ -7,6 +7,7 @@ opens type arguments, and which `{ }` holds a list.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from itertools import pairwise
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
@@ -32,6 +33,7 @@ class TokenRoles:
     words: set[int] = field(default_factory=set)  # contextual keywords
     routes: set[int] = field(default_factory=set)  # a `[` of annotations that include a route
     conditions: dict[int, int] = field(default_factory=dict)  # from `rule` to its expression
+    headers: dict[int, int] = field(default_factory=dict)  # from `table` or `lookup` to its `{`
     joined: set[int] = field(default_factory=set)  # continues an item: `[row …]`, a step's `else`
     tight: set[int] = field(default_factory=set)  # stays attached to the previous token
 
@@ -45,6 +47,11 @@ def assign_roles(module: n.Module, tokens: FormatTokens) -> TokenRoles:
     marker = _RoleAssigner(tokens)
     marker.module(module)
     return marker.marks
+
+
+def _is_bare(node: n.Node) -> bool:
+    """Return whether a node is a column that only names a field."""
+    return isinstance(node, n.Column) and node.value is None
 
 
 class _RoleAssigner:
@@ -100,6 +107,12 @@ class _RoleAssigner:
             n.RunMove: self.run_move,
             n.Step: self.step,
             n.Undo: self.construct,
+            n.Heading: self.head,
+            n.Show: self.show,
+            n.Table: self.table,
+            n.Lookup: self.lookup,
+            n.Button: self.button,
+            n.PageOption: self.page_option,
             n.Scale: self.row,
             n.Variants: self.row,
             n.Every: self.every,
@@ -176,6 +189,11 @@ class _RoleAssigner:
         elif self.words[start] == "[":  # A handler implemented in Python.
             return
         self.begin(block.statements)
+        for before, column in pairwise(block.statements):
+            if _is_bare(before) and _is_bare(column):  # they share a line
+                self.marks.entries.discard(self.at[column.span.start])
+        if any(isinstance(item, n.Column | n.Button) for item in children(block)):
+            self.marks.lines.add(start)
 
     def construct(self, node: n.Node) -> None:
         self.marks.constructs[self.at[node.span.start]] = self.after[node.span.end]
@@ -325,6 +343,30 @@ class _RoleAssigner:
             self.marks.joined.add(self.at[(node.error or node.otherwise).span.start] - 1)
         if node.kind != "call":
             self.marks.words.add(self.word_before(node.value))
+
+    def show(self, node: n.Show) -> None:
+        self.head(node)
+        self.construct(node)
+
+    def table(self, node: n.Table | n.Lookup) -> None:
+        start, end = self.at[node.span.start], self.after[node.span.end]
+        word_for = self.at[node.rows.row.span.start] - 1
+        self.marks.constructs[word_for] = end
+        self.marks.conditions[start] = word_for
+        self.marks.headers[start] = self.tokens.partner[end - 1]
+        if node.rows.condition is not None:
+            self.marks.words.add(self.word_before(node.rows.condition))
+
+    def lookup(self, node: n.Lookup) -> None:
+        self.table(node)
+        self.marks.bodies.add(self.marks.headers[self.at[node.span.start]])
+
+    def button(self, node: n.Button) -> None:
+        self.marks.words.update(map(self.word_before, filter(None, (node.row, node.address))))
+
+    def page_option(self, node: n.PageOption) -> None:
+        descending = (arg for arg in node.args if " " in arg.value and not arg.parts)
+        self.marks.joined.update(self.after[arg.span.end] - 1 for arg in descending)
 
     def row(self, node: n.Scale | n.Variants) -> None:
         self.marks.rows.add(self.brace(node))

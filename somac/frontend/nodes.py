@@ -728,6 +728,9 @@ class Route(Node):
     path: str
 
 
+PAGE, PAGE_PART, BUTTON_POST = "page", "part of a page", "post of a button"
+
+
 class Handler(Node):
     """A handler. `annotations` lists all as written; those with arguments are also in `named`."""
 
@@ -742,6 +745,8 @@ class Handler(Node):
     type_params: tuple[str, ...] = ()
     response: TypeRef | None = None  # `-> Response<T>`, for which loading makes `returns` the `T`
     inherited_login: str | None = None  # the rule of its cell that makes a webhook need a user
+    page_role: str = field(default="", repr=False)
+    """`PAGE`, `PAGE_PART` or `BUTTON_POST`, if a page has been lowered to this handler."""
 
     @property
     def least(self) -> int:
@@ -805,6 +810,81 @@ class End(Node):
     """`end state`, or without a state `abort`."""
 
     state: str | None
+
+
+class Page(Handler):
+    """`page name(org: Int) [GET "/parts"] { … }` (design/pages.md).
+
+    Only its blocks contain `Heading`, `Show`, `Table` and `Button`. Loading replaces it by ordinary
+    handlers.
+    """
+
+
+class PageOption(Node):
+    """`sort(name, id desc)` or `notice("Sent.")`. A field is a `Str` without parts."""
+
+    word: str
+    args: tuple[Str, ...]
+
+
+class Heading(Node):
+    """`heading value`, or `title value` for the whole page."""
+
+    value: Expr
+    is_title: bool
+
+
+class Column(Node):
+    """`field`, `field: value` or `"Label": value`."""
+
+    field: str
+    label: Str | None
+    value: Expr | None
+
+
+class Show(Node):
+    """`show subject { columns }`. The block has `Column`s, and `Button`s that may be in an `If`."""
+
+    subject: Expr
+    columns: Block
+
+
+class PageRows(Node):
+    """`[options] for row in source where condition`, in a table or a lookup."""
+
+    options: tuple[PageOption, ...]
+    row: Binding
+    source: Expr
+    condition: Expr | None
+
+
+class Table(Node):
+    rows: PageRows
+    columns: Block
+
+
+class Button(Node):
+    """`button "Text" target(args) [options] from row to address`, or the same with `form`.
+
+    `target` is the call without its arguments, which need not be complete.
+    """
+
+    text: Str
+    target: Expr
+    args: tuple[Expr, ...]
+    options: tuple[PageOption, ...]
+    row: Expr | None
+    address: Expr | None
+    is_form: bool
+
+
+class Lookup(Node):
+    """`lookup field(params) for row in source { label }`."""
+
+    field: str
+    params: tuple[Param, ...]
+    rows: PageRows
+    label: Expr
 
 
 class Slot(Node):
@@ -1197,6 +1277,7 @@ Section = (
     | Policy
     | Tenant
     | Migration
+    | Lookup
 )
 
 

@@ -15,9 +15,14 @@ from ...frontend.program import Program, sections
 from ...resolve.annotations.claims import claims_record
 from ...resolve.annotations.rate_limits import (
     FAILURES,
+    LIMITS_OF,
+    argument_keys,
     count_of,
     counts_failures,
+    has_rate_limits,
+    key_sources,
     keys_of,
+    limit_owner,
     period_of,
     rate_limit_notes,
 )
@@ -38,6 +43,7 @@ def edge_annotation_errors(program: Program) -> Iterator[Diagnostic]:
         yield from _rate_limit_errors(program, cell, None)
         for handler in sections(cell, n.Handler):
             yield from _rate_limit_errors(program, cell, handler)
+            yield from _shared_limit_errors(program, handler)
         if cell.kind == "type":
             continue
         for note in cell.annotations:
@@ -63,6 +69,21 @@ def _rate_limit_errors(
             problem = "no client calls this handler", "put the limit on its routes, or their cell"
         if problem:
             message = f"rate limit of '{owner.name}': {problem[0]}"
+            yield error("E407", "invalid_route", message, note, problem[1])
+
+
+def _shared_limit_errors(program: Program, handler: n.Handler) -> Iterator[Diagnostic]:
+    for note in (note for note in handler.named if note.word == LIMITS_OF):
+        owner, sources = limit_owner(program, note), key_sources(note)
+        problem: Problem = None
+        if owner is None or not has_rate_limits(*owner):
+            problem = f"'{note.names[0]}' is no route with a limit", "write it as `Cell.handler`"
+        keys = argument_keys(owner[1]) if owner else []
+        for key in keys:
+            if unusable := _key_problem(program, handler, sources.get(key, key)):
+                problem = unusable[0], f'say where it is, as in `"{key} = form.value.{key}"`'
+        if problem:
+            message = f"rate limit of '{handler.name}': {problem[0]}"
             yield error("E407", "invalid_route", message, note, problem[1])
 
 

@@ -11,7 +11,7 @@ from ..program import Program, sections
 from ..syntax.printer import is_name, quoted
 from .program_scale import LOCAL
 
-RATE_LIMIT, HEADER = "rate_limit", "header"
+RATE_LIMIT, HEADER, FRAME = "rate_limit", "header", "frame"
 MAIN = n.Annotation("main", ())
 """Marks the cell that gets the names without a prefix, whatever the order of the cells."""
 
@@ -67,7 +67,7 @@ def _is_valid(note: n.Annotation, cell: n.Cell, program: Program) -> bool:
         return cell.kind == "cell"
     if note == MAIN:
         return cell in program.live
-    takes_names = note.word in (RATE_LIMIT, HEADER) or _TAKES_NAMES.get(note.word)
+    takes_names = note.word in (RATE_LIMIT, HEADER, FRAME) or _TAKES_NAMES.get(note.word)
     return takes_names == bool(note.names) and cell in program.live
 
 

@@ -32,7 +32,9 @@ def with_full_paths(cell: n.Cell, scope: ConstantScope) -> n.Cell:
         routes = tuple(map(completed, handler.routes))
         return handler if routes == handler.routes else replace(handler, routes=routes)
 
-    sections = (with_routes(part) if type(part) is n.Handler else part for part in cell.sections)
+    sections = (
+        with_routes(part) if isinstance(part, n.Handler) else part for part in cell.sections
+    )
     return replace(cell, sections=tuple(sections))
 
 

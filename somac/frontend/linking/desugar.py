@@ -36,13 +36,16 @@ Pass = Callable[[Program], Program | Outcome]
 """Returns the rewritten program. A pass that can fail also returns its errors."""
 
 
-def desugar(program: Program, modules: Sequence[n.Module]) -> Outcome:
+def desugar(
+    program: Program, modules: Sequence[n.Module], lower_pages: Pass = lambda program: program
+) -> Outcome:
     """Return the program without sugar, and the errors.
 
-    `modules` supply the top-level tests, settings and constants.
+    `modules` supply the top-level tests, settings and constants. `lower_pages` is a parameter
+    because it needs later phases.
     """
     errors: list[Diagnostic] = []
-    for group in _passes(modules):
+    for group in _passes(modules, lower_pages):
         for run in group:
             result = run(program)
             program, added = (result, []) if isinstance(result, Program) else result
@@ -52,7 +55,7 @@ def desugar(program: Program, modules: Sequence[n.Module]) -> Outcome:
     return program, errors
 
 
-def _passes(modules: Sequence[n.Module]) -> Sequence[Sequence[Pass]]:
+def _passes(modules: Sequence[n.Module], lower_pages: Pass) -> Sequence[Sequence[Pass]]:
     """Return the passes in order. Each group relies on the earlier ones having found no errors."""
     return (
         (
@@ -70,8 +73,9 @@ def _passes(modules: Sequence[n.Module]) -> Sequence[Sequence[Pass]]:
             with_policy_handlers,
             lambda program: with_names_expanded(program, modules),
             _with_pipes_as_calls,
-            with_derived_records,
         ),
+        (lower_pages,),
+        (with_derived_records,),
         (with_global_marks, with_foreign_key_rules, with_tenant_fields),
         (
             with_membership_test,

@@ -16,7 +16,7 @@ from ..source import Source, Span
 from ..syntax.lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
 from ..syntax.records import as_record_operation, map_literal
 from ..syntax.shorthands import lambda_of, type_value, whole_name
-from . import braces, workflows
+from . import braces, pages, workflows
 from .expected_tokens import STATEMENT, expectation
 from .grammar import plain_transition_pattern
 from .literals import (
@@ -186,7 +186,7 @@ class AstBuilder:
         name, *rest = tree.kids
         args = rest[0].kids if rest else ()
         for arg in args:
-            if arg.name == "qualified_slot" and word(name) != "first_login":
+            if arg.name == "qualified_slot" and word(name) not in ("first_login", "limits_of"):
                 message = f"expected a name without a dot or a string, found '{word(arg)}'"
                 raise self.reject("E010", message, arg)
         names = tuple(self.plain_string(t) if t.name == "string" else word(t) for t in args)
@@ -219,9 +219,12 @@ class AstBuilder:
         else:
             block = self.build(body)
         span, was = self.span(tree), self._was(tree)
-        return n.Handler(
+        kind = n.Page if tree.name == "page" else n.Handler
+        return kind(
             word(name), params, annotations, block, returns, named, routes, was, generic, span=span
         )
+
+    visit_page = visit_handler
 
     def _annotations(
         self, tree: ParseTree
@@ -625,6 +628,12 @@ class AstBuilder:
 
     visit_step = visit_undo = visit_run_conversion = visit_run_move = visit_workflow
 
+    def visit_table(self, tree: ParseTree) -> n.Node:
+        return pages.VISITORS[tree.name](self, tree)
+
+    visit_heading = visit_show = visit_page_rows = visit_lookup = visit_table
+    visit_column = visit_button = visit_table
+
     def visit_drop(self, tree: ParseTree) -> n.Drop:
         name, *properties = tree.kids
         props = self.build(properties[0]) if properties else ()
@@ -685,6 +694,8 @@ class AstBuilder:
         if any(isinstance(statement, n.Each) for statement in statements):
             statements = self._in_steps(tree, statements)
         return n.Block(statements, span=self.span(tree))
+
+    visit_page_block = visit_columns = visit_block
 
     def _reject_stray_block(self, before: ParseTree, statement: ParseTree) -> None:
         """Reject `x ?? User { name }` and `loop { }`, which would end in a separate record."""
@@ -751,13 +762,15 @@ class AstBuilder:
         condition, then, *rest = tree.kids
         self._check_chain(tree, rest)
         otherwise: n.Block | n.If | None = None
-        if rest and rest[-1].name == "else":
+        if rest and rest[-1].name.endswith("else"):
             otherwise = self.only(rest.pop())
         for branch in reversed(rest):
             test, block = branch.kids
             span = self.span_between(self._after_else(branch), tree.end)
             otherwise = n.If(self.build(test), self.build(block), otherwise, span=span)
         return n.If(self.build(condition), self.build(then), otherwise, span=self.span(tree))
+
+    visit_page_if = visit_column_if = visit_if
 
     def visit_for(self, tree: ParseTree) -> n.For:
         *options, binder, iterable, body = tree.kids
@@ -912,6 +925,12 @@ class AstBuilder:
             message = f"expression has more than {limits.OPERATORS} operators"
             raise self.reject("E022", message, tree)
         return self._pipes(operands, [word(item) for item in items[1::2]])
+
+    visit_row_condition = visit_expr
+
+    def visit_variant_test(self, tree: ParseTree) -> n.Binary:
+        left, operator, right = tree.kids
+        return n.Binary(word(operator), self.build(left), self.build(right), span=self.span(tree))
 
     def _pipes(self, operands: list[Operand], operators: list[str]) -> n.Expr:
         """Fold pipes, which bind loosest. An operator after a piped call applies to its result."""

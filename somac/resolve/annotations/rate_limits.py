@@ -5,14 +5,22 @@ from __future__ import annotations
 import re
 
 from somart.core.base.units import TIME_UNITS
-from somart.core.model.rate_limits import BY_CLAIM, KEY_SEPARATOR, RateLimit
+from somart.core.model.rate_limits import (
+    BY_ADDRESS,
+    BY_CLAIM,
+    KEY_SEPARATOR,
+    RateLimit,
+    is_of_caller,
+)
 
 from ...frontend import nodes as n
 from ...frontend.declarations.cell_guards import RATE_LIMIT, takes_cell_rules
-from ...frontend.program import REQUEST, Program
+from ...frontend.program import REQUEST, Program, handlers_of
 from .routes import routed_handlers
 
 FAILURES = "failures"
+LIMITS_OF = "limits_of"
+"""`limits_of(Accounts.login, "email = form.value.email")` counts a route as that other one."""
 _PERIOD = re.compile(r"([0-9]{1,9})([a-z]+)")
 
 
@@ -50,8 +58,44 @@ def keys_of(note: n.Annotation, handler: n.Handler | None) -> list[str]:
     return keys
 
 
+def has_rate_limits(cell: n.Cell | None, handler: n.Handler) -> bool:
+    return bool(rate_limit_notes(handler) or (cell and rate_limit_notes(cell)))
+
+
+def argument_keys(handler: n.Handler) -> list[str]:
+    """Return the keys of a handler's own limits that are paths in its arguments."""
+    own = (key for note in rate_limit_notes(handler) for key in keys_of(note, handler))
+    keys = (key for key in own if key != BY_ADDRESS and not is_of_caller(key))
+    return list(dict.fromkeys(keys))
+
+
+def limit_owner(program: Program, note: n.Annotation) -> tuple[n.Cell, n.Handler] | None:
+    """Return the route that a `limits_of` names."""
+    cell_name, _, name = note.names[0].rpartition(".")
+    cell = program.cells_by_name.get(cell_name)
+    handler = handlers_of(cell).get(name) if cell else None
+    return (cell, handler) if cell and handler and handler.routes else None
+
+
+def key_sources(note: n.Annotation) -> dict[str, str]:
+    """Return where a route with `limits_of` has the keys that the other one names differently."""
+    pairs = (text.partition("=") for text in note.names[1:])
+    return {key.strip(): source.strip() for key, _, source in pairs}
+
+
 def rate_limits_of(program: Program, cell: n.Cell, handler: n.Handler) -> list[RateLimit]:
-    """Return the limits that apply to a handler, the cell's first."""
+    """Return the limits that apply to a handler: the cell's, its own and those that it shares."""
+    applying = _declared_limits(program, cell, handler)
+    for note in handler.named:
+        if note.word == LIMITS_OF and (owner := limit_owner(program, note)):
+            sources = key_sources(note)
+            for limit in _declared_limits(program, *owner):
+                renamed = tuple((key, sources[key]) for key in limit.keys if key in sources)
+                applying.append(limit._replace(sources=renamed))
+    return list(dict.fromkeys(applying))
+
+
+def _declared_limits(program: Program, cell: n.Cell, handler: n.Handler) -> list[RateLimit]:
     shared = rate_limit_notes(cell)
     if shared and not takes_cell_rules(handler, bool(routed_handlers(program))):
         shared = []

@@ -15,7 +15,8 @@ RESET_BUILTIN = "reset_rate_limit"
 class RateLimit(NamedTuple):
     """At most `most` calls in `period` ms for each value of `by`, shared within a `scope`.
 
-    `most` may name a setting. `by` is one or more keys, joined by KEY_SEPARATOR.
+    `most` may name a setting. `by` is one or more keys, joined by KEY_SEPARATOR. A route that
+    shares the limit of another has the `sources` of the keys that its arguments name differently.
     """
 
     scope: str
@@ -23,6 +24,7 @@ class RateLimit(NamedTuple):
     period: int
     by: str
     only_failures: bool = False
+    sources: tuple[tuple[str, str], ...] = ()
 
     @property
     def keys(self) -> list[str]:
@@ -47,7 +49,7 @@ def limits_to_reset(
     declared: Iterable[RateLimit], owner: str, names: Collection[str]
 ) -> list[RateLimit]:
     """Return the limits of a handler or cell that have exactly these keys. Raises LookupError."""
-    limits = list(dict.fromkeys(declared))
+    limits = [limit for limit in dict.fromkeys(declared) if not limit.sources]
     owned = [limit for limit in limits if f".{limit.scope}".endswith(f".{owner}")]
     if len({limit.scope for limit in owned}) != 1:
         scopes = ", ".join(dict.fromkeys(limit.scope for limit in limits)) or "none"

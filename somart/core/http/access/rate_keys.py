@@ -22,8 +22,9 @@ def counted_key(
 ) -> str | None:
     """Return the text for the values of a limit's keys, or None if one of them is absent."""
     parts = []
+    sources = dict(limit.sources)
     for key in limit.keys:
-        if (value := value_of(key)) is None:
+        if (value := value_of(sources.get(key, key))) is None:
             return None
         if key == BY_ADDRESS:
             parts.append(address_key(text(value)))

@@ -1,0 +1,333 @@
+"""Lowers a button to its markup, and to the routes that show and receive its form.
+
+    button "Edit" Parts.edit_part(org, p.id) from p
+
+in a table of the page `/parts` becomes a link, and:
+
+    GET  /parts/-/edit_part?row_id=7    the way to the button, and then the form
+    POST /parts/-/edit_part?row_id=7    the way to the button, `Parts.edit_part(…)`, a redirect
+
+The way is all that the page computes and tests before it shows the button.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import reduce
+from typing import Any
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.expansion.form_records import BUILT_IN_FORM, NEW_FORM
+from ..frontend.syntax.shorthands import type_value
+from ..resolve.annotations.access_control import PUBLIC, ROLE, SIGNED, USER
+from ..resolve.annotations.rate_limits import LIMITS_OF, argument_keys, has_rate_limits
+from ..resolve.annotations.routes import COMMIT_ON_ERROR, EFFECTS, MAX_BODY
+from ..workflows import syntax as s
+from .columns import Cells
+from .controls import Controls
+from .declared_types import whole
+from .page_scope import REJECTED_TO, PageScope, plain_param, queried
+from .rows import RowSource
+from .syntax import (
+    VIEW,
+    InvalidPage,
+    annotated,
+    annotations_of,
+    choice,
+    is_any_of,
+    items,
+    keyword_span,
+    options_of,
+    placed,
+    texts,
+)
+from .targets import VALUE, Target, branch_of, with_discards
+
+_FORM, _RESULT = "_form", "result"
+_GUARDS = (USER, ROLE, SIGNED)
+_ROW_IS_GONE = "This no longer exists."
+_BUTTON_IS_GONE = "This is no longer possible."
+
+
+class LoweredButton:
+    """A button or a form of a page, in a row of `rows` or not. Raises InvalidPage.
+
+    `name` is the last segment of its address. Creating it adds its routes.
+    """
+
+    def __init__(
+        self, scope: PageScope, button: n.Button, name: str, rows: RowSource | None
+    ) -> None:
+        self._scope, self._button, self._rows = scope, button, rows
+        self._pages = scope.pages
+        self._target = Target(scope.pages, button, scope.request)
+        self.name = name
+        self._suffix = f"/-/{name}"
+        self._options = options_of(
+            button.options, confirm='("Delete it?")', notice='("Sent.")', fragment="(token)"
+        )
+        self._keys = {f"row_{x}": kind for x, kind in (rows.key_types() if rows else {}).items()}
+        self._validate()
+        self._record = self._add_record()
+        is_deletion = self._target.handler.routes[0].method == "DELETE"
+        self._is_dangerous = is_deletion or "confirm" in self._options
+        self._has_page = bool(self._record or self._is_dangerous or button.is_form)
+        self._add_post(self._add_page() if self._has_page else scope.error_handler)
+
+    def _validate(self) -> None:
+        button, inputs = self._button, self._target.inputs
+        if button.is_form and self._rows:
+            raise InvalidPage("a table has no room for a form", button, "write `button`")
+        if button.row and not inputs:
+            fix = "leave out the arguments that the user is to enter, or remove `from`"
+            raise InvalidPage("`from` fills a form, and this call has no inputs", button.row, fix)
+        if "notice" in self._options and (button.address or not self._options["notice"]):
+            fix = 'write `notice("Saved.")`, without `to`'
+            raise InvalidPage("a notice is a string that the same page shows", button, fix)
+        for name in self._options.get("fragment", ()):
+            if name.value not in inputs:
+                fix = f"the fields are {', '.join(inputs)}"
+                raise InvalidPage(f"the form has no field '{name.value}'", name, fix)
+        if "bypass_policies" in self._scope.page.annotations:
+            message = "a page with buttons cannot have `bypass_policies`"
+            raise InvalidPage(message, button, "move that annotation to a helper of the page")
+
+    def _add_record(self) -> n.TypeRef | None:
+        if param := self._target.record:
+            return s.plain(whole(param.type))
+        if not self._target.inputs:
+            return None
+        words, fields = f"{self._target.handler.name}_input", self._target.inputs.values()
+        return self._pages.output.add_record(words, fields, keyword_span(self._button))
+
+    # --- on the page ---
+
+    def markup(self) -> n.Expr:
+        """Return a List with the button, which is empty for a user who lacks the route's role."""
+        shown = items([self._link(self._obstacle())])
+        return placed(self._for_roles(shown), keyword_span(self._button))
+
+    def form_in_place(self) -> tuple[s.Lines, n.Expr]:
+        """Return the code that prepares the form on the page, and then a List like `markup`."""
+        variable = f"_{self.name}_form"
+        lines, form = self._form(variable, is_in_place=True)
+        if self._record:
+            lines.insert(0, s.let(variable, self._new_form()))
+        if (obstacle := self._obstacle()) is not None:
+            lines.append(s.let(name := f"_{self.name}_obstacle", obstacle))
+            form = choice(s.is_absent(name), form, self._link(n.Name(name)))
+        return lines, self._for_roles(items([form]))
+
+    def notice(self) -> list[n.Expr]:
+        is_done = s.equal(s.field(VIEW, "done"), s.text(self.name))
+        shown = (self._pages.draw("notice", text) for text in self._options.get("notice", ()))
+        return [choice(is_done, notice, n.Unit()) for notice in shown]
+
+    def _link(self, obstacle: n.Expr | None) -> n.Expr:
+        key = {param.name: s.expr(param.name) for param in self._scope.queried}
+        if self._rows:
+            key |= zip(self._keys, map(self._rows.field, self._rows.keys), strict=True)
+        args = [self._button.text, self._scope.address(self._suffix), s.map_of(key)]
+        kind = "button" if self._has_page else "post_button"
+        return self._pages.draw(kind, *args, *filter(None, [obstacle]))
+
+    def _obstacle(self) -> n.Expr | None:
+        if (opening := self._target.opening()) is None:
+            return None
+        outcome = n.Name("_outcome")
+        is_rejected = s.binary(s.field(outcome, "status"), "<", n.Int(500))
+        is_rejected = s.both(s.is_present(s.field(outcome, "error")), is_rejected)
+        reason = choice(is_rejected, s.field(outcome, "message"), n.Unit())
+        arm = n.Arm((n.Binding(outcome.name),), None, reason)
+        return n.Match(n.Try(opening), (arm,))
+
+    def _for_roles(self, shown: n.Expr) -> n.Expr:
+        roles = s.field(self._scope.request, "roles")
+        tests: list[n.Expr] = [
+            s.call("any", roles, n.Lambda("_role", is_any_of("_role", note.names)))
+            for note in annotations_of(self._target.handler, ROLE)
+        ]
+        return choice(reduce(s.both, tests), shown, items(())) if tests else shown
+
+    # --- the form ---
+
+    def _form_type(self) -> n.TypeRef:
+        assert self._record is not None
+        return n.TypeRef(BUILT_IN_FORM, (self._record,))
+
+    def _new_form(self) -> n.Call:
+        values = self._button.row or n.Unit()
+        return s.call(NEW_FORM, values, type_value(self._form_type()), s.field(VIEW, "zone"))
+
+    def _form(self, variable: str, is_in_place: bool) -> tuple[s.Lines, n.Expr]:
+        """Return the code that prepares the form that is in `variable`, and its markup."""
+        scope, draw = self._scope, self._pages.draw
+        key = {name: s.expr(name) for name in (*(x.name for x in scope.queried), *self._keys)}
+        action = draw("action", scope.address(self._suffix), s.map_of(key))
+        controls = Controls(scope, self.name, action)
+        drawn = controls.of(self._target.inputs, s.field(variable, "fields"))
+        form = draw(
+            "form",
+            s.field(variable, "errors") if self._record else items(()),
+            s.call("hidden_fields", *([variable] if self._record else [])),
+            drawn,
+            self._button.text if is_in_place or not self._button.row else s.text("Save"),
+            action,
+            n.Unit() if is_in_place else draw("place", scope.address(), self._anchor()),
+            n.Bool(self._is_dangerous),
+            texts(name.value for name in self._options.get("fragment", ())),
+        )
+        return [*([] if is_in_place else controls.searches()), *controls.choices()], form
+
+    def _anchor(self) -> n.Expr:
+        return self._rows.anchor(with_prefix=True) if self._rows else s.text("")
+
+    def _add_page(self) -> n.Annotation:
+        """Add the route that shows the form alone. Return the annotation for its rejections."""
+        scope = self._scope
+        lines, form = self._form("_shown", is_in_place=False)
+        parts = items([*self._subject(), form])
+        lines.append(s.returning(self._pages.draw("page", self._button.text, parts)))
+        if self._record:
+            lines.insert(0, s.let("_shown", s.binary(_FORM, "??", self._new_form())))
+        body = self._with_way([scope.view()], lines)
+        redraw = scope.error_handler
+        if self._record:
+            keys = (n.Param(name, kind) for name, kind in self._keys.items())
+            sent = n.Param(_FORM, s.optional(self._form_type()))
+            params = (*map(plain_param, scope.params), *keys, sent)
+            name = self._add(n.Handler(self._handler_name("form"), params, (), s.block(body)))
+            body = [s.do(s.call(name, *(param.name for param in params[:-1]), n.Unit()))]
+            redraw = n.Annotation(REJECTED_TO, (name,))
+        self._add(scope.with_error_page(self._route("GET", [], body)))
+        return redraw
+
+    def _subject(self) -> list[n.Expr]:
+        """Return what tells the user which row a form is about, unless its fields do."""
+        question = [self._pages.draw("text", text) for text in self._options.get("confirm", ())]
+        if self._rows is None or (self._button.row and self._target.record):
+            return [*question]
+        cells = Cells(self._scope, self._rows.row, self._rows.type)
+        columns = (x for x in walk(self._table().columns) if isinstance(x, n.Column))
+        return [*(cells.shown([column]) for column in [*columns][:1]), *question]
+
+    def _table(self) -> n.Table:
+        tables = (node for node in walk(self._scope.page) if isinstance(node, n.Table))
+        return next(table for table in tables if self._is_in(table))
+
+    # --- the post ---
+
+    def _add_post(self, redraw: n.Annotation) -> None:
+        scope, button, ui = self._scope, self._button, self._pages.ui
+        lines: s.Lines = []
+        if self._record:
+            bound = s.call("bind_form", _FORM, button.row) if button.row else n.Name(_FORM)
+            lines.append(s.let(VALUE, n.Propagate(bound)))
+        lines.append(s.let(_RESULT, self._target.call()))
+        lines.append(s.when(ui("is_final", _RESULT), [s.returning(_RESULT)]))
+        if button.address:
+            redirect = s.call("redirect", button.address, scope.address(), n.Int(303))
+        else:
+            done = s.text(self.name if "notice" in self._options else "")
+            redirect = ui("back", scope.request, scope.address(), self._anchor(), done)
+        lines.append(s.returning(ui("with_cookies", redirect, _RESULT)))
+        form = [n.Param(_FORM, self._form_type())] if self._record else []
+        post = self._route("POST", form, self._with_way([s.do(scope.frame)], lines))
+        copied = annotations_of(self._target.handler, MAX_BODY, COMMIT_ON_ERROR, EFFECTS)
+        post = annotated(post, [*copied, *self._target_limits(), redraw])
+        self._add(replace(post, page_role=n.BUTTON_POST))
+
+    def _target_limits(self) -> list[n.Annotation]:
+        """Return the annotation by which the post counts as a request to the route."""
+        target = self._target
+        if not has_rate_limits(target.cell, target.handler):
+            return []
+        sources = (f"{key} = {self._source_of(key)}" for key in argument_keys(target.handler))
+        return [n.Annotation(LIMITS_OF, (target.name, *sources))]
+
+    def _source_of(self, key: str) -> str:
+        """Return where the post has a key of a limit. It is counted before any code runs."""
+        target = self._target
+        name, _, path = key.partition(".")
+        value = target.given.get(name)
+        if name in target.partial:
+            name, _, path = path.partition(".")
+            value = target.partial[key.partition(".")[0]].get(name)
+        sources = {s.expr(param.name): param.name for param in self._scope.params}
+        if self._rows:
+            sources |= zip(map(self._rows.field, self._rows.keys), self._keys, strict=True)
+        source = f"{_FORM}.value.{name}" if value is None else sources.get(value)
+        if source is None or (value is None and self._button.row):
+            message = f"'{target.name}' has a rate limit by '{key}', which this button computes"
+            fix = "pass a parameter of the page or the key of the row, or ask for it without `from`"
+            raise InvalidPage(message, self._button.target, fix)
+        return ".".join(filter(None, (source, path)))
+
+    # --- both routes ---
+
+    def _handler_name(self, role: str) -> str:
+        return f"_{self._scope.page.name}_{self.name}_{role}"
+
+    def _add(self, handler: n.Handler) -> str:
+        return self._pages.add(handler, keyword_span(self._button))
+
+    def _route(self, method: str, params: list[n.Param], lines: s.Lines) -> n.Handler:
+        """Return a route with the guards of both the page and the target."""
+        page = self._scope.page
+        keys = [queried(n.Param(name, kind)) for name, kind in self._keys.items()]
+        name = self._handler_name(method.lower())
+        handler = self._scope.route(name, method, self._suffix, [*keys, *params], lines)
+        notes = annotations_of(page, *_GUARDS) + annotations_of(self._target.handler, *_GUARDS)
+        notes = notes or annotations_of(page, PUBLIC)
+        if has_rate_limits(None, page):
+            notes.append(n.Annotation(LIMITS_OF, (f"{self._pages.cell.name}.{page.name}",)))
+        return annotated(handler, notes)
+
+    def _with_way(self, first: s.Lines, goal: s.Lines) -> s.Lines:
+        """Return `first`, the page's way to the button, and at its end `goal`."""
+        lines = [*first, *self._way(self._scope.page.body.statements, goal)]
+        if not isinstance(lines[-1], n.Return):
+            lines.append(s.reject(409, s.text(_BUTTON_IS_GONE)))
+        return with_discards(lines)
+
+    def _is_in(self, node: n.Node) -> bool:
+        return any(inner is self._button for inner in walk(node))
+
+    def _way(self, parts: Sequence[Any], goal: s.Lines) -> s.Lines:
+        lines: s.Lines = []
+        for part in parts:
+            if self._is_in(part):
+                return lines + self._way_into(part, goal)
+            lines += self._guards([part])
+        return lines
+
+    def _way_into(self, part: n.Node, goal: s.Lines) -> s.Lines:
+        match part:
+            case n.If(condition, then) if self._is_in(then):
+                return [s.when(condition, self._way(then.statements, goal))]
+            case n.If(condition, _, otherwise):
+                return [s.when(s.negated(condition), self._way(branch_of(otherwise), goal))]
+            case n.Table(_, columns) if self._rows:
+                row = self._rows.row_with([*self._keys], s.reject(404, s.text(_ROW_IS_GONE)))
+                buttons = [item for item in columns.statements if self._is_in(item)]
+                return row + self._way(buttons, goal)
+        return goal
+
+    def _guards(self, parts: Sequence[Any]) -> s.Lines:
+        """Return what the page computes for some parts. Any of it may reject the request."""
+        lines: s.Lines = []
+        for part in parts:
+            match part:
+                case n.ExprStmt(value) | n.Heading(value) | n.Show(value):
+                    lines += [s.do(value)] if self._pages.may_reject(value) else []
+                case n.If(condition, then, otherwise):
+                    branches = self._guards(then.statements), self._guards(branch_of(otherwise))
+                    if any(branches):
+                        lines.append(s.when(condition, *branches))
+                    elif self._pages.may_reject(condition):
+                        lines.append(s.do(condition))
+                case n.Let() | n.Assign() | n.Require() | n.Return():
+                    lines.append(part)
+        return lines

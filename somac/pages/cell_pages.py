@@ -1,0 +1,97 @@
+"""What the pages of one cell share, and the code that their lowering adds to the program."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.declarations.cell_guards import FRAME
+from ..frontend.declarations.tenant_roles import tenant_declarations
+from ..frontend.program import Program, handlers_of, sections
+from ..frontend.source import Span
+from ..workflows import syntax as s
+from .declared_types import DeclaredTypes, Variables
+from .syntax import VIEW, InvalidPage, placed, record_type
+
+
+@dataclass
+class Output:
+    """The generated records, and the generated handlers by the names of their cells."""
+
+    program: Program
+    records: list[n.Cell] = field(default_factory=list)
+    handlers: dict[str, list[n.Handler]] = field(default_factory=dict)
+
+    def add_handler(self, cell: n.Cell, handler: n.Handler, span: Span) -> str:
+        """Add a handler under a name that is free in `cell`, and return that name."""
+        added = self.handlers.setdefault(cell.name, [])
+        name = _unused(handler.name, {*handlers_of(cell), *(other.name for other in added)})
+        role = handler.page_role or n.PAGE_PART
+        added.append(placed(replace(handler, name=name, page_role=role), span))
+        return name
+
+    def add_record(self, words: str, fields: Iterable[n.Param], span: Span) -> n.TypeRef:
+        """Add a record type whose name is made of `words`."""
+        wanted = "".join(word.capitalize() for word in words.split("_"))
+        name = _unused(wanted, {cell.name for cell in (*self.program.all_cells, *self.records)})
+        self.records.append(record_type(name, fields, span))
+        return n.TypeRef(name)
+
+
+def _unused(name: str, taken: set[str]) -> str:
+    numbered = (f"{name}{number}" for number in range(2, len(taken) + 3))
+    return next(free for free in (name, *numbered) if free not in taken)
+
+
+class CellPages:
+    """A cell with pages. `library` is the name of the cell of the library `ui`."""
+
+    def __init__(self, output: Output, cell: n.Cell, library: str) -> None:
+        self.output = output
+        self.program = output.program
+        self.cell = cell
+        self.types = DeclaredTypes(self.program, cell)
+        self._library = library
+        self.lookups = {lookup.field: lookup for lookup in sections(cell, n.Lookup)}
+        self.tenant = ""
+        """The name that the program's `tenant` declaration gives to the key of a tenant."""
+        for owner, declaration in tenant_declarations(self.program):
+            self.tenant = handlers_of(owner)[declaration.role].params[-1].name
+
+    def ui(self, name: str, *args: s.Operand) -> n.Call:
+        """Return a call of the library."""
+        return s.call(f"{self._library}.{name}", *args)
+
+    def draw(self, name: str, *args: s.Operand) -> n.Call:
+        """Return a call of a piece of the library, which takes the view first."""
+        return self.ui(name, VIEW, *args)
+
+    def add(self, handler: n.Handler, span: Span) -> str:
+        return self.output.add_handler(self.cell, handler, span)
+
+    def may_reject(self, code: n.Node) -> bool:
+        """Return whether some code has a `require`, or calls a handler of the program."""
+        calls = (node.name for node in walk(code) if isinstance(node, n.Call))
+        callees = filter(None, map(self.types.handler, calls))
+        has_own_call = any(cell.name != self._library for cell, _ in callees)
+        return has_own_call or any(isinstance(node, n.Require) for node in walk(code))
+
+    def frame(self, page: n.Page, request: str, variables: Variables) -> n.Expr:
+        """Return the call of the cell's frame, whose arguments are the page's of the same names."""
+        note = next((note for note in self.cell.annotations if note.word == FRAME), None)
+        if note is None:
+            return s.map_of({})
+        callee = self.types.handler(note.names[0])
+        if callee is None or len(note.names) > 1:
+            fix = "name one handler that returns a `Frame`"
+            raise InvalidPage(f"the frame '{note.names[0]}' is no handler", note, fix)
+        owner, handler = callee
+        requests = self.program.requests(handler)
+        for param in handler.params:
+            if param.name not in (*requests, *variables):
+                message = f"the frame takes '{param.name}', which this page does not have"
+                raise InvalidPage(message, page, f"add `{{{param.name}}}` to the page's path")
+        args = (request if param.name in requests else param.name for param in handler.params)
+        return placed(s.call(f"{owner.name}.{handler.name}", *args), note.span)

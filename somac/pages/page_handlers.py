@@ -1,0 +1,154 @@
+"""Lowers the body of a page to a GET route that collects its parts.
+
+    page home() [GET "/"] { title "Home"  if c { Ui.link("Help", "/help") } }
+
+becomes
+
+    on home(_req: Request) [GET "/", rejected_to(_home_error)] {
+        let _view = Ui.view(_req, frame())
+        let _parts: List<Any> = []
+        _title = "Home"
+        if c { _parts += [Ui.link("Help", "/help")] }
+        Ui.page(_view, _title, _parts)
+    }
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.expansion.form_records import BUILT_IN_FORM
+from ..frontend.expansion.wire_notes import label_of
+from ..workflows import syntax as s
+from .buttons import LoweredButton
+from .columns import Cells
+from .page_scope import PageScope, plain_param
+from .rows import RowSource
+from .syntax import InvalidPage, items, keyword_span, placed, placed_lines
+from .tables import FILTERS, QUERY, LoweredTable
+from .targets import branch_of
+
+_TITLE, _PARTS = "_title", "_parts"
+
+
+class LoweredPage:
+    """One page. Raises InvalidPage."""
+
+    def __init__(self, scope: PageScope) -> None:
+        self._scope = scope
+        self._pages = scope.pages
+        tables = (node for node in walk(scope.page.body) if isinstance(node, n.Table))
+        self._tables = {id(x): LoweredTable(scope, x, at) for at, x in enumerate(tables)}
+        self._buttons: list[LoweredButton] = []
+        self._own_filters = [x for x in scope.queried if x.may_be_missing and self._tables]
+        """The parameters that become controls of the first table."""
+
+    def handler(self) -> n.Handler:
+        """Return the page's own route, and add those of its buttons."""
+        scope, page = self._scope, self._scope.page
+        _reject_late_guards(page.body.statements)
+        params = [param for param in scope.params if param not in self._own_filters]
+        lines: s.Lines = [scope.view()]
+        if self._tables:
+            record = self._add_query_record()
+            params.append(n.Param(FILTERS, n.TypeRef(BUILT_IN_FORM, (record,))))
+            valid = s.binary(s.field(FILTERS, "value"), "??", s.record(record.name, {}))
+            lines.append(s.let(QUERY, valid))
+            lines += (n.Let(x.name, s.field(QUERY, x.name), span=x.span) for x in self._own_filters)
+        lines.append(s.let(_TITLE, s.text(label_of(n.Param(page.name, s.ANY)))))
+        lines.append(s.let(_PARTS, items(()), n.TypeRef(s.LIST.name, (s.ANY,))))
+        lines += self._lines(page.body.statements)
+        notices = [notice for button in self._buttons for notice in button.notice()]
+        parts = s.binary(items(notices), "+", _PARTS) if notices else _PARTS
+        lines.append(s.do(self._pages.draw("page", _TITLE, parts)))
+        body = replace(s.block(lines), span=page.body.span)
+        handler = n.Handler(
+            page.name, tuple(params), page.annotations, body, None, page.named, page.routes
+        )
+        handler = replace(scope.with_error_page(handler), page_role=n.PAGE, span=page.span)
+        return placed(handler, keyword_span(page))
+
+    def _add_query_record(self) -> n.TypeRef:
+        page = self._scope.page
+        fields = [field for table in self._tables.values() for field in table.query_fields()]
+        fields += (replace(plain_param(x), default=x.default) for x in self._own_filters)
+        names = [field.name for field in fields]
+        if twice := next((name for name in names if names.count(name) > 1), None):
+            message = f"the address of this page would have '{twice}' twice"
+            raise InvalidPage(
+                message, page, "a table has `q`, `sort`, `dir`, `page` and its filters"
+            )
+        return self._pages.output.add_record(f"{page.name}_query", fields, keyword_span(page))
+
+    def _lines(self, parts: Sequence[Any]) -> s.Lines:
+        return [line for part in parts for line in placed_lines(self._part(part), part)]
+
+    def _part(self, part: n.Node) -> s.Lines:
+        match part:
+            case n.Let() | n.Assign() | n.Require() | n.Return():
+                return [part]
+            case n.If(condition, then, otherwise):
+                branches = self._lines(then.statements), self._lines(branch_of(otherwise)) or None
+                return [replace(s.when(condition, *branches), span=part.span)]
+            case n.ExprStmt(value):
+                return [_adding(items([value]))]
+            case n.Heading(value, is_title=True):
+                return [n.Assign(_TITLE, "=", s.call("to_string", value))]
+            case n.Heading(value):
+                return [_adding(items([self._pages.draw("heading", s.call("to_string", value))]))]
+            case n.Show():
+                return self._show(part)
+            case n.Table():
+                table = self._tables[id(part)]
+                own = [] if table.rows.prefix else self._own_filters
+                lines, shown = table.lower(own, lambda x: self._button(x, table.rows).markup())
+                return [*lines, _adding(items(shown))]
+            case n.Button(is_form=True):
+                lines, form = self._button(part, None).form_in_place()
+                return [*lines, _adding(form)]
+            case n.Button():
+                return [_adding(self._button(part, None).markup())]
+        fix = "move it to a helper; to repeat markup, write `rows |> map(row => markup(…))`"
+        raise InvalidPage("a page cannot have this statement", part, fix)
+
+    def _show(self, show: n.Show) -> s.Lines:
+        written: Sequence[Any] = show.columns.statements
+        for item in written:
+            if not isinstance(item, n.Column):
+                raise InvalidPage("`show` only has columns", item, "move this below the `show`")
+        name = f"_shown{show.span.start}"
+        declared = self._pages.types.of(show.subject, self._scope.variables)
+        if isinstance(show.subject, n.Name):
+            return [
+                _adding(items([Cells(self._scope, show.subject.name, declared).shown(written)]))
+            ]
+        shown = Cells(self._scope, name, declared).shown(written)
+        return [s.let(name, show.subject), _adding(items([shown]))]
+
+    def _button(self, button: n.Button, rows: RowSource | None) -> LoweredButton:
+        called = button.target.span.text.partition("(")[0].rpartition(".")[2].strip()
+        taken = {other.name for other in self._buttons}
+        numbered = (f"{called}_{number}" for number in range(2, len(taken) + 2))
+        name = next(free for free in (called, *numbered) if free not in taken)
+        self._buttons.append(LoweredButton(self._scope, button, name, rows))
+        return self._buttons[-1]
+
+
+def _adding(parts: n.Expr) -> n.Stmt:
+    return n.Assign(_PARTS, "+=", parts)
+
+
+def _reject_late_guards(parts: Sequence[Any], has_button: bool = False) -> None:
+    """Reject a `require` after a button. It would hide the button, but not guard its form."""
+    for part in parts:
+        if has_button and isinstance(part, n.Require):
+            message = "this rejection does not guard the buttons above it"
+            raise InvalidPage(message, part, "move it before the first button")
+        if isinstance(part, n.If):
+            _reject_late_guards(part.then.statements, has_button)
+            _reject_late_guards(branch_of(part.otherwise), has_button)
+        has_button = has_button or any(isinstance(node, n.Button) for node in walk(part))

@@ -1,0 +1,107 @@
+"""One page: its parameters, its variables and its address."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.declarations.route_paths import PLACEHOLDER
+from ..frontend.expansion.wire_notes import OF_PARAMETERS, SOURCES
+from ..frontend.program import REQUEST
+from ..workflows import syntax as s
+from .cell_pages import CellPages
+from .lookups import Lookups, LookupUse
+from .syntax import (
+    VIEW,
+    InvalidPage,
+    annotated,
+    interpolated,
+    keyword_span,
+    noted,
+    without_notes,
+)
+
+REJECTED_TO = "rejected_to"
+_FIXED_SOURCES = frozenset(SOURCES) - {"query"}
+
+
+class PageScope:
+    """What the handlers that are made for one page have in common. Raises InvalidPage."""
+
+    def __init__(self, pages: CellPages, lookups: Lookups, page: n.Page) -> None:
+        self.pages, self.page = pages, page
+        self._lookups = lookups
+        if [route.method for route in page.routes] != ["GET"] or page.returns:
+            fix = f'write `page {page.name}(…) [GET "/path"] {{ … }}`'
+            raise InvalidPage("a page has one GET route, and no result type", page, fix)
+        self.path = page.routes[0].path
+        requests = pages.program.requests(page)
+        self.request = requests[0] if requests else "_req"
+        added = () if requests else (n.Param(self.request, n.TypeRef(REQUEST)),)
+        self.params = (*added, *page.params)
+        self.queried = [param for param in page.params if self._is_queried(param)]
+        """The parameters that a button's address must carry."""
+        self._param_types = {param.name: param.type for param in self.params}
+        self.variables = dict(self._param_types)
+        for node in walk(page.body):
+            if isinstance(node, n.Let):
+                self.variables[node.name] = node.type or pages.types.of(node.value, self.variables)
+        self.frame = pages.frame(page, self.request, self._param_types)
+        self.error_handler = self._add_error_handler()
+
+    def _is_queried(self, param: n.Param) -> bool:
+        is_fixed = any(note.name in _FIXED_SOURCES for note in param.type.constraints)
+        return not (is_fixed or param.name in (self.request, *PLACEHOLDER.findall(self.path)))
+
+    def lookup(self, field: str) -> LookupUse | None:
+        return self._lookups.of(field, self._param_types, self.variables)
+
+    def view(self) -> n.Let:
+        return s.let(VIEW, self.pages.ui("view", self.request, self.frame))
+
+    def address(self, suffix: str = "") -> n.Str:
+        """Return the page's path, or one below it, with the values of its parameters."""
+        path = self.path.removesuffix("/") + suffix if suffix else self.path
+        parts: list[str | n.Expr] = [*PLACEHOLDER.split(path)]
+        for position in range(1, len(parts), 2):
+            name = str(parts[position])
+            is_plain = self.variables.get(name, s.ANY).name == s.INT.name
+            parts[position] = n.Name(name) if is_plain else s.call("url_encode", name)
+        return interpolated(parts)
+
+    def route(
+        self, name: str, method: str, suffix: str, params: list[n.Param], lines: s.Lines
+    ) -> n.Handler:
+        """Return a route below the page, with the page's parameters and then `params`."""
+        own = (queried(param) if param in self.queried else param for param in self.params)
+        route = n.Route(method, self.path.removesuffix("/") + suffix)
+        written = (f'{method} "{route.path}"',)
+        return n.Handler(name, (*own, *params), written, s.block(lines), routes=(route,))
+
+    def _add_error_handler(self) -> n.Annotation:
+        """Add the page that shows a rejection, and return the annotation that names it."""
+        ui = self.pages.ui
+        params = [plain_param(param) for param in self.params if param not in self.queried]
+        frame = s.binary(s.field(n.Try(self.frame), "value"), "??", s.map_of({}))
+        lines = [
+            s.let(VIEW, ui("view", self.request, frame)),
+            s.do(ui("error_page", VIEW, "error", self.address())),
+        ]
+        name = f"_{self.page.name}_error"
+        handler = n.Handler(name, (*params, n.Param("error", s.MAP)), (), s.block(lines))
+        return n.Annotation(REJECTED_TO, (self.pages.add(handler, keyword_span(self.page)),))
+
+    def with_error_page(self, handler: n.Handler) -> n.Handler:
+        has_own = any(note.word == REJECTED_TO for note in handler.named)
+        return handler if has_own else annotated(handler, [self.error_handler])
+
+
+def plain_param(param: n.Param) -> n.Param:
+    """Return a route's parameter as that of a helper."""
+    return replace(param, type=without_notes(param.type, OF_PARAMETERS), default=None)
+
+
+def queried(param: n.Param) -> n.Param:
+    """Return a parameter that comes from the query under its own name, whatever a form has."""
+    return replace(param, type=noted(plain_param(param).type, "query"))

@@ -1,0 +1,141 @@
+"""The rows of a table or a lookup: the query that lists them, and the way back to one of them."""
+
+from __future__ import annotations
+
+from functools import reduce
+
+from ..frontend import nodes as n
+from ..frontend.base.spelling import nearest
+from ..frontend.declarations.foreign_keys import KEY, fields_of
+from ..workflows import syntax as s
+from .cell_pages import CellPages
+from .declared_types import Variables
+from .syntax import InvalidPage, interpolated, options_of, pipe
+
+_ID = "id"
+
+
+class RowSource:
+    """`[options] for row in source where condition`, among `variables`. Raises InvalidPage."""
+
+    def __init__(
+        self, pages: CellPages, rows: n.PageRows, variables: Variables, **examples: str
+    ) -> None:
+        self._rows = rows
+        self.row = rows.row.name
+        self.options = options_of(rows.options, key="(id)", **examples)
+        self._slot = pages.types.slot(rows.source, variables)
+        self._all: n.Expr = s.field(rows.source, "values") if self._slot else rows.source
+        self.type = s.item_of(pages.types.of(self._all, variables))
+        self.fields = pages.types.fields(self.type)
+        self.prefix = ""
+        """What precedes the names in the query that belong to this table."""
+        self.keys = self.named("key") or [_ID]
+        self._tests = [*self._tenant_tests(pages, variables), *filter(None, [rows.condition])]
+
+    def named(self, word: str) -> list[str]:
+        """Return the fields that an option names."""
+        names = []
+        for position, argument in enumerate(self.options.get(word, ())):
+            name, _, order = argument.value.partition(" ")
+            if order and (word != "sort" or position):
+                fix = "remove it; a click on a heading reverses the order"
+                raise InvalidPage("only the first field of `sort` takes `desc`", argument, fix)
+            if self.fields and name not in self.fields:
+                near = nearest(name, self.fields)
+                fix = f"write `{near}`" if near else f"its fields are {', '.join(self.fields)}"
+                raise InvalidPage(f"{self.type.name} has no field '{name}'", argument, fix)
+            names.append(name)
+        return names
+
+    def field(self, name: str) -> n.Field:
+        return s.field(self.row, name)
+
+    def field_type(self, name: str) -> n.TypeRef:
+        return s.plain(self.fields[name].type) if name in self.fields else s.ANY
+
+    def function(self, body: n.Expr) -> n.Lambda:
+        return n.Lambda(self.row, body, span=self._rows.row.span)
+
+    def where(self, rows: n.Expr, test: n.Expr) -> n.Expr:
+        return pipe(rows, "filter", self.function(test))
+
+    def query(self) -> n.Expr:
+        """Return the rows of the page's tenant that meet the condition."""
+        return reduce(self.where, self._tests, self._all)
+
+    def searched(self, rows: n.Expr, words: s.Operand) -> n.Expr:
+        return pipe(rows, "text_search", words, *map(s.text, self.named("search")))
+
+    # --- keys ---
+
+    @property
+    def has_key(self) -> bool:
+        return "key" in self.options or _ID in self.fields
+
+    def key_types(self) -> dict[str, n.TypeRef]:
+        """Return the fields of the key, with the types that `row_with` takes for them."""
+        if self.fields and not self.has_key:
+            message = f"{self.type.name} has no field `{_ID}` by which to find a row again"
+            raise InvalidPage(message, self._rows, "name the fields of its key: `[key(org, user)]`")
+        return {name: self.field_type(name) if self.fields else s.STRING for name in self.keys}
+
+    def anchor(self, with_prefix: bool = False) -> n.Expr:
+        """Return the `id` of a row in its table, or with the prefix that of its element."""
+        if not self.has_key and self.fields:
+            return s.text("")
+        parts: list[str | n.Expr] = [f"row-{self.prefix}" if with_prefix else ""]
+        for name in self.keys:
+            parts += (self.field(name), "-")
+        return interpolated(parts[:-1])
+
+    def row_with(self, key: list[s.Operand], otherwise: n.Stmt) -> s.Lines:
+        """Return the code that binds the row with a key, or runs `otherwise` if none is listed."""
+        values = [self.field(name) for name in self.keys]
+        compared = values if self.fields else [s.call("to_string", value) for value in values]
+        tests = [s.equal(value, wanted) for value, wanted in zip(compared, key, strict=True)]
+        is_wanted = reduce(s.both, tests[1:], tests[0])
+        if not self._is_key_of_slot():
+            # If a key fits several rows, nobody can tell which of them the user has meant.
+            return [
+                s.let("_matches", pipe(self.where(self.query(), is_wanted), "take", n.Int(2))),
+                s.let("_match", s.call("first", "_matches")),
+                s.when(s.is_absent("_match"), [otherwise]),
+                s.when(s.binary(s.call("len", "_matches"), ">", n.Int(1)), [otherwise]),
+                n.Let(self.row, n.Name("_match"), span=self._rows.row.span),
+            ]
+        stored_key = n.ListLit(tuple(map(s.expr, key)), is_tuple=True) if key[1:] else key[0]
+        stored = s.method(self._rows.source, "get", stored_key)
+        return [
+            n.Let(self.row, stored, span=self._rows.row.span),
+            s.when(s.is_absent(self.row), [otherwise]),
+            s.when(s.negated(reduce(s.both, self._tests, is_wanted)), [otherwise]),
+        ]
+
+    def _is_key_of_slot(self) -> bool:
+        if self._slot is None or len(self._slot.type.args) != 2:
+            return False
+        key = self._slot.type.args[0]
+        parts = key.args if key.name == n.TUPLE else (key,)
+        return [s.plain(part) for part in parts] == [*map(self.field_type, self.keys)]
+
+    # --- tenants ---
+
+    def _tenant_tests(self, pages: CellPages, variables: Variables) -> list[n.Expr]:
+        """Return the comparison of a row's tenant with the page's, if both have one."""
+        slot = self._slot
+        if slot is None and isinstance(self._rows.source, n.Field):  # the items of a List slot
+            slot = pages.types.slot(self._rows.source.target, variables)
+        if slot is None or pages.tenant not in variables:
+            return []
+        marks = (prop for prop in slot.properties if prop.name == n.TENANT)
+        path = next((arg.value for mark in marks for arg in mark.args[:1]), None)
+        if not isinstance(path, str):
+            return []
+        names = None if path.startswith(KEY) else fields_of(path)
+        if not names and pages.tenant not in self.fields:
+            message = f"the rows of '{slot.name}' have no field with their tenant"
+            fix = f"add the field `{pages.tenant}`, or list them with a handler"
+            raise InvalidPage(message, self._rows.source, fix)
+        tenant = reduce(s.field, names or [pages.tenant], s.expr(self.row))
+        return [s.equal(tenant, pages.tenant)]

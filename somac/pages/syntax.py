@@ -1,0 +1,134 @@
+"""Builds the nodes that pages need beyond those of `workflows/syntax.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import TypeVar
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import rewrite, walk
+from ..frontend.source import NOWHERE, Span
+from ..frontend.syntax.printer import expr_text, is_name, quoted
+from ..workflows import syntax as s
+
+N = TypeVar("N", bound=n.Node)
+
+VIEW = "_view"
+"""The variable with the `PageView` of the request."""
+
+
+class InvalidPage(Exception):
+    """The arguments are a message, the node that it is about, and a fix."""
+
+
+def keyword_span(node: n.Node) -> Span:
+    """Return the first word of a construct, which is the position of the code made for it."""
+    span = node.span
+    return Span(span.source, span.start, span.start + len(span.text.split(maxsplit=1)[0]))
+
+
+def placed(root: N, span: Span) -> N:
+    """Return a copy of a tree in which new nodes have `span`, and the others keep their own."""
+    return rewrite(root, lambda x: replace(x, span=span if x.span is NOWHERE else x.span))
+
+
+def placed_lines(lines: Iterable[n.Stmt], construct: n.Node) -> s.Lines:
+    return [placed(line, keyword_span(construct)) for line in lines]
+
+
+def names_in(nodes: Iterable[n.Node]) -> set[str]:
+    """Return the names that some code uses or assigns."""
+    inner = (node for root in nodes for node in walk(root))
+    return {node.name for node in inner if isinstance(node, n.Name | n.Call | n.Assign)}
+
+
+def items(values: Iterable[s.Operand]) -> n.ListLit:
+    return n.ListLit(tuple(map(s.expr, values)))
+
+
+def texts(values: Iterable[str]) -> n.ListLit:
+    return items(map(s.text, values))
+
+
+def interpolated(parts: Sequence[str | n.Expr]) -> n.Str:
+    """Return a string literal of texts and of expressions, which become interpolations."""
+    pieces = [x if isinstance(x, str) else n.Hole(expr_text(x), x) for x in parts if x != ""]
+    written = "".join(x if isinstance(x, str) else f"{{{x.text}}}" for x in pieces)
+    return n.Str(written, tuple(pieces))
+
+
+def pipe(value: s.Operand, name: str, *args: s.Operand) -> n.Call:
+    return replace(s.call(name, value, *args), piped=True)
+
+
+def choice(condition: n.Expr, then: s.Operand, otherwise: s.Operand) -> n.If:
+    return replace(s.when(condition, [s.do(then)], [s.do(otherwise)]), is_operand=True)
+
+
+def is_any_of(value: s.Operand, allowed: Iterable[str]) -> n.Call:
+    return s.call("contains", texts(allowed), value)
+
+
+def displayed(value: n.Expr) -> n.Call:
+    return s.call("display", value, s.field(VIEW, "zone"), s.field(VIEW, "words"))
+
+
+def noted(declared: n.TypeRef, word: str, *args: n.Literal) -> n.TypeRef:
+    """Return a type with one more word in its brackets, such as `max_length(100)`."""
+    return replace(declared, constraints=(*declared.constraints, n.Property(word, args)))
+
+
+def without_notes(declared: n.TypeRef, words: Iterable[str]) -> n.TypeRef:
+    kept = (note for note in declared.constraints if note.name not in words)
+    return replace(declared, constraints=tuple(kept))
+
+
+def record_type(name: str, fields: Iterable[n.Param], span: Span) -> n.Cell:
+    declared = n.Cell("type", name, (n.RecordFields(tuple(fields)),), name_span=span)
+    return placed(declared, span)
+
+
+def annotated(handler: n.Handler, notes: Iterable[n.Annotation]) -> n.Handler:
+    """Return a handler with further annotations."""
+
+    def written(note: n.Annotation) -> str:
+        names = (x if all(map(is_name, x.split("."))) else quoted(x) for x in note.names)
+        return f"{note.word}({', '.join(names)})" if note.names else note.word
+
+    added = list(dict.fromkeys(notes))
+    return replace(
+        handler,
+        annotations=(*handler.annotations, *map(written, added)),
+        named=(*handler.named, *(note for note in added if note.names)),
+    )
+
+
+def annotations_of(handler: n.Handler, *words: str) -> list[n.Annotation]:
+    """Return those annotations of a handler that have one of the `words`."""
+    plain = [n.Annotation(word, ()) for word in words if word in handler.annotations]
+    return plain + [n.Annotation(x.word, x.names) for x in handler.named if x.word in words]
+
+
+def options_of(written: Sequence[n.PageOption], **examples: str) -> dict[str, tuple[n.Str, ...]]:
+    """Return the arguments of options by their words. Raises InvalidPage.
+
+    Each example shows whether an option takes fields, a string or nothing.
+    """
+    options: dict[str, tuple[n.Str, ...]] = {}
+    for option in written:
+        if option.word not in examples or option.word in options:
+            problem = "is given twice" if option.word in options else "is no option here"
+            known = ", ".join(f"`{word}{example}`" for word, example in examples.items())
+            raise InvalidPage(f"`{option.word}` {problem}", option, f"the options are {known}")
+        example = examples[option.word]
+        strings = [arg for arg in option.args if arg.span.text.startswith('"')]
+        if '"' in example:
+            is_valid = len(strings) == len(option.args) <= 1
+        else:
+            is_valid = not strings and bool(option.args) == bool(example)
+        if not is_valid:
+            fix = f"write it like `{option.word}{example}`"
+            raise InvalidPage(f"`{option.word}` has the wrong arguments", option, fix)
+        options[option.word] = option.args
+    return options

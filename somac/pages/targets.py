@@ -1,0 +1,210 @@
+"""The route that a button calls: which arguments it is given, and which its form asks for."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.base.spelling import nearest
+from ..frontend.catalogue.builtins import Effect
+from ..frontend.expansion.constant_defaults import as_argument
+from ..frontend.expansion.wire_notes import OF_PARAMETERS
+from ..frontend.syntax.printer import params_text
+from ..resolve.annotations.rate_limits import rate_limit_notes
+from ..resolve.code.bodies import handler_body
+from ..resolve.code.effects import combined, effects_of
+from ..workflows import syntax as s
+from .cell_pages import CellPages
+from .declared_types import whole
+from .syntax import InvalidPage, keyword_span, names_in, without_notes
+
+VALUE = "_value"
+"""The variable with the valid input of the form."""
+_HARMLESS = Effect.REPEATABLE | Effect.INDIRECT_CALL
+
+
+class Target:
+    """The call of a button. Raises InvalidPage."""
+
+    def __init__(self, pages: CellPages, button: n.Button, request: str) -> None:
+        self._pages, self._button = pages, button
+        self.cell, self.handler = self._resolve()
+        self.name = f"{self.cell.name}.{self.handler.name}"
+        self._requests = pages.program.requests(self.handler)
+        self.given: dict[str, n.Expr] = dict.fromkeys(self._requests, n.Name(request))
+        self.given |= self._written_arguments()
+        self.partial: dict[str, dict[str, n.Expr]] = {}
+        """The fields that are given of each record whose other fields the form asks for."""
+        self.inputs: dict[str, n.Param] = {}
+        for param in self.handler.params:
+            self._ask_for(param)
+
+    def _resolve(self) -> tuple[n.Cell, n.Handler]:
+        call = self._button.target
+        callee = self._pages.types.handler(call.name) if isinstance(call, n.Call) else None
+        if callee is None:
+            written = call.span.text.partition("(")[0]
+            near = nearest(written.rpartition(".")[2], self._pages.program.handlers)
+            fix = f"write `{near}`" if near else "name a route, and import its file"
+            raise InvalidPage(f"'{written}' is no handler", call, fix)
+        cell, handler = callee
+        if not handler.routes:
+            fix = "give it a route, whose access rules and limits the button then has"
+            raise InvalidPage(f"a button calls a route, and '{handler.name}' has none", call, fix)
+        if handler.routes[0].method == "GET":
+            message = f"'{handler.name}' is a GET route, which needs no button"
+            raise InvalidPage(message, call, "link to it with `Ui.link(text, address)`")
+        if any(note.word == "signed" for note in handler.named):
+            message = f"'{handler.name}' is a webhook, and a browser cannot sign a request"
+            raise InvalidPage(message, call, "add a route for users")
+        return cell, handler
+
+    def _written_arguments(self) -> dict[str, n.Expr]:
+        params = self._pages.program.given(self.handler).params
+        args = [arg for arg in self._button.args if arg not in self.given.values()]
+        signature = f"the parameters are ({params_text(params)})"
+        values: dict[str, n.Expr] = {}
+        for position, arg in enumerate(args):
+            name = params[position].name if position < len(params) else ""
+            name, value = _named(arg) or (name, arg)
+            if name in values or name not in (param.name for param in params):
+                message = f"'{self.handler.name}' has no parameter left for this argument"
+                raise InvalidPage(message, arg, signature)
+            values[name] = value
+        return values
+
+    def _ask_for(self, param: n.Param) -> None:
+        """Add the inputs for what the button leaves out of an argument."""
+        fields = {} if param.type.optional else self._pages.types.fields(param.type)
+        argument = self.given.get(param.name)
+        is_patch = whole(param.type) is not param.type
+        if isinstance(argument, n.MapLit) and fields and not is_patch:
+            entries = {key.value: value for key, value in argument.entries if type(key) is n.Str}
+            if fields.keys() <= entries.keys():
+                return
+            del self.given[param.name]
+            self.partial[param.name] = entries
+        elif argument is not None:
+            return
+        elif any(note.name in ("header", "cookie") for note in param.type.constraints):
+            self.given[param.name] = self._default(param)
+            return
+        elif fields:
+            self.partial[param.name] = {}
+        control = replace(param, type=without_notes(whole(param.type), OF_PARAMETERS))
+        for field in fields.values() or [control]:
+            if field.name in self.partial.get(param.name, ()):
+                continue
+            if self.inputs.setdefault(field.name, field) is not field:
+                message = f"the form would have two fields named '{field.name}'"
+                raise InvalidPage(message, self._button.target, "pass one of them, or rename it")
+
+    def _default(self, param: n.Param) -> n.Expr:
+        if not param.may_be_missing:
+            message = f"a form cannot send '{param.name}', which is a header or a cookie"
+            raise InvalidPage(message, self._button.target, f"pass it: `{param.name}: …`")
+        return as_argument(param.default or n.Unit(), param.type, self._pages.program)
+
+    @property
+    def record(self) -> n.Param | None:
+        """The parameter whose record is the whole form, if there is one."""
+        match [param for param in self.handler.params if param.name not in self.given]:
+            case [param] if self.partial.get(param.name) == {}:
+                return param
+        return None
+
+    def call(self) -> n.Call:
+        """Return the call of the route, with the inputs from `VALUE`."""
+        args = map(self._argument, self.handler.params)
+        return replace(s.call(self.name, *args), span=self._button.target.span)
+
+    def _argument(self, param: n.Param) -> s.Operand:
+        if param is self.record:
+            return VALUE
+        if param.name not in self.partial:
+            return self.given.get(param.name) or s.field(VALUE, param.name)
+        asked = {name: s.field(VALUE, name) for name in self._pages.types.fields(param.type)}
+        return s.map_of(asked | self.partial[param.name])
+
+    # --- obstacles ---
+
+    def opening(self) -> n.Call | None:
+        """Return a call that fails as the route's first statements would, before any input.
+
+        Evaluating these for a page must not show what policies hide, or avoid a limit on guesses.
+        """
+        if "bypass_policies" in self.handler.annotations or rate_limit_notes(self.handler):
+            return None
+        lines = self._opening_lines()
+        if not lines:
+            return None
+        used = [param for param in self.handler.params if param.name in names_in(lines)]
+        params = [replace(x, type=s.plain(x.type), default=None) for x in used]
+        name = f"_{self.handler.name}_opening"
+        handler = n.Handler(
+            name, tuple(params), (), s.block([*with_discards(lines), s.returning()])
+        )
+        name = self._pages.output.add_handler(self.cell, handler, keyword_span(self.handler))
+        return s.call(f"{self.cell.name}.{name}", *(self.given[param.name] for param in params))
+
+    def _opening_lines(self) -> s.Lines:
+        effects = effects_of(self._pages.program)
+        body = handler_body(self.cell, self.handler)
+        inputs = {param.name for param in self.handler.params} - self.given.keys()
+        lines: s.Lines = []
+        end = 0
+        for line in self.handler.body.statements:
+            nodes = list(walk(line))
+            is_plain = isinstance(line, n.Let | n.Require | n.ExprStmt) and not any(
+                isinstance(node, n.Return | n.Propagate) for node in nodes
+            )
+            if not is_plain or names_in([line]) & inputs:
+                break
+            if combined(effects.within(body, nodes)) & ~_HARMLESS:
+                break
+            lines.append(line)
+            calls = (edge.callee for node in nodes for edge in effects.graph.edges_at(body, node))
+            reached = (
+                node for callee in effects.graph.reachable(calls) for node in walk(callee.root)
+            )
+            if any(isinstance(node, n.Require) for node in (*nodes, *reached)):
+                end = len(lines)
+        return lines[:end]
+
+
+def _named(argument: n.Node) -> tuple[str, n.Expr] | None:
+    return (argument.name, argument.value) if isinstance(argument, n.NamedArgument) else None
+
+
+def with_discards(lines: s.Lines, later: frozenset[str] = frozenset()) -> s.Lines:
+    """Return copied statements without their unused values, which are still computed.
+
+    Computing one may fail, and so guard what follows. `later` has the names that this uses.
+    """
+    kept: s.Lines = []
+    for line in reversed(lines):
+        used = later | names_in(kept)
+        match line:
+            case n.ExprStmt(value):
+                line = n.Let("_", value, span=line.span)
+            case n.Let(name) if name not in used:
+                line = replace(line, name="_", type=None)
+            case n.If(_, then, otherwise):
+                branches = [then.statements, branch_of(otherwise)]
+                first, second = (with_discards([*branch], used) for branch in branches)
+                line = replace(s.when(line.condition, first, second or None), span=line.span)
+        if not (isinstance(line, n.Let) and line.name == "_" and _cannot_fail(line.value)):
+            kept.insert(0, line)
+    return kept
+
+
+def branch_of(otherwise: n.Block | n.If | None) -> tuple[n.Stmt, ...]:
+    """Return the statements of an `else`."""
+    if isinstance(otherwise, n.Block):
+        return otherwise.statements
+    return () if otherwise is None else (otherwise,)
+
+
+def _cannot_fail(value: n.Expr) -> bool:
+    return not any(type(node) is n.Call or isinstance(node, n.Require) for node in walk(value))
