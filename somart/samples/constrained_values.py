@@ -20,9 +20,12 @@ def constrained_scalar(rng: Random, declared: TypeName) -> Value:
     """Return a value that probably satisfies a type's constraints, often one at a bound."""
     given = dict(declared.constraints)
     if declared.name not in ("String", "Bytes"):
-        bounds = list(map(Decimal, given.values()))
+        places = given.pop("places", None)
+        bounds = list(map(Decimal, given.values())) or [Decimal(rng.randrange(10_000)) / 100]
         middle = (min(bounds) + max(bounds)) / 2
         number = rng.choice([*bounds, middle]) + rng.choice((0, 0, 1, -1))
+        if places is not None:
+            number = Decimal(f"{number:.{places}f}")
         return {"Decimal": number, "Float": float(number)}.get(declared.name, int(number))
     least = int(given.get("min_length", 0))
     word = "".join(rng.choices("abc", k=least + rng.randrange(3)))

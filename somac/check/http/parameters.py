@@ -13,6 +13,7 @@ from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.expansion.form_records import form_record, takes_form
+from ...frontend.expansion.wire_notes import transport_notes
 from ...frontend.program import Program, sections
 from ...frontend.syntax.printer import type_text
 from ...frontend.text_edits import Edit
@@ -60,7 +61,8 @@ def check_parameters(program: Program, handler: n.Handler) -> Iterator[Diagnosti
 def _path_problem(program: Program, kind: n.TypeRef) -> tuple[str, str] | None:
     if not is_scalar(program, kind):
         return "which does not fit in a path segment", "declare it as String, Int, Float or Bool"
-    return ("and is read from the path", f"remove `{kind.notes[0][0]}`") if kind.notes else None
+    notes = transport_notes(kind)
+    return ("and is read from the path", f"remove `{notes[0][0]}`") if notes else None
 
 
 def _form_problem(param: n.Param, source: str, wire: str) -> tuple[str, str] | None:

@@ -32,6 +32,7 @@ _NUMBERS = tuple(name for name, scalar in SPELLINGS.items() if scalar.is_number)
 _CONSTRAINTS: dict[str, tuple[tuple[str, ...], tuple[type[n.Node], ...]]] = {
     **dict.fromkeys(("min_length", "max_length"), (_SIZED, (n.Int,))),
     **dict.fromkeys(("ge", "gt", "le", "lt"), (_NUMBERS, (n.Int, n.Float, n.Duration))),
+    "places": (("Decimal",), (n.Int,)),
     "pattern": (("String",), (n.Str,)),
     "max_size": ((FILE,), (n.Str,)),
     "email": (("String",), ()),
@@ -124,8 +125,6 @@ def _problem(program: Program, constraint: n.Property, ref: n.TypeRef) -> tuple[
         fix = f"write `{near}`" if near else f"use one of {', '.join(_CONSTRAINTS)}"
         if meanings_of(name):
             fix = annotation_fix(name, Target.VALUE)
-        elif ref.name == "Decimal" and not near:
-            fix += "; to limit the decimal places, `require amount == decimal(amount, 2)`"
         return f"unknown constraint '{name}'", fix
     types, kinds = _CONSTRAINTS[name]
     if name == "max_size":
@@ -133,10 +132,10 @@ def _problem(program: Program, constraint: n.Property, ref: n.TypeRef) -> tuple[
     if ref.name not in types:
         return f"`{name}` does not apply to {ref.name}", f"use it on {', '.join(types)}"
     value = constraint.args[0] if constraint.args else None
-    is_negative_length = types is _SIZED and isinstance(value, n.Int) and value.value < 0
+    is_negative_count = kinds == (n.Int,) and isinstance(value, n.Int) and value.value < 0
     is_unknown_constant = isinstance(value, n.Str) and value.value and not value.parts
     fits = isinstance(value, kinds) if kinds else value is None
-    if not fits or is_negative_length or is_unknown_constant:
+    if not fits or is_negative_count or is_unknown_constant:
         example = annotations_of(Target.VALUE)[name].example
         return f"invalid argument of `{name}`", f"write it like `{example}`"
     if isinstance(value, n.Str):

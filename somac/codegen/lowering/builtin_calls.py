@@ -86,6 +86,10 @@ def builtin_call(
         form = string(lowering.types.of(args[0]).present.name)
         listed = argument_list(lowering.operands(args))
         return PyExpr(f"{lowering.use('std')}.typed_bind_form({form}, {listed})", k.MAP)
+    if name == "display":
+        declared_as = string(_displayed_type(lowering, args[0]))
+        listed = argument_list(lowering.operands(args))
+        return PyExpr(f"{lowering.use('std')}.typed_display({declared_as}, {listed})")
     if name == "decimal" and isinstance(args[0], n.Float) and args[0].digits:
         lowering.substitutes[id(args[0])] = PyExpr(string(args[0].digits), k.STRING, pure=True)
     values = lowering.operands(args)
@@ -98,6 +102,16 @@ def builtin_call(
     callee = lowering.std_function(std_name(target.builtin), args)
     callee = with_own_values(lowering.routines.program, lowering.routine.source, callee, name, args)
     return lowering.awaited(f"{callee}({listed})", target.builtin.convention == "async", kind)
+
+
+def _displayed_type(lowering: Lowering, node: n.Expr) -> str:
+    """Return the type of a value or of its items if `display` cannot tell it at run time."""
+    kind = lowering.types.of(node).present
+    while kind.kind == "List":
+        kind = kind.element.present
+    if kind.kind == "Decimal" and kind.ref and kind.ref.constraints:
+        return runtime_type(kind.ref)
+    return kind.name if kind.format == "DateTime" or kind.kind == "Record" else ""
 
 
 def _list(lowering: Lowering, args: tuple[n.Expr, ...]) -> PyExpr:

@@ -387,6 +387,10 @@ error_code(field: Map) -> String?
     -     --C-- --- late
 with_error(form: Map, message: String, field: as Map?) -> Map
     -     --C-- --- late
+hidden_fields(form: Map?) -> Any
+    -     ----- --- late escapes
+display(value: Any, zone: PlainString? = "UTC", words: Map?) -> Any
+    -     ----- --- late passes-files
 
 [templates]
 render(template: maybe String, key: as Text…, value: as Data…) -> String

@@ -17,6 +17,7 @@ from ..source import Span
 from .form_records import (
     BUILT_IN_FORM,
     FORM,
+    FORM_CHOICE,
     FORM_FIELD,
     FORM_ROUTE,
     NEW_FORM,
@@ -28,7 +29,7 @@ from .variant_names import with_omitted_fields
 from .wire_notes import PATCHED, is_file_type, with_file_type, with_notes, with_options
 
 PATCH = "Patch"
-_NAMES_FORM = re.compile(rf"\b(?:{FORM}|{FORM_FIELD}|{NEW_FORM})\b")
+_NAMES_FORM = re.compile(rf"\b(?:{FORM}|{FORM_FIELD}|{FORM_CHOICE}|{NEW_FORM})\b")
 
 
 class _InvalidRecord(Exception):
@@ -57,9 +58,9 @@ class _Expander:
         self._uses: dict[str, n.TypeRef] = {}
         self._derived: list[n.Cell] = []
         self._depth = self._expansions = 0
-        self._forms = FormRecords(program, self._form_fields, self._declare)
+        self._forms = FormRecords(self._form_fields, self._declare)
         own = program.type_names | self._records.keys()
-        self._form_names = {BUILT_IN_FORM, FORM, FORM_FIELD} - own
+        self._form_names = {BUILT_IN_FORM, FORM, FORM_FIELD, FORM_CHOICE} - own
 
     @property
     def is_needed(self) -> bool:
@@ -123,7 +124,9 @@ class _Expander:
         return replace(ref, name=self._names[use], args=())
 
     def _form(self, ref: n.TypeRef) -> str:
-        """Return the name of the record for `Form<T>` or `FormField`."""
+        """Return the name of the record for `Form<T>`, `FormField` or `FormChoice`."""
+        if ref.name == FORM_CHOICE:
+            return self._forms.choice(ref.span)
         if ref.name == FORM_FIELD:
             return self._forms.field(ref.span)
         try:

@@ -8,18 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from functools import cached_property
 
-from somart.core.model.stored_types import SUBMISSION
+from somart.core.model.stored_types import HIDDEN, SUBMISSION
 
 from .. import nodes as n
-from ..ast_walk import walk
 from ..program import Program
 from ..source import Span
 from .wire_notes import OMIT_NULL, note_of
 
-FORM, FORM_FIELD, NEW_FORM = "Form", "FormField", "new_form"
-BIND_FORM, ERROR_CODE = "bind_form", "error_code"
+FORM, FORM_FIELD, FORM_CHOICE = "Form", "FormField", "FormChoice"
+NEW_FORM, BIND_FORM = "new_form", "bind_form"
 FORM_ROUTE = "form"
 """The annotation of a route whose body OpenAPI describes as a form. A `Form<T>` implies it."""
 BUILT_IN_FORM = "the Form"
@@ -46,20 +44,6 @@ def takes_form(program: Program, handler: n.Handler) -> bool:
     return any(form_record(program, param.type) for param in handler.params)
 
 
-def _has_extended_forms(program: Program) -> bool:
-    """Return whether a program calls a builtin that needs more members than Soma 0.5 declared.
-
-    Any other program keeps its records, and with them its JSON and the digest of its schema.
-    """
-    nodes = [node for cell in program.cells for node in walk(cell)]
-    called = {node.name for node in nodes if isinstance(node, n.Call)}
-    for node in nodes:
-        match node:
-            case n.Handler(name) | n.Let(name, n.Lambda()):
-                called.discard(name)
-    return not called.isdisjoint((BIND_FORM, ERROR_CODE))
-
-
 class FormRecords:
     """The form records of one program, each declared on its first use.
 
@@ -69,29 +53,25 @@ class FormRecords:
 
     def __init__(
         self,
-        program: Program,
         fields_of: Callable[[n.TypeRef], Members | None],
         declare: Callable[[str, Members, Span], str],
     ) -> None:
-        self._program = program
         self._fields_of, self._declare = fields_of, declare
         self._names: dict[str, str] = {}
         self._forms: set[str] = set()
         self._open: set[str] = set()
-
-    @cached_property
-    def _is_extended(self) -> bool:
-        return _has_extended_forms(self._program)
 
     def form(self, record: n.TypeRef, span: Span) -> str | None:
         """Return the name of a record's form, or None for another type. Raises RecursiveForm."""
         if (fields := self._controls(record, span)) is None:
             return None
         value = n.TypeRef(record.name, optional=True, notes=((_SUBMITTED, ""),), span=span)
-        members = _members(span, value=value, fields=_type(fields, span), errors=_strings(span))
-        if self._is_extended:
-            submission = n.TypeRef("Map", optional=True, notes=((OMIT_NULL, ""),), span=span)
-            members += _members(span, code=_optional_string(span), **{SUBMISSION: submission})
+        submission = n.TypeRef("Map", optional=True, notes=((OMIT_NULL, ""),), span=span)
+        members = (
+            *_members(span, value=value, fields=_type(fields, span), errors=_strings(span)),
+            *_members(span, code=_optional("String", span), **{SUBMISSION: submission}),
+            _defaulted(HIDDEN, _list("Any", span), n.ListLit((), span=span)),
+        )
         self._forms.add(name := self._declared(f"{FORM}Of{record.name}", members, span))
         return name
 
@@ -100,19 +80,37 @@ class FormRecords:
         return any(param.type.name in self._forms for param in handler.params)
 
     def field(self, span: Span) -> str:
-        """Return the name of the record `FormField`."""
+        """Return the name of the record `FormField`.
+
+        The members after `error` may be omitted, since a stored form may predate them.
+        """
         members = _members(
             span,
             name=_type("String", span),
             text=_type("String", span),
             texts=_strings(span),
             checked=_type("Bool", span),
-            error=_optional_string(span),
+            error=_optional("String", span),
+            code=_optional("String", span),
+            limit=_optional("Int", span),
+            minimum=_optional("String", span),
+            maximum=_optional("String", span),
+            step=_optional("String", span),
         )
-        if self._is_extended:
-            files = n.TypeRef("List", (_type(self._file(span), span),), span=span)
-            members += _members(span, code=_optional_string(span), files=files)
+        members += (
+            _defaulted("files", _list(self._file(span), span), n.ListLit((), span=span)),
+            _defaulted("label", _type("String", span), n.Str("", span=span)),
+            _defaulted("kind", _type("String", span), n.Str("text", ("text",), span=span)),
+            _defaulted("required", _type("Bool", span), n.Bool(False, span=span)),
+            _defaulted("multiple", _type("Bool", span), n.Bool(False, span=span)),
+            _defaulted("choices", _list(self.choice(span), span), n.ListLit((), span=span)),
+        )
         return self._declared(FORM_FIELD, members, span)
+
+    def choice(self, span: Span) -> str:
+        """Return the name of the record `FormChoice`."""
+        members = _members(span, value=_type("String", span), label=_type("String", span))
+        return self._declared(FORM_CHOICE, members, span)
 
     def _file(self, span: Span) -> str:
         """Return the name of the record that describes a stored file to a page."""
@@ -151,12 +149,20 @@ def _type(name: str, span: Span) -> n.TypeRef:
     return n.TypeRef(name, span=span)
 
 
-def _optional_string(span: Span) -> n.TypeRef:
-    return n.TypeRef("String", optional=True, span=span)
+def _optional(name: str, span: Span) -> n.TypeRef:
+    return n.TypeRef(name, optional=True, span=span)
+
+
+def _list(item: str, span: Span) -> n.TypeRef:
+    return n.TypeRef("List", (_type(item, span),), span=span)
 
 
 def _strings(span: Span) -> n.TypeRef:
-    return n.TypeRef("List", (_type("String", span),), span=span)
+    return _list("String", span)
+
+
+def _defaulted(name: str, declared: n.TypeRef, default: n.Expr) -> n.Param:
+    return n.Param(name, declared, default, span=declared.span)
 
 
 def _members(span: Span, **types: n.TypeRef) -> Members:

@@ -9,6 +9,7 @@ import re
 from dataclasses import replace
 
 from somart.core.model.parameter_sources import BODY, COOKIE, HEADER, QUERY
+from somart.core.model.stored_types import in_words
 
 from .. import nodes as n
 from ..ast_walk import walk
@@ -18,7 +19,7 @@ from ..program import Program
 
 WIRE, OMIT_NULL, CAMEL_CASE, IGNORE_UNKNOWN = "wire", "omit_null", "camel_case", "ignore_unknown"
 TAG, OTHER = "tag", "other"
-NOT_SECRET = "not_secret"
+NOT_SECRET, LABEL, MULTILINE = "not_secret", "label", "multiline"
 SOURCES = (QUERY, HEADER, COOKIE, BODY)
 OF_FIELDS = tuple(annotations_of(Target.FIELD))
 OF_PARAMETERS = tuple(annotations_of(Target.PARAMETER))
@@ -33,6 +34,17 @@ _INNER_UNDERSCORE = re.compile(r"(?<=[^_])_+([^_])")
 def note_of(declared: n.TypeRef, word: str) -> str | None:
     """Return the argument of a note, "" if it has none, or None if the note is absent."""
     return dict(declared.notes).get(word)
+
+
+def label_of(param: n.Param) -> str:
+    """Return the name of a field or a parameter on a page, before or after `with_notes`."""
+    written = (_argument(note) for note in param.type.constraints if note.name == LABEL)
+    return note_of(param.type, LABEL) or next(written, "") or in_words(param.name)
+
+
+def transport_notes(declared: n.TypeRef) -> list[tuple[str, str]]:
+    """Return the notes that say where a parameter is sent, and under which name."""
+    return [note for note in declared.notes if note[0] not in (LABEL, MULTILINE)]
 
 
 def option_of(cell: n.Cell, word: str) -> str | None:
@@ -61,7 +73,7 @@ def with_notes(program: Program) -> tuple[Program, list[Diagnostic]]:
         if not written:
             return declared
         for at, note in enumerate(written):
-            if problem := _problem(program, note, written[:at]):
+            if problem := _problem(declared, note, written[:at]):
                 message, fix = problem
                 errors.append(Diagnostic("E462", Severity.ERROR, message, note.span, fix=fix))
         return replace(
@@ -99,15 +111,18 @@ def _argument(note: n.Property) -> str:
 
 
 def _problem(
-    program: Program, note: n.Property, earlier: list[n.Property]
+    declared: n.TypeRef, note: n.Property, earlier: list[n.Property]
 ) -> tuple[str, str] | None:
     word = note.name
-    if word in (OMIT_NULL, NOT_SECRET, BODY) and note.args:
+    if word in (OMIT_NULL, NOT_SECRET, MULTILINE, BODY) and note.args:
         return f"`{word}` takes no argument", f"write `{word}`"
-    if (note.args or word == WIRE) and not _argument(note):
+    if (note.args or word in (WIRE, LABEL)) and not _argument(note):
         return f"`{word}` takes a name as a string", f'write `{word}("name")`'
+    if word == MULTILINE and declared.name != "String":
+        return f"`{word}` does not apply to {declared.name}", "use it on a String"
     for other in earlier:
-        if other.name == word or {other.name, word} <= set(SOURCES) or (other.args and note.args):
+        are_wire_names = other.args and note.args and LABEL not in (other.name, word)
+        if other.name == word or {other.name, word} <= set(SOURCES) or are_wire_names:
             return f"`{word}` contradicts the `{other.name}` before it", "remove one of the two"
     return None
 

@@ -16,6 +16,8 @@ from ..syntax.printer import is_name, quoted
 
 MIGRATIONS = "migrations"
 """Where `soma migrate --write` puts its files, beside the main one."""
+UI_LIBRARY = Path(__file__).parents[2] / "libraries" / "ui.cell"
+"""What `use ui` imports, unless the project has a file or a dependency of that name."""
 
 
 class Root(NamedTuple):
@@ -93,6 +95,8 @@ def _candidates(use: n.Use, folder: Path, root: Root) -> Iterator[tuple[Path, Ro
     name, *rest = written.removeprefix("pkg/").split("/")
     if use.parts and (library := _library(name, root)):
         yield _file_or_folder(library.joinpath(*rest)), Root(library, name)
+    if use.parts == (UI_LIBRARY.stem,):
+        yield UI_LIBRARY, Root(UI_LIBRARY.parent, name)
 
 
 def _vendored(parts: tuple[str, ...], folder: Path) -> list[Path]:

@@ -13,7 +13,7 @@ from dataclasses import replace
 from fractions import Fraction
 
 from somart.core.base.byte_sizes import bytes_of
-from somart.core.model.stored_types import SUBMISSION
+from somart.core.model.stored_types import HIDDEN, SUBMISSION
 from somart.core.validation.constraints import is_email
 from somart.core.values.dates import parse_uuid
 
@@ -70,7 +70,7 @@ def is_form_text(program: Program, arguments: Mapping[str, n.TypeRef], term: Ter
     declared = arguments.get(term.data.name) if t.has_role(term, "input") else None
     if declared is None or not form_record(program, declared):
         return False
-    if term.data.path[:1] in ((".code",), (f".{SUBMISSION}",)):
+    if term.data.path[:1] in ((".code",), (f".{HIDDEN}",), (f".{SUBMISSION}",)):
         return True
     return bool(term.data.path[:1] == (".fields",) and term.data.path[-1] != ".error")
 

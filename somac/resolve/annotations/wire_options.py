@@ -135,7 +135,8 @@ def parameter_sources(program: Program, handler: n.Handler) -> dict[str, tuple[s
     is_embedded = EMBED in handler.annotations or [*chosen.values()].count(sources.BODY) > 1
     resolved = {}
     for param in params:
-        source, wire = chosen[param.name], "".join(name for _, name in param.type.notes)
+        source = chosen[param.name]
+        wire = "".join(name for _, name in notes.transport_notes(param.type))
         if source == sources.BODY and (is_embedded or wire or is_file(program, param.type)):
             source = sources.FIELD
         if not (wire or (source in sources.OUTSIDE_BODY and param.type.name in program.records)):

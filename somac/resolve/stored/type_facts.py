@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -11,6 +11,7 @@ from somart.core.model.stored_types import Encoded, StoredRecord, StoredTypes, p
 from ...frontend import nodes as n
 from ...frontend.expansion.builtin_types import formatted_types
 from ...frontend.expansion.decimals import has_decimals
+from ...frontend.expansion.wire_notes import LABEL, MULTILINE, note_of
 from ...frontend.program import Program, per_program
 from ...frontend.syntax.printer import type_text
 from ..annotations.wire_options import wire_options
@@ -90,7 +91,25 @@ def type_facts(program: Program) -> dict[str, Any]:
             name: {option: value for option, value in vars(options).items() if value}
             for name, options in wire_options(program).items()
         },
+        "labels": dict(_labels(program)),
+        "multiline": [
+            f"{name}.{field.name}"
+            for name, record in program.records.items()
+            for field in record.fields
+            if note_of(field.type, MULTILINE) is not None
+        ],
     }
+
+
+def _labels(program: Program) -> Iterator[tuple[str, str]]:
+    for name, record in program.records.items():
+        for field in record.fields:
+            if label := note_of(field.type, LABEL):
+                yield f"{name}.{field.name}", label
+    for name, variants in program.sums.items():
+        for variant in variants.values():
+            if variant.label:
+                yield f"{name}.{variant.name}", variant.label
 
 
 def _payload(variant: n.VariantDecl) -> list[tuple[str, str]]:

@@ -84,3 +84,14 @@ def with_error(context: BodyContext, args: Sequence[n.Expr]) -> Type:
         message = f"argument 1 of `with_error`: expected a Form, got {form}"
         context.reject(args[0], message, "pass a `Form<T>` parameter, or the result of `new_form`")
     return t.ANY
+
+
+def hidden_fields(context: BodyContext, args: Sequence[n.Expr]) -> Type:
+    """Type `hidden_fields`, whose result is markup."""
+    for node in args[:1]:
+        form = context.type(node).present
+        is_form = form_record(context.declarations.program, n.TypeRef(form.name))
+        if not (is_form or form.dynamic or form.kind == "Unit"):
+            message = f"argument 1 of `hidden_fields`: expected a Form, got {form}"
+            context.reject(node, message, "pass a `Form<T>` parameter, or the result of `new_form`")
+    return t.ANY

@@ -14,6 +14,7 @@ from ..values.scalars import JSON_NATIVE, SPELLINGS, Scalar
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _WORD = re.compile(rf'[A-Za-z_][\w.]*|[<>(),?]|\[(?:{_STRING}|[^\]"])*\]')
 _CONSTRAINT = re.compile(rf"(\w+)(?:\(({_STRING}|[^)]*)\))?")
+_NAME_PART = re.compile(r"[A-Z]{2,}(?![a-z])|[A-Z]?[^A-Z_]+|[A-Z]")
 _CLOSERS = {"<": ">", "(": ")"}
 
 EDITION = "2028"
@@ -28,6 +29,8 @@ IN_VALUES = "#values"
 """Follows a table's name in `StorageFacts.id_sources` if its values have the ids."""
 SUBMISSION = "raw_submission"
 """The member of a form that `bind_form` reads. It may have secrets, so it is never sent."""
+HIDDEN = "hidden"
+"""The member of a form that has the name and the value of each of its hidden inputs."""
 
 Constraint = tuple[str, str]
 """A name such as `max_length`, and its argument as JSON, if it has one."""
@@ -90,6 +93,14 @@ def parse_type(text: str) -> TypeName:
 def without_constraints(text: str) -> str:
     """Return a type as versions without constraints read it."""
     return str(parse_type(text)) if "[" in text else text
+
+
+@cache
+def in_words(name: str) -> str:
+    """Return the default label of a field or a variant: `list_cost` gives "List cost"."""
+    parts = _NAME_PART.findall(name)
+    words = " ".join(part if part[1:].isupper() else part.lower() for part in parts)
+    return words[:1].upper() + words[1:]
 
 
 def _parse(words: list[str]) -> TypeName:
@@ -194,6 +205,8 @@ class StoredTypes(Frozen):
     A running program's are `strict`. Those of a stored schema are not if its program had an older
     edition: keys and values were stored unconverted, and an untyped slot parsed Strings of JSON.
     The `unchecked_sums` of such a schema were only documentation.
+
+    `labels` and `multiline` describe members on a page, by `Type.member`. No schema stores them.
     """
 
     records: Mapping[str, StoredRecord] = field(default_factory=dict)
@@ -203,16 +216,16 @@ class StoredTypes(Frozen):
     strict: bool = False
     unchecked_sums: tuple[str, ...] = ()
     wire: Mapping[str, WireOptions] | None = None
+    labels: Mapping[str, str] = field(default_factory=dict, compare=False)
+    multiline: tuple[str, ...] = field(default=(), compare=False)
 
     @property
     def streams_files(self) -> bool:
         return any(options.is_streamed for options in (self.wire or {}).values())
 
-    @property
-    def has_extended_forms(self) -> bool:
-        """Whether the forms have the members for `bind_form` and `error_code`."""
-        forms = (options for options in (self.wire or {}).values() if options.is_form)
-        return any(SUBMISSION in options.omitted for options in forms)
+    def label(self, owner: str, member: str) -> str:
+        """Return the name of a field or a variant on a page."""
+        return self.labels.get(f"{owner}.{member}") or in_words(member)
 
     def has_file(self, declared: TypeName) -> bool:
         """Return whether a value of a type may contain a `File`."""

@@ -251,7 +251,17 @@ from .times.time_format import format_time, parse_time
 from .typed_json import typed_from_json
 from .web.authentication import check_password, hash_password, sign_in, sign_out
 from .web.connections import link, subscribe, ws_connect, ws_send
-from .web.forms import bind_form, error_code, new_form, typed_bind_form, typed_new_form, with_error
+from .web.forms import (
+    bind_form,
+    display,
+    error_code,
+    hidden_fields,
+    new_form,
+    typed_bind_form,
+    typed_display,
+    typed_new_form,
+    with_error,
+)
 from .web.rate_limits import reset_rate_limit
 from .web.responses import html, redirect, response, sse
 from .web.tokens import issue_token

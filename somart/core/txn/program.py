@@ -117,7 +117,14 @@ class ProgramSpec:
         }
         sums = {name: StoredSum(former.get(name, name), (*own,)) for name, own in variants.items()}
         return StoredTypes(
-            records, sums, self.decimals, facts.formats, strict=True, wire=facts.wire_options
+            records,
+            sums,
+            self.decimals,
+            facts.formats,
+            strict=True,
+            wire=facts.wire_options,
+            labels=facts.labels,
+            multiline=facts.multiline,
         )
 
     def _fields(self, record: str, fields: tuple[tuple[str, str], ...]) -> tuple[StoredField, ...]:

@@ -31,7 +31,9 @@ from .tagged_unions import TaggedUnion
 
 ZONE_FIELD = "_timezone"
 """Names the zone of a form's `datetime-local` controls, which send no offset."""
-_OWN_FIELDS = (ZONE_FIELD, "_charset_")
+SEEN_FIELD = "_seen"
+"""Has a digest of each field as an edit page has shown it (see `form_merge.py`)."""
+_OWN_FIELDS = (ZONE_FIELD, SEEN_FIELD, "_key", "_charset_")
 _LOCAL_TIME = lazy_pattern(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?", re.ASCII)
 _KEY = lazy_pattern(r"\[([^\[\]]*+)\]")
 _INT_DIGITS = 30

@@ -104,13 +104,12 @@ class Codecs:
 
     def _declare_records(self) -> list[tuple[RecordType, StoredRecord]]:
         found, types = [], self.types
-        has_extended_forms = types.has_extended_forms
         for name, stored in types.records.items():
             options = types.options(name)
             codec = t.FileType if options.is_file else RecordType
             record = codec(name, stored.partial, options)
             self.declared[name] = record
-            record.has_extended_form = has_extended_forms
+            record.types = types
             record.is_added = partial(self._is_added, stored.stored)
             found.append((record, stored))
         return found

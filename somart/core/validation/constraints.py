@@ -134,11 +134,21 @@ def _rule(type_name: str, name: str, argument: str) -> _Rule:
     if name == "max_size":
         most = size_limit(argument)
         return _Rule(lambda file: size_of(content_of(file)) <= most, f"File of at most {given}", {})
+    if name == "places":
+        wanted = f"Decimal with at most {given} decimal place{'' if given == 1 else 's'}"
+        return _Rule(partial(_has_places, given), wanted, {"multipleOf": float(f"1e-{given}")})
     if name in _BOUNDS:
         compare, sign, keyword = _BOUNDS[name]
         bound = Decimal(argument) if type_name == "Decimal" else given
         return _Rule(partial(compare, bound), f"{type_name} {sign} {argument}", {keyword: given})
     return _length_rule(type_name, name == "min_length", given)
+
+
+def _has_places(most: int, number: Decimal) -> bool:
+    """Return whether a number has only zeros after `most` decimal places."""
+    _, digits, exponent = number.as_tuple()
+    excess = -int(exponent) - most
+    return excess <= 0 or not any(digits[-excess:])
 
 
 def size_limit(argument: str) -> int:
@@ -173,6 +183,8 @@ def implies(given: Sequence[Constraint], wanted: Constraint) -> bool:
     name, argument = wanted
     if name == "max_size":
         return any(size_limit(arg) <= size_limit(argument) for own, arg in given if own == name)
+    if name == "places":
+        return any(int(arg) <= int(argument) for own, arg in given if own == name)
     for sign, names in ((1, ("min_length", "ge", "gt")), (-1, ("max_length", "le", "lt"))):
         if name in names:
             bounds = [(sign * Decimal(arg), names.index(one)) for one, arg in given if one in names]

@@ -14,7 +14,7 @@ from functools import cached_property, lru_cache
 from typing import Any, Literal
 
 from ..base.lazy_pattern import lazy_pattern
-from ..model.stored_types import NO_OPTIONS, RECORD_MARK, WireOptions
+from ..model.stored_types import NO_OPTIONS, RECORD_MARK, StoredTypes, WireOptions
 from ..txn.slots.file_store import loaded
 from ..values import Value, text
 from ..values.byte_strings import bytes_of
@@ -66,6 +66,7 @@ _EXACT = 2.0**53
 """Above this, several Ints round to the same Float, so the intended one is unknown."""
 _INT_KEY = lazy_pattern(r"0|-?[1-9][0-9]{0,3999}")
 _LONGEST_FORMATTED = 40
+_NO_TYPES = StoredTypes()
 
 
 class Type:
@@ -409,8 +410,10 @@ class RecordType(Type):
         self.fields: dict[str, Type] = {}
         self.defaults: dict[str, Value] = {}
         self.wire_defaults: dict[str, Value] = {}
-        self.has_extended_form = False
-        """Whether its `Form` has the members for `bind_form` and `error_code`."""
+        self.types = _NO_TYPES
+        """The types of its program, which have the labels of its fields."""
+        self.descriptions: dict[tuple[str, bool], dict[str, Value]] = {}
+        """The cache of `form_descriptions.py`."""
         self.is_added: Callable[[str], bool] = lambda _field: False
         self.has_form: Callable[[Value], bool] = lambda _value: False
         """Tests for a value that needs no conversion (`form_tests.py`)."""

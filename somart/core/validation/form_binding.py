@@ -33,12 +33,12 @@ class Binding:
         removed = [name for name in form.get(REMOVE_FIELD, ()) if type(name) is str]
         self.removed = set(map(unversioned, removed))
         self._versions = sent_versions([*form, *removed])
-        self._zone_name = zone_in(form)
+        self.zone_name = zone_in(form)
 
     @cached_property
     def zone(self) -> tzinfo:
         try:
-            return zone_of(self._zone_name)
+            return zone_of(self.zone_name)
         except UnknownZone:  # reading a changed time then fails at its field
             return UTC
 
@@ -51,6 +51,19 @@ class Binding:
         # A position alone does not identify the file to remove.
         positions = (control_name(control.name, at) for at in range(len(stored)))
         return is_file(control.kind) and not self.removed.isdisjoint(positions)
+
+    def sent_version(self, control: Control) -> str:
+        """Return the version with which the page has named the rows of a List, or ""."""
+        return min(self._versions.get(control.name, ()), default="")
+
+    def forget_versions(self, control: Control) -> None:
+        """Ignore the submitted versions of a List and of those inside it."""
+        sent = self._versions.items()
+        self._versions = {name: own for name, own in sent if not _is_within(name, control)}
+
+    def removes_from(self, control: Control) -> bool:
+        """Return whether the user has asked to remove any part of a field."""
+        return any(_is_within(name, control) for name in self.removed)
 
     def remaining(self, control: Control, stored: Value) -> Value:
         """Return a control's stored value without what the user has asked to remove."""
@@ -82,7 +95,7 @@ class Binding:
         return self._as_read(control, sent[-1]) in (word, word.removeprefix("\n"))
 
     def _as_read(self, control: Control, word: str) -> str:
-        return normalized(item_type(control.kind), word, self._zone_name).replace("\r", "\n")
+        return normalized(item_type(control.kind), word, self.zone_name).replace("\r", "\n")
 
     def is_record_untouched(self, parent: Control, form: Form, stored: Value) -> bool:
         """Return the same for a nested record. The page shows an absent one with its defaults."""
@@ -115,6 +128,10 @@ class Binding:
             return any(self.holds_unshown(control.row(at), row) for at, row in enumerate(stored))
         inner = controls_of(control.record, control)
         return any(self.holds_unshown(part, stored_field(stored, part.field)) for part in inner)
+
+
+def _is_within(name: str, control: Control) -> bool:
+    return name == control.name or name.startswith(f"{control.name}[")
 
 
 def nested_form(sent: list[Value]) -> Form:

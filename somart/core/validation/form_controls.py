@@ -20,6 +20,8 @@ class Control(NamedTuple):
     is_secret: bool
     page_name: str
     """The name with the versions of the Lists around it (see `list_versions.py`)."""
+    may_be_left_out: bool
+    """Whether it is in a row or an optional record, all of whose controls may stay empty."""
 
     @property
     def record(self) -> RecordType | None:
@@ -45,11 +47,13 @@ class Control(NamedTuple):
         """Return one item of a List."""
         name = control_name(self.name, number)
         page_name = control_name(self.page_name, f"{number}{version}")
-        return self._replace(name=name, page_name=page_name, kind=item_type(self.kind))
+        kind = item_type(self.kind)
+        return self._replace(name=name, page_name=page_name, kind=kind, may_be_left_out=True)
 
 
 def controls_of(record: RecordType, parent: Control | None = None) -> Iterator[Control]:
     """Yield the controls of the record of a form, or of the one that is nested as `parent`."""
+    may_be_left_out = parent is not None and (parent.may_be_left_out or parent.kind.optional)
     for wire, field in record.by_wire_name.items():
         kind = record.fields[field]
         names = wire if nested_record(kind) else f"{wire} {field}"
@@ -57,7 +61,7 @@ def controls_of(record: RecordType, parent: Control | None = None) -> Iterator[C
         name = control_name(parent.name if parent else "", wire)
         page_name = control_name(parent.page_name if parent else "", wire)
         is_secret = is_secret and field not in record.options.not_secret
-        yield Control(field, wire, name, kind, is_secret, page_name)
+        yield Control(field, wire, name, kind, is_secret, page_name, may_be_left_out)
 
 
 def nested_record(kind: Type) -> RecordType | None:

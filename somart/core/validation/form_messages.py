@@ -1,4 +1,7 @@
-"""The errors of a `Form<T>`, in words for the person who has filled it in. None quotes a value."""
+"""The errors of a `Form<T>`, in words for the person who has filled it in.
+
+None quotes what was entered. Each has at most one variable part, so that a page can translate it.
+"""
 
 from __future__ import annotations
 
@@ -41,6 +44,11 @@ _BY_CONSTRAINT = {
     "email": "Enter a valid e-mail address.",
     "pattern": "Use the required format.",
 }
+_PLACES = {
+    "0": _BY_TYPE["Int"],
+    "1": "Enter at most {} decimal place.",
+    "": "Enter at most {} decimal places.",
+}
 _LENGTHS = {"min_length": "at least", "max_length": "at most"}
 _UNITS = {"String": ("Enter", "character"), "Bytes": ("Choose a file of", "byte")}
 
@@ -75,12 +83,22 @@ def unmet_constraint(kind: Type, value: Value) -> FormError | None:
             continue
         if name == "max_size":
             return _size_error(argument)
+        if name == "places":
+            return FormError(name, _PLACES.get(argument, _PLACES[""]).format(argument))
         if name not in _LENGTHS:
             return FormError(name, _BY_CONSTRAINT[name].format(argument))
         verb, unit = _UNITS.get(kind.base.name, ("Choose", "item"))
         units = unit if argument == "1" else f"{unit}s"
         return FormError(name, f"{verb} {_LENGTHS[name]} {argument} {units}.")
     return None
+
+
+def conflict(theirs: str) -> FormError:
+    """Describe the value that somebody else has stored while the user was changing it too."""
+    if not theirs:
+        return FormError("conflict", "Somebody else has cleared this. Save again to keep yours.")
+    advice = "Somebody else has changed this. Save again to replace their version"
+    return FormError("conflict", f"{advice}: {theirs}")
 
 
 def _size_error(argument: str) -> FormError:

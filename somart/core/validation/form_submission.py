@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from itertools import count
 from typing import NamedTuple
 
 from ..model.stored_types import SUBMISSION
 from ..values import Value, text
-from .browser_controls import ZONE_FIELD, item_type, normalized, zone_in
+from .browser_controls import SEEN_FIELD, ZONE_FIELD, is_readable, item_type, normalized
 from .constraints import unconstrained
 from .declared_types import WITHIN, ListType, RecordType, Type, is_file, is_string
 from .form_binding import REMOVE_FIELD, UNBOUND, Binding, nested_form, stored_field, with_stored
 from .form_controls import Control, controls_of
+from .form_merge import Merge, seen_digests
 from .form_messages import INVALID, REQUIRED, STALE, FormError, error_for, unmet_constraint
 from .form_values import (
     Fields,
@@ -30,6 +32,7 @@ from .sum_types import SumType
 from .work_budget import spend
 
 _FIELD_WORK = 3
+_MOST_STORED_ROWS = 10**9
 _OMITTED = object()
 """Stands for a field that gets its default, or stays absent from a patch."""
 
@@ -46,7 +49,7 @@ class _Outcome(NamedTuple):
 
 def submitted_form(record: RecordType, form: Form) -> Fields:
     """Return the `Form<T>` of a submission, whose undeclared fields are ignored."""
-    declared = {*record.by_wire_name, ZONE_FIELD, REMOVE_FIELD}
+    declared = {*record.by_wire_name, ZONE_FIELD, SEEN_FIELD, REMOVE_FIELD}
     sent = {name: form[name] for name in form if name in declared or outer_name(name) in declared}
     return _read_form(record, form, UNBOUND, {"sent": sent})
 
@@ -62,21 +65,42 @@ def bound_form(record: RecordType, form: Fields, stored: Fields) -> Fields:
 
 
 def _read_form(record: RecordType, form: Form, stored: Value, submission: Value) -> Fields:
-    reader = _SubmissionReader(form)
-    value, fields, is_valid = reader.record(record, unversioned_form(form), None, True, stored)
-    return form_value(record, value if is_valid else None, fields, reader.errors, submission)
+    binding, plain = Binding(form), unversioned_form(form)
+    seen = next(reversed(_sent_strings(form, SEEN_FIELD)), "")
+    merge = Merge(seen, binding)
+    if seen and stored is not UNBOUND:
+        plain = merge.form(record, plain, stored, None)
+        # The next page shows every change or its conflict, so the user has then seen the row.
+        seen = seen_digests(record, stored, binding.zone, binding.zone_name)
+    reader = _SubmissionReader(binding, merge.conflicts, is_edit=bool(seen))
+    value, fields, is_valid = reader.record(record, plain, None, True, stored)
+    removals = _sent_strings(form, REMOVE_FIELD) if stored is UNBOUND else reader.removed_rows
+    hidden = [
+        (SEEN_FIELD, seen),
+        *((ZONE_FIELD, zone) for zone in _sent_strings(form, ZONE_FIELD)[-1:]),
+        *((REMOVE_FIELD, name) for name in removals),
+    ]
+    return form_value(value if is_valid else None, fields, reader.errors, submission, hidden)
+
+
+def _sent_strings(form: Form, name: str) -> list[str]:
+    return [value for value in form.get(name, ()) if type(value) is str]
 
 
 class _SubmissionReader:
     """Reads one form. `errors` are those that belong to no control.
 
     Each `stored` is the part of the edited row that corresponds to what is read, or `UNBOUND`.
+    The next page has no controls for the `removed_rows`, and so must remove them again.
     """
 
-    def __init__(self, form: Form) -> None:
-        self._zone = zone_in(form)
-        self._binding = Binding(form)
+    def __init__(self, binding: Binding, conflicts: Mapping[str, FormError], is_edit: bool) -> None:
+        self._zone = binding.zone_name
+        self._binding = binding
+        self._conflicts = conflicts
+        self._is_edit = is_edit
         self.errors: list[FormError] = []
+        self.removed_rows: list[str] = []
 
     def record(
         self, record: RecordType, form: Form, parent: Control | None, is_used: bool, stored: Value
@@ -103,7 +127,11 @@ class _SubmissionReader:
         kind, is_bound = control.kind, stored is not UNBOUND
         is_cleared = not record.partial and _may_send_nothing(kind)
         is_read = is_used and bool(sent or is_bound or record.needs(control.field) or is_cleared)
+        conflict = self._conflicts.get(control.name)
         if (inner := control.record) is None:
+            if conflict:
+                shows = field_value(record, control, _texts(kind, sent), stored, conflict)
+                return _Outcome(None, shows, False)
             if is_read and is_bound:
                 return self._edited(record, control, sent, stored)
             value, error = (
@@ -112,7 +140,10 @@ class _SubmissionReader:
             shows = field_value(record, control, _texts(kind, sent), stored, error)
             return _Outcome(value, shows, error is None)
         if control.is_list:
-            outcome = self._rows(control, inner, nested_form(sent), is_read, stored)
+            label = record.types.label(record.name, control.field)
+            outcome = self._rows(control, label, nested_form(sent), is_read, stored)
+            if conflict:
+                return self._rejected(label, conflict, outcome.shows)
         else:
             is_left_out = kind.optional and self._is_left_out(control, sent, stored)
             is_used = is_read and not is_left_out
@@ -130,21 +161,26 @@ class _SubmissionReader:
         return _is_blank(sent) and not self._binding.holds_unshown(control, stored)
 
     def _rows(
-        self, control: Control, row: RecordType, form: Form, is_used: bool, stored: Value
+        self, control: Control, label: str, form: Form, is_used: bool, stored: Value
     ) -> _Outcome:
         """Read a List of records. Blank rows are shown again, but are not part of the value."""
+        row = control.record
+        assert row is not None
         if self._binding.is_stale(control, stored):
             current = filled_rows(control, row, stored, self._binding.zone)
-            return self._rejected(control, STALE, current)
+            return self._rejected(label, STALE, current)
         version = list_version(control, stored)
         old_rows = dict(enumerate(stored)) if type(stored) is list else {}
-        if (sent := _numbered_rows(form, len(old_rows))) is None:
-            return self._rejected(
-                control, INVALID._replace(message="These rows cannot be read."), []
-            )
+        stored_count = len(old_rows)
+        if stored is UNBOUND and self._is_edit:  # `bind_form` will find the rows by their names
+            version, stored_count = self._binding.sent_version(control), _MOST_STORED_ROWS
+        if (sent := _numbered_rows(form, stored_count)) is None:
+            return self._rejected(label, INVALID._replace(message="These rows cannot be read."), [])
         for at, old in old_rows.items():
             if self._binding.holds_unshown(control.row(at), old):  # its controls may send nothing
                 sent.setdefault(at, Form())
+            elif at not in sent and control.row(at).name in self._binding.removed:
+                self.removed_rows.append(control.row(at, version).page_name)
         rows = []
         for at, part in sorted(sent.items()):
             own, old = control.row(at, version), old_rows.get(at, UNBOUND)
@@ -157,10 +193,9 @@ class _SubmissionReader:
         if control.kind.optional and not values and stored != []:
             return _Outcome(None, shows, True)
         error = unmet_constraint(control.kind, values)
-        return self._rejected(control, error, shows) if error else _Outcome(values, shows, True)
+        return self._rejected(label, error, shows) if error else _Outcome(values, shows, True)
 
-    def _rejected(self, control: Control, error: FormError, shows: Value) -> _Outcome:
-        label = control.name.removesuffix("]").rpartition("[")[2].replace("_", " ").capitalize()
+    def _rejected(self, label: str, error: FormError, shows: Value) -> _Outcome:
         self.errors.append(error._replace(message=f"{label}: {error.message}"))
         return _Outcome(None, shows, False)
 
@@ -196,6 +231,8 @@ class _SubmissionReader:
             for value in _values(kind, sent)
         ]
         entered = [value for value in entered if value != ""] if is_list else entered
+        if is_string(kind) and entered and _is_blank(entered[-1]) and not is_readable(kind, ""):
+            entered = [""]  # spaces do not fill in a required text
         if entered[-1:] in ([], [""]):
             if kind.optional:
                 return None, None

@@ -9,12 +9,13 @@ from collections.abc import Container, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, tzinfo
 
-from ..model.stored_types import SUBMISSION
+from ..model.stored_types import HIDDEN, SUBMISSION
 from ..values import Value, text
 from ..values.dates import parse_datetime
 from .browser_controls import item_type
 from .declared_types import RESULT, WITHIN, BoolType, RecordType, Type, is_file
 from .form_controls import Control, controls_of, nested_record
+from .form_descriptions import description
 from .form_messages import FormError
 from .list_versions import list_version
 from .mismatch import TypeMismatch
@@ -31,13 +32,25 @@ def form_record(kind: Type) -> RecordType | None:
 
 
 def form_value(
-    record: RecordType, value: Value, fields: Fields, errors: Sequence[FormError], submission: Value
+    value: Value,
+    fields: Fields,
+    errors: Sequence[FormError],
+    submission: Value,
+    hidden: Sequence[tuple[str, str]] = (),
 ) -> Fields:
     """Return the form of a record. `submission` is what `bind_form` needs to read it again."""
-    form: Fields = {"value": value, "fields": fields, "errors": [error.message for error in errors]}
-    if record.has_extended_form:
-        form |= {"code": errors[0].code if errors else None, SUBMISSION: submission}
-    return form
+    return {
+        "value": value,
+        "fields": fields,
+        "errors": [error.message for error in errors],
+        "code": errors[0].code if errors else None,
+        SUBMISSION: submission,
+        HIDDEN: hidden_inputs(hidden),
+    }
+
+
+def hidden_inputs(pairs: Sequence[tuple[str, str]]) -> list[Fields]:
+    return [{"name": name, "value": value} for name, value in pairs if value]
 
 
 def field_value(
@@ -58,9 +71,14 @@ def field_value(
             is_checked = control.kind.base.read(last.strip())
     field: Fields = {"name": control.page_name, "text": last, "texts": texts, "checked": is_checked}
     field["error"] = error.message if error else None
-    if record.has_extended_form:
-        field["code"] = error.code if error else None
-        field["files"] = list(_stored_files(control, stored, removed))
+    field["code"] = error.code if error else None
+    field["files"] = list(_stored_files(control, stored, removed))
+    field |= description(record, control)
+    is_kept_unshown = control.hides_input and type(stored) in (str, bytes, dict, list) and stored
+    if control.may_be_left_out or is_kept_unshown:
+        field["required"] = False
+    if field["kind"] == "text" and any("\n" in word for word in texts):
+        field["kind"] = "textarea"  # an input would drop the line breaks
     return field
 
 
@@ -90,7 +108,7 @@ def filled_form(
     except TypeMismatch:
         value = None
     submission = {"omitted": list(_omitted(record, values if sent is None else sent, None))}
-    return form_value(record, value, _filled_fields(record, values, None, zone), [], submission)
+    return form_value(value, _filled_fields(record, values, None, zone), [], submission)
 
 
 def _omitted(record: RecordType, given: Fields, parent: Control | None) -> Iterator[str]:
@@ -120,7 +138,7 @@ def _filled_fields(
 
 def filled_rows(control: Control, record: RecordType, stored: Value, zone: tzinfo) -> list[Fields]:
     """Return the fields that show a List of records."""
-    version = list_version(control, stored) if record.has_extended_form else ""
+    version = list_version(control, stored)
     rows = enumerate(_items(control, stored))
     return [_filled_fields(record, row, control.row(at, version), zone) for at, row in rows]
 

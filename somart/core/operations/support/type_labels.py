@@ -25,6 +25,7 @@ _CONSTRAINTS = {
     "lt": "less than {argument}",
     "min_length": "at least {argument} {unit}",
     "max_length": "at most {argument} {unit}",
+    "places": "at most {argument} decimal places",
     "email": "an e-mail address",
     "url": "a URL",
     "pattern": "matching {argument}",

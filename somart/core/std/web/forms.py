@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
-from datetime import UTC
+from datetime import tzinfo
+from decimal import Decimal
 
 from ...errors import invalid_value, type_error
-from ...model.stored_types import SUBMISSION
+from ...model.stored_types import HIDDEN, SUBMISSION, parse_type
 from ...model.time_zones import UnknownZone, zone_of
+from ...validation.browser_controls import SEEN_FIELD, ZONE_FIELD
 from ...validation.codecs import current_codecs
+from ...validation.form_merge import seen_digests
 from ...validation.form_submission import bound_form
-from ...validation.form_values import filled_form, form_record
-from ...values import Value, text
+from ...validation.form_values import filled_form, form_record, hidden_inputs
+from ...values import Value, Variant, text
+from ...values.markup import escaped, is_markup, markup_of
+from ..containers.row_queries import join
+from ..times.time_format import format_time
 
 _USAGE = "new_form(T, values, zone) takes a record type and a record"
 _BIND_USAGE = "bind_form(form, row) takes a Form and a record"
+_SHOWN_AS_IS = frozenset({str, int, float, Decimal})
 
 
 def new_form(*_: Value) -> Value:
@@ -26,10 +33,61 @@ def typed_new_form(values: Value, declared: str, zone: Value = None, *_: Value) 
     record = form_record(current_codecs().of(declared))
     if record is None or not (values is None or type(values) is dict):
         raise type_error(_USAGE)
+    name = "UTC" if zone is None else text(zone)
+    shown_in = _zone(name)
+    seen = seen_digests(record, values or {}, shown_in, name)
+    hidden = hidden_inputs([(SEEN_FIELD, seen), (ZONE_FIELD, name)])
+    return filled_form(record, values or {}, shown_in) | {HIDDEN: hidden}
+
+
+def _zone(name: str) -> tzinfo:
     try:
-        return filled_form(record, values or {}, UTC if zone is None else zone_of(text(zone)))
+        return zone_of(name)
     except UnknownZone as unknown:
         raise invalid_value(str(unknown)) from None
+
+
+def hidden_fields(form: Value = None, *_: Value) -> Value:
+    """Return the markup of the hidden inputs of a form, or of a button if there is no form."""
+    if form is not None and (type(form) is not dict or HIDDEN not in form):
+        raise type_error("hidden_fields(form) takes a Form")
+    inputs = [(text(each["name"]), text(each["value"])) for each in form[HIDDEN]] if form else []
+    template = "<input type='hidden' name='{}' value='{}'>"
+    return markup_of("".join(template.format(*map(escaped, pair)) for pair in inputs))
+
+
+def display(value: Value, zone: Value = None, words: Value = None, *_: Value) -> Value:
+    """Return a value of an unknown type as a page shows it."""
+    return typed_display("", value, zone, words)
+
+
+def typed_display(
+    declared: str, value: Value, zone: Value = None, words: Value = None, *_: Value
+) -> Value:
+    """Evaluate `display`. `declared` is the type of the value or its items, if that matters."""
+    kind = type(value)
+    if value is None or (kind in _SHOWN_AS_IS and not declared):
+        return value
+    if kind is list:
+        shown = (typed_display(declared, item, zone, words) for item in value)
+        return join([item for item in shown if item is not None], ", ")
+    if kind is bool:
+        return _translated("Yes" if value else "No", words)
+    if kind is Variant and not is_markup(value):
+        return _translated(current_codecs().types.label(value.type_name, value.name), words)
+    if kind is dict and current_codecs().types.options(declared).is_file:
+        return value["name"]
+    if kind is str and declared == "DateTime":
+        return format_time(value, "UTC" if zone is None else zone, "%Y-%m-%d %H:%M")
+    places = dict(parse_type(declared).constraints).get("places")
+    if kind is Decimal and places is not None:
+        padded = Decimal(f"{value:.{places}f}")
+        return padded if padded == value else value  # a row may predate the constraint
+    return value
+
+
+def _translated(label: str, words: Value) -> Value:
+    return words.get(label, label) if type(words) is dict else label
 
 
 def bind_form(_form: Value, _row: Value, *_: Value) -> Value:
@@ -75,10 +133,9 @@ def with_error(form: Value, message: Value, field: Value = None, *_: Value) -> V
 
     fields = with_message(form["fields"]) if type(field) is dict else form["fields"]
     form = {**form, "value": None, "fields": fields}
-    if SUBMISSION in form:  # reading it again would drop this error
-        form[SUBMISSION] = None
+    form[SUBMISSION] = None  # reading it again would drop this error
     return form if marked else {**_with_code(form), "errors": [*form["errors"], text(message)]}
 
 
 def _with_code(part: dict[str, Value]) -> dict[str, Value]:
-    return {**part, "code": part["code"] or "custom"} if "code" in part else part
+    return {**part, "code": part.get("code") or "custom"}

@@ -1,0 +1,97 @@
+"""The members of a `FormField` that follow from its declaration, such as `label` and `kind`."""
+
+from __future__ import annotations
+
+from decimal import Decimal
+
+from ..values import Value
+from .browser_controls import constrained, item_type
+from .declared_types import BoolType, RecordType, Type, is_binary, is_string
+from .form_controls import Control
+from .forms import is_valid, unsent_control
+from .sum_types import SumType
+
+_LONG_TEXT = 500
+"""From this `max_length` on, a String is prose. Names, titles and addresses have lower limits."""
+_KINDS = {
+    **dict.fromkeys(("Int", "BigInt", "Float", "Decimal"), "number"),
+    "Date": "date",
+    "DateTime": "datetime-local",
+}
+
+
+def description(record: RecordType, control: Control) -> dict[str, Value]:
+    """Return the members that are the same on every page. The caller must not change them."""
+    key = control.field, control.is_secret
+    if key not in record.descriptions:
+        record.descriptions[key] = _described(record, control)
+    return record.descriptions[key]
+
+
+def _described(record: RecordType, control: Control) -> dict[str, Value]:
+    item = item_type(control.kind)
+    rules = _constraints(item)
+    return {
+        "limit": int(rules["max_length"]) if "max_length" in rules else None,
+        "minimum": rules.get("ge") or rules.get("gt") or rules.get("min_length"),
+        "maximum": rules.get("le") or rules.get("lt"),
+        "step": _step(item),
+        "label": record.types.label(record.name, control.field),
+        "kind": _kind(record, control),
+        "required": _is_required(record, control),
+        "multiple": control.is_list,
+        "choices": _choices(record, control),
+    }
+
+
+def _constraints(kind: Type) -> dict[str, str]:
+    return dict(rules.constraints) if (rules := constrained(kind)) else {}
+
+
+def _step(item: Type) -> str | None:
+    if item.base.name not in ("Float", "Decimal"):
+        return "1" if item.base.name in ("Int", "BigInt") else None
+    places = _constraints(item).get("places")
+    return "any" if places is None else f"{Decimal(1).scaleb(-int(places)):f}"
+
+
+def _kind(record: RecordType, control: Control) -> str:
+    """Return the `type` of an HTML input, "textarea", "select", or "none" if no control fits."""
+    item = item_type(control.kind)
+    rules = _constraints(item)
+    if is_binary(control.kind):
+        return "file"
+    if not control.kind.plain:
+        return "none"
+    if control.hides_input:
+        return "password"
+    if isinstance(item.base, SumType | BoolType):
+        return "checkbox" if unsent_control(control.kind) is False else "select"
+    if "email" in rules:
+        return "email"
+    is_long = int(rules.get("max_length", 0)) >= _LONG_TEXT and "pattern" not in rules
+    if is_long or f"{record.name}.{control.field}" in record.types.multiline:
+        return "textarea"
+    return _KINDS.get(item.base.name, "text")
+
+
+def _is_required(record: RecordType, control: Control) -> bool:
+    """Return whether an empty control is an error."""
+    kind = control.kind
+    if kind.optional:
+        return False
+    empty = "" if is_string(kind) else unsent_control(kind)
+    return record.needs(control.field) if empty is None else not is_valid(kind, empty)
+
+
+def _choices(record: RecordType, control: Control) -> list[dict[str, str]]:
+    if _kind(record, control) != "select":
+        return []
+    base = item_type(control.kind).base
+    if isinstance(base, SumType):
+        labels = {
+            one.name: record.types.label(base.name, one.name) for one in base.variants.values()
+        }
+    else:
+        labels = {"true": "Yes", "false": "No"}
+    return [{"value": value, "label": label} for value, label in labels.items()]

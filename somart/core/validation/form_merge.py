@@ -1,0 +1,156 @@
+"""Merges a submitted edit, field by field, with what others have stored since its page was made.
+
+The page has a digest of each field as it was shown. A List of records is one field.
+
+    the user     others       result
+    any          unchanged    the user's value
+    unchanged    changed      the stored value
+    changed      changed      a conflict, unless both values are equal
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import tzinfo
+from hashlib import sha256
+from urllib.parse import parse_qsl, urlencode
+
+from ..values import Value, text
+from .browser_controls import item_type, normalized
+from .declared_types import RecordType
+from .form_binding import UNBOUND, Binding, nested_form
+from .form_controls import Control, controls_of
+from .form_descriptions import description
+from .form_messages import FormError, conflict
+from .form_values import Fields, shown_texts
+from .forms import Form, grouped, listed_items, unsent_control
+from .mismatch import TypeMismatch
+from .sum_types import SumType
+
+_DIGEST_LENGTH = 12
+
+
+def seen_digests(record: RecordType, stored: Fields, zone: tzinfo, zone_name: str) -> str:
+    """Return the value of `_seen` for a page that shows a row."""
+    return urlencode(
+        [
+            (control.name, _digest(control, _as_sent(control, value, zone), zone_name))
+            for control, value in _merged_fields(record, stored, None)
+        ]
+    )
+
+
+def _merged_fields(
+    record: RecordType, stored: Value, parent: Control | None
+) -> Iterator[tuple[Control, Value]]:
+    """Yield the fields that have a digest. That of a secret would let a reader guess it."""
+    shown = record.defaults | (stored or {})
+    for control in controls_of(record, parent):
+        if control.record and not control.is_list:
+            yield from _merged_fields(control.record, shown.get(control.field), control)
+        elif control.record or control.has_text:
+            yield control, shown.get(control.field)
+
+
+class Merge:
+    """The merge of one submission. `conflicts` are the errors, by the names of their controls."""
+
+    def __init__(self, seen: str, binding: Binding) -> None:
+        self._seen = dict(parse_qsl(seen))
+        self._binding = binding
+        self.conflicts: dict[str, FormError] = {}
+
+    def form(self, record: RecordType, form: Form, stored: Value, parent: Control | None) -> Form:
+        """Return a submission as if its page had shown the others' changes."""
+        form = grouped(form, record.by_wire_name)
+        current = record.defaults if stored is None else stored
+        for control in controls_of(record, parent):
+            sent = form.get(control.wire, [])
+            value = current.get(control.field, None if stored is None else UNBOUND)
+            if value is UNBOUND:
+                continue
+            if control.record and not control.is_list:
+                if inner := self.form(control.record, nested_form(sent), value, control):
+                    form[control.wire] = [inner]
+            elif control.name in self._seen and (control.record or control.has_text):
+                if merged := self._field(record, control, sent, value):
+                    form[control.wire] = merged
+                else:
+                    form.pop(control.wire, None)
+        return form
+
+    def _field(
+        self, record: RecordType, control: Control, sent: list[Value], stored: Value
+    ) -> list[Value]:
+        binding, seen = self._binding, self._seen[control.name]
+        current = _as_sent(control, stored, binding.zone)
+        mine, theirs = (_digest(control, each, binding.zone_name) for each in (sent, current))
+        is_on_page = sent or control.is_list or unsent_control(control.kind) is not None
+        if theirs in (seen, mine) or not is_on_page:
+            return sent
+        if mine == seen and not binding.removes_from(control):
+            binding.forget_versions(control)
+            return current
+        self.conflicts[control.name] = conflict(_summary(record, control, stored, binding.zone))
+        return sent
+
+
+def _as_sent(control: Control, value: Value, zone: tzinfo) -> list[Value]:
+    """Return what a browser sends for the untouched controls of a value, as in a grouped form."""
+    if (record := control.record) is None:
+        return list(shown_texts(control, value, zone))
+    if control.is_list:
+        rows = enumerate(value or ())
+        parts = {str(at): _as_sent(control.row(at), row, zone) for at, row in rows}
+    else:
+        shown, inner = record.defaults | (value or {}), controls_of(record, control)
+        parts = {part.wire: _as_sent(part, shown.get(part.field), zone) for part in inner}
+    return [Form((name, sent) for name, sent in parts.items() if sent)]
+
+
+def _digest(control: Control, sent: list[Value], zone: str) -> str:
+    return sha256(ascii(_meaning(control, sent, zone)).encode()).hexdigest()[:_DIGEST_LENGTH]
+
+
+def _meaning(control: Control, sent: list[Value], zone: str) -> list[Value]:
+    """Return what was entered, apart from its spelling. Empty controls and rows give nothing."""
+    if (record := control.record) is None:
+        words = [word for value in sent if (word := _word(control, value, zone))]
+        # A selection is sent in the order of its options.
+        return sorted(words) if isinstance(item_type(control.kind).base, SumType) else words
+    if not control.is_list:
+        form, inner = grouped(nested_form(sent), record.by_wire_name), controls_of(record, control)
+        parts = [_meaning(part, form.get(part.wire, []), zone) for part in inner]
+        return parts if any(parts) else []
+    try:
+        rows = listed_items(grouped(nested_form(sent)))
+    except TypeMismatch:
+        return ["unreadable"]
+    return [row for at, values in rows if (row := _meaning(control.row(at), values, zone))]
+
+
+def _word(control: Control, value: Value, zone: str) -> str:
+    if type(value) is not str or not control.has_text:
+        return "entered" if value else ""
+    item = item_type(control.kind)
+    # HTML drops a line break that directly follows `<textarea>`.
+    word = normalized(item, value, zone).replace("\r", "\n").lstrip("\n")
+    with suppress(TypeMismatch):
+        word = text(item.base.read(word)) if word else ""
+    return "" if word == "false" and unsent_control(control.kind) is False else word
+
+
+def _summary(record: RecordType, control: Control, value: Value, zone: tzinfo) -> str:
+    """Return a stored value for the message of a conflict."""
+    if (inner := control.record) is None:
+        choices = description(record, control)["choices"]
+        labels = {choice["value"]: choice["label"] for choice in choices}
+        if type(value) is bool:
+            return "Yes" if value else "No"
+        return ", ".join(labels.get(word, word) for word in shown_texts(control, value, zone))
+    if control.is_list:
+        rows = enumerate(value or ())
+        return "; ".join(_summary(record, control.row(at), row, zone) for at, row in rows)
+    parts = controls_of(inner, control) if value else ()
+    return ", ".join(filter(None, (_summary(inner, x, value.get(x.field), zone) for x in parts)))
