@@ -375,7 +375,7 @@ def explain(
         str,
         typer.Argument(
             help="A diagnostic (E012), a name (split, require, File, rate_limit, serve.port),"
-            " a topic (pagination), or a line with a query (app.cell:41)."
+            " a topic (pagination), or a line with a query or a page (app.cell:41)."
             " The topic 'manual' lists the pages.",
             autocompletion=explain_topics,
         ),

@@ -185,13 +185,13 @@ class _ClientBuilder:
         return self._namer.fresh(f"{class_name((cell,))}Client")
 
     def _handlers(self, cell: n.Cell) -> Iterator[n.Handler]:
-        """Yield the handlers that a client can call, excluding streams and signed webhooks."""
+        """Yield the handlers that a client can call, excluding streams, pages and webhooks."""
         for name, handler in handlers_of(cell).items():
             is_callable = is_served(self._routines.program, handler) and name != CATCH_ALL
             if not is_callable or (name == SOCKET and not handler.routes):
                 continue
             streams = _STREAM in self._responses.of(self._routines.of(handler.body))
-            if not (streams or names_of(handler, SIGNED)):
+            if not (streams or handler.page_role or names_of(handler, SIGNED)):
                 yield handler
 
     def _method(self, handler: n.Handler, prefix: str, name: str) -> ClientMethod:

@@ -17,6 +17,7 @@ _SOFT_KEYWORDS = (
     *(*SECTION_WORDS, *CONTEXTUAL_KEYWORDS, "const", "each", "later", "cancel", "invariant"),
     *("rule", "policy", "migrate", "convert", "into", "drop", "forall", "ensures", "setting"),
     *("revert", "backfill", "workflow", "step", "until", "undo", "abort", "tenant"),
+    *("page", "lookup", "title", "heading", "show", "table", "button", "form"),
 )
 
 

@@ -15,6 +15,7 @@ _HEADS = (
     (r'\brule\s*""', (Target.RULE,)),
     (r'\bpolicy\s*""', (Target.POLICY,)),
     (r"\bon +[\w<>, ]+…(?:\s*->[^{\n]*)?", (*HANDLER_TARGETS, Target.PYTHON)),
+    (r"\bpage +\w+…", (Target.HANDLER, Target.ROUTE)),
     (r"\bworkflow +\w+…", (Target.WORKFLOW, Target.RENAMED)),
     (r"\bstate +\w+", (Target.MACHINE, Target.RENAMED)),
     (r"\bmigrate +\d+(?: +of +[\w.]+)?", (Target.MIGRATION,)),

@@ -35,6 +35,8 @@ SECTIONS = {
     "memory": "the cell's slots",
     "state": "a state machine",
     "workflow": "a long process, as a sequence of steps",
+    "page": "an HTML page with tables, forms and buttons",
+    "lookup": "the choices and labels of a field on this cell's pages",
     "face": "the cell's public interface",
     "scale": "replication and sharding settings",
     "every": "a periodic timer",
@@ -59,7 +61,10 @@ STATEMENTS = (
     "try",
     "fail",
 )
-_WORKFLOW_WORDS = ("step", "until", "undo", "abort", "end")
+_FURTHER_WORDS = {
+    "workflow": ("step", "until", "undo", "abort", "end"),
+    "page": ("title", "heading", "show", "table", "button", "form"),
+}
 _STEP = re.compile(r"\bstep\s+\w+\s*:\s*\w*$")
 _STATE = re.compile(
     r'transition\((?:[^()"]|"[^"]*"|\([^()]*\))*,\s*"(\w*)$|get_status\([^()]*\)\s*[=!]=\s*"(\w*)$'
@@ -70,7 +75,7 @@ _RULE_RANGES = re.compile(r'\brule\s*"[^"]*"[^"{]*?\bfor\b([^{]*?)(?:\bwhere\b|\
 _TYPE = re.compile(r"\w+\s*:\s*(?:\w+<(?:\w+,\s*)?)?(\w*)$")
 _WORD = re.compile(r"\w*$")
 _CELL = re.compile(r"^cell\s+(?:(\w+)\s+)?(\w+)", re.MULTILINE)
-_HANDLER = re.compile(r"^\s*(?:on|workflow)\s+\w+\s*\(([^()]*)\)", re.MULTILINE)
+_HANDLER = re.compile(r"^\s*(?:on|workflow|page)\s+\w+\s*\(([^()]*)\)", re.MULTILINE)
 _BOUND = re.compile(
     r"\b(?:let|for|each\s+\w+)\s+(\w+)|\b(\w+)\s*=>|^\s*(\w+)\s*=[^=>]", re.MULTILINE
 )
@@ -120,8 +125,8 @@ def _names(symbol_index: SymbolIndex, cell: str, piped: bool) -> list[Completion
     functions = [*_symbols(symbol_index, SymbolKind.HANDLER), *_builtins(piped)]
     if piped:
         return functions
-    in_workflow = re.findall(r"\b(on|workflow)\s+\w+\s*\(", cell)[-1:] == ["workflow"]
-    keywords = (*STATEMENTS, *_WORKFLOW_WORDS) if in_workflow else (*STATEMENTS,)
+    kind = ["on", *re.findall(r"\b(on|workflow|page)\s+\w+\s*\(", cell)][-1]
+    keywords = (*STATEMENTS, *_FURTHER_WORDS.get(kind, ()))
     words = [CompletionCandidate(word, "keyword") for word in keywords]
     variables = [CompletionCandidate(name, "variable") for name in _variables(cell)]
     return [

@@ -51,6 +51,7 @@ class _SymbolIndexer:
         self.cells: dict[str, Symbol] = {}
         self.states: dict[tuple[int, str], Symbol] = {}
         self.variables: dict[int, Symbol] = {}
+        self.page_variables: dict[tuple[Span, str], Symbol] = {}
         self.parameters: dict[tuple[Symbol, str], Symbol] = {}
         self.originals: dict[int, Var] = {}
         """Maps a lambda's copy of a variable that it assigns to the original; both are one symbol.
@@ -105,6 +106,8 @@ class _SymbolIndexer:
         for handler in handlers_of(cell).values():
             word = "workflow" if handler.name in self.program.workflows_of(cell) else "on"
             text = f"{word} {signature_text(handler)}"
+            if handler.page_role == n.PAGE:  # its parameters are no longer those of the source
+                text = " ".join(handler.span.text.partition("[GET")[0].split())
             self._add(
                 self.handlers, handler, Symbol(SymbolKind.HANDLER, handler.name, cell.name, text)
             )
@@ -324,6 +327,9 @@ class _SymbolIndexer:
         while id(var) in self.originals:
             var = self.originals[id(var)]
         symbol = self.variables.get(id(var))
+        if symbol is None and body.handler and body.handler.page_role:
+            # The handlers of a page have copies of its variables, which are one symbol.
+            symbol = self.page_variables.get((span, var.name))
         if symbol is None:
             symbol = Symbol(
                 SymbolKind.VARIABLE,
@@ -332,8 +338,9 @@ class _SymbolIndexer:
                 f"{var.origin} of {body.name}",
                 is_parameter=var.origin == "param",
             )
-            self.variables[id(var)] = symbol
+            self.page_variables[span, var.name] = symbol
             declares = True
+        self.variables[id(var)] = symbol
         self._record_word(symbol, span, var.name, declares)
 
     # --- Occurrences ------------------------------------------------------------------------------

@@ -83,7 +83,8 @@ def _child_entries(cell: n.Cell, program: Program) -> tuple[OutlineEntry, ...]:
 
 def _written_handlers(cell: n.Cell) -> list[n.Handler]:
     implied = implied_handlers(cell)
-    return [handler for name, handler in handlers_of(cell).items() if name not in implied]
+    own = (handler for name, handler in handlers_of(cell).items() if name not in implied)
+    return [handler for handler in own if handler.page_role in ("", n.PAGE)]
 
 
 def code_lenses(program: Program) -> list[tuple[Span, str]]:

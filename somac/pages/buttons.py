@@ -19,16 +19,14 @@ from typing import Any
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.expansion.form_records import BUILT_IN_FORM, NEW_FORM
-from ..frontend.syntax.shorthands import type_value
 from ..resolve.annotations.access_control import PUBLIC, ROLE, SIGNED, USER
 from ..resolve.annotations.rate_limits import LIMITS_OF, argument_keys, has_rate_limits
-from ..resolve.annotations.routes import COMMIT_ON_ERROR, EFFECTS, MAX_BODY
+from ..resolve.annotations.routes import COMMIT_ON_ERROR, EFFECTS, MAX_BODY, REJECTED_TO
 from ..workflows import syntax as s
 from .columns import Cells
 from .controls import Controls
 from .declared_types import whole
-from .page_scope import REJECTED_TO, PageScope, plain_param, queried
+from .page_scope import PageScope, plain_param, queried
 from .rows import RowSource
 from .syntax import (
     VIEW,
@@ -36,9 +34,11 @@ from .syntax import (
     annotated,
     annotations_of,
     choice,
+    form_of,
     is_any_of,
     items,
     keyword_span,
+    new_form,
     options_of,
     placed,
     texts,
@@ -71,9 +71,9 @@ class LoweredButton:
         self._keys = {f"row_{x}": kind for x, kind in (rows.key_types() if rows else {}).items()}
         self._validate()
         self._record = self._add_record()
-        is_deletion = self._target.handler.routes[0].method == "DELETE"
-        self._is_dangerous = is_deletion or "confirm" in self._options
-        self._has_page = bool(self._record or self._is_dangerous or button.is_form)
+        self._is_deletion = self._target.handler.routes[0].method == "DELETE"
+        is_confirmed = self._is_deletion or "confirm" in self._options
+        self._has_page = bool(self._record or is_confirmed or button.is_form)
         self._add_post(self._add_page() if self._has_page else scope.error_handler)
 
     def _validate(self) -> None:
@@ -153,20 +153,17 @@ class LoweredButton:
 
     # --- the form ---
 
-    def _form_type(self) -> n.TypeRef:
-        assert self._record is not None
-        return n.TypeRef(BUILT_IN_FORM, (self._record,))
-
     def _new_form(self) -> n.Call:
-        values = self._button.row or n.Unit()
-        return s.call(NEW_FORM, values, type_value(self._form_type()), s.field(VIEW, "zone"))
+        assert self._record is not None
+        return new_form(self._record, self._button.row or n.Unit())
 
     def _form(self, variable: str, is_in_place: bool) -> tuple[s.Lines, n.Expr]:
         """Return the code that prepares the form that is in `variable`, and its markup."""
         scope, draw = self._scope, self._pages.draw
-        key = {name: s.expr(name) for name in (*(x.name for x in scope.queried), *self._keys)}
-        action = draw("action", scope.address(self._suffix), s.map_of(key))
-        controls = Controls(scope, self.name, action)
+        key = {name: name for name in (*(x.name for x in scope.queried), *self._keys)}
+        address = scope.address(self._suffix)
+        action = self._pages.ui("address", address, s.map_of(key)) if key else address
+        controls = Controls(scope, self.name, address, key)
         drawn = controls.of(self._target.inputs, s.field(variable, "fields"))
         form = draw(
             "form",
@@ -176,10 +173,10 @@ class LoweredButton:
             self._button.text if is_in_place or not self._button.row else s.text("Save"),
             action,
             n.Unit() if is_in_place else draw("place", scope.address(), self._anchor()),
-            n.Bool(self._is_dangerous),
+            n.Bool(self._is_deletion),
             texts(name.value for name in self._options.get("fragment", ())),
         )
-        return [*([] if is_in_place else controls.searches()), *controls.choices()], form
+        return [*([] if is_in_place else controls.searches()), *controls.preparation()], form
 
     def _anchor(self) -> n.Expr:
         return self._rows.anchor(with_prefix=True) if self._rows else s.text("")
@@ -196,7 +193,7 @@ class LoweredButton:
         redraw = scope.error_handler
         if self._record:
             keys = (n.Param(name, kind) for name, kind in self._keys.items())
-            sent = n.Param(_FORM, s.optional(self._form_type()))
+            sent = n.Param(_FORM, s.optional(form_of(self._record)))
             params = (*map(plain_param, scope.params), *keys, sent)
             name = self._add(n.Handler(self._handler_name("form"), params, (), s.block(body)))
             body = [s.do(s.call(name, *(param.name for param in params[:-1]), n.Unit()))]
@@ -207,11 +204,12 @@ class LoweredButton:
     def _subject(self) -> list[n.Expr]:
         """Return what tells the user which row a form is about, unless its fields do."""
         question = [self._pages.draw("text", text) for text in self._options.get("confirm", ())]
-        if self._rows is None or (self._button.row and self._target.record):
+        if self._rows is None:
             return [*question]
         cells = Cells(self._scope, self._rows.row, self._rows.type)
-        columns = (x for x in walk(self._table().columns) if isinstance(x, n.Column))
-        return [*(cells.shown([column]) for column in [*columns][:1]), *question]
+        first = [x for x in walk(self._table().columns) if isinstance(x, n.Column)][:1]
+        named = [cells.shown([x]) for x in first if x.field not in self._target.inputs]
+        return [*named, *question]
 
     def _table(self) -> n.Table:
         tables = (node for node in walk(self._scope.page) if isinstance(node, n.Table))
@@ -226,14 +224,13 @@ class LoweredButton:
             bound = s.call("bind_form", _FORM, button.row) if button.row else n.Name(_FORM)
             lines.append(s.let(VALUE, n.Propagate(bound)))
         lines.append(s.let(_RESULT, self._target.call()))
-        lines.append(s.when(ui("is_final", _RESULT), [s.returning(_RESULT)]))
         if button.address:
             redirect = s.call("redirect", button.address, scope.address(), n.Int(303))
         else:
             done = s.text(self.name if "notice" in self._options else "")
             redirect = ui("back", scope.request, scope.address(), self._anchor(), done)
-        lines.append(s.returning(ui("with_cookies", redirect, _RESULT)))
-        form = [n.Param(_FORM, self._form_type())] if self._record else []
+        lines.append(s.returning(s.call("redirect_after", _RESULT, redirect)))
+        form = [n.Param(_FORM, form_of(self._record))] if self._record else []
         post = self._route("POST", form, self._with_way([s.do(scope.frame)], lines))
         copied = annotations_of(self._target.handler, MAX_BODY, COMMIT_ON_ERROR, EFFECTS)
         post = annotated(post, [*copied, *self._target_limits(), redraw])

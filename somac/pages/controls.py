@@ -8,62 +8,80 @@ from ..frontend import nodes as n
 from ..frontend.base import limits
 from ..frontend.expansion.wire_notes import label_of
 from ..workflows import syntax as s
+from .declared_types import wire_name
 from .lookups import LookupUse
 from .page_scope import PageScope
-from .syntax import VIEW, items
+from .syntax import items, new_form, pipe
+
+_LOOKUP = "_lookup"
 
 
 class Controls:
-    """The controls of one form, whose search boxes send their requests to `source`."""
+    """The controls of one form. Its search boxes GET `address`, with `key` as their query."""
 
-    def __init__(self, scope: PageScope, name: str, source: n.Expr) -> None:
+    def __init__(
+        self, scope: PageScope, name: str, address: n.Expr, key: Mapping[str, s.Operand]
+    ) -> None:
         self._scope = scope
         self._name = name
-        self._source = source
+        self._address, self._key = address, key
         self._lookups: dict[str, LookupUse] = {}
+        self._blank_rows: s.Lines = []
 
-    def of(self, fields: Mapping[str, n.Param], owner: n.Expr, depth: int = 0) -> n.ListLit:
-        """Return the controls for the `fields` of a record, whose form fields are in `owner`."""
+    def of(
+        self, fields: Mapping[str, n.Param], owner: n.Expr, path: str = "", depth: int = 0
+    ) -> n.ListLit:
+        """Return the controls for the `fields` of a record, whose form fields are in `owner`.
+
+        `path` is the record's name in the form, or in the row that it is part of.
+        """
         if depth > limits.RECORD_DEPTH:  # a later pass reports the recursion
             return items(())
-        return items(self._control(x, s.field(owner, x.name), depth) for x in fields.values())
+        return items(self._control(field, owner, path, depth + 1) for field in fields.values())
 
-    def _control(self, field: n.Param, member: n.Expr, depth: int) -> n.Expr:
-        pages = self._scope.pages
+    def _control(self, field: n.Param, owner: n.Expr, path: str, depth: int) -> n.Expr:
+        pages, member = self._scope.pages, s.field(owner, field.name)
         is_list = field.type.name == s.LIST.name
-        inner = pages.types.fields(s.item_of(field.type) if is_list else field.type)
+        record = s.item_of(field.type) if is_list else field.type
+        inner = pages.types.fields(record)
         if not inner:
             return self.single(field.name, member)
         label = s.text(label_of(field))
+        path = f"{path}[{wire_name(field)}]" if path else wire_name(field)
         if not is_list:
-            return pages.draw("group", label, self.of(inner, member, depth + 1))
-        row = f"_row{depth}"
+            return pages.draw("group", label, self.of(inner, member, path, depth))
+        row, blank = f"_row{depth}", f"_{self._name}_blank{len(self._blank_rows)}"
+        self._blank_rows.append(s.let(blank, s.field(new_form(record, n.Unit()), "fields")))
+        rows = pipe(member, "map", n.Lambda(row, self.of(inner, n.Name(row), "", depth)))
         return pages.draw(
-            "rows", label, member, n.Lambda(row, self.of(inner, n.Name(row), depth + 1))
+            "rows", s.text(path), label, rows, self.of(inner, n.Name(blank), "", depth)
         )
 
     def single(self, name: str, member: n.Expr) -> n.Expr:
         """Return the control of a field that is no record."""
-        draw = self._scope.pages.draw
+        pages = self._scope.pages
         lookup = self._scope.lookup(name)
         if lookup is None:
-            return draw("control", member)
+            return pages.draw("control", member)
         self._lookups[name] = lookup
-        source = self._scope.pages.ui("search_address", self._source, s.text(name))
-        return draw("lookup", member, self._choices(name), lookup.chosen(member), source)
+        query = s.map_of({**self._key, _LOOKUP: s.text(name)})
+        source = pages.ui("address", self._address, query)
+        return pages.draw("lookup", member, self._choices(name), lookup.chosen(member), source)
 
     def _choices(self, field: str) -> str:
         return f"_{self._name}_{field}_choices"
 
     def searches(self) -> s.Lines:
         """Return the code that responds to the search boxes of the controls so far."""
-        wanted, words = s.field(VIEW, "lookup"), s.field(VIEW, "search")
+        wanted = s.method(s.field(self._scope.request, "query"), n.INDEX, s.text(_LOOKUP))
+        words = self._scope.pages.draw("search_words")
         return [
             s.when(s.equal(wanted, s.text(name)), [s.returning(lookup.choices(words))])
             for name, lookup in self._lookups.items()
         ]
 
-    def choices(self) -> s.Lines:
-        """Return the code that lists the first choices, once for all rows of a form."""
+    def preparation(self) -> s.Lines:
+        """Return the code that makes the first choices and the blank rows, once for the form."""
         lookups = self._lookups.items()
-        return [s.let(self._choices(name), use.choices(s.text(""))) for name, use in lookups]
+        choices = (s.let(self._choices(name), use.choices(s.text(""))) for name, use in lookups)
+        return [*choices, *self._blank_rows]

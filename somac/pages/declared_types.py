@@ -14,8 +14,10 @@ from ..frontend.base import limits
 from ..frontend.catalogue.builtins import BUILTINS, Items
 from ..frontend.expansion.derived_records import PATCH
 from ..frontend.expansion.type_forms import refined
+from ..frontend.expansion.wire_notes import WIRE, note_of, with_options
 from ..frontend.program import Program, handlers_of
-from ..workflows.syntax import ANY, item_of, list_of
+from ..workflows.syntax import ANY, item_of, list_of, text
+from .syntax import noted
 
 Variables = Mapping[str, n.TypeRef]
 
@@ -58,7 +60,7 @@ class DeclaredTypes:
         fields: dict[str, n.Param] = {}
         for field in rewrite(record, substitute).fields:
             if field.name != n.SHARED:
-                fields[field.name] = field
+                fields[field.name] = _with_wire_name(cell, field)
                 continue
             for name, shared in self.fields(field.type, depth + 1).items():
                 fields.setdefault(name, shared)
@@ -94,3 +96,20 @@ def whole(declared: n.TypeRef) -> n.TypeRef:
     if declared.name == PATCH and declared.args:
         return replace(declared.args[0], optional=declared.optional)
     return declared
+
+
+def wire_name(field: n.Param) -> str:
+    """Return the name under which a form sends one of the `fields` of a record."""
+    notes = (note for note in field.type.constraints if note.name == WIRE)
+    return next(
+        (str(arg.value) for note in notes for arg in note.args[:1] if type(arg) is n.Str),
+        field.name,
+    )
+
+
+def _with_wire_name(record: n.Cell, field: n.Param) -> n.Param:
+    """Spell out what `camel_case` implies, so that a copy of the field keeps its name."""
+    implied = note_of(with_options(record, field.name, field.type), WIRE)
+    if implied is None or any(note.name == WIRE for note in field.type.constraints):
+        return field
+    return replace(field, type=noted(field.type, WIRE, text(implied)))

@@ -21,14 +21,13 @@ from typing import Any
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.expansion.form_records import BUILT_IN_FORM
-from ..frontend.expansion.wire_notes import label_of
+from ..frontend.expansion.wire_notes import SOURCES, label_of
 from ..workflows import syntax as s
 from .buttons import LoweredButton
 from .columns import Cells
-from .page_scope import PageScope, plain_param
+from .page_scope import PageScope
 from .rows import RowSource
-from .syntax import InvalidPage, items, keyword_span, placed, placed_lines
+from .syntax import InvalidPage, form_of, items, keyword_span, placed, placed_lines, without_notes
 from .tables import FILTERS, QUERY, LoweredTable
 from .targets import branch_of
 
@@ -55,7 +54,7 @@ class LoweredPage:
         lines: s.Lines = [scope.view()]
         if self._tables:
             record = self._add_query_record()
-            params.append(n.Param(FILTERS, n.TypeRef(BUILT_IN_FORM, (record,))))
+            params.append(n.Param(FILTERS, form_of(record)))
             valid = s.binary(s.field(FILTERS, "value"), "??", s.record(record.name, {}))
             lines.append(s.let(QUERY, valid))
             lines += (n.Let(x.name, s.field(QUERY, x.name), span=x.span) for x in self._own_filters)
@@ -75,7 +74,7 @@ class LoweredPage:
     def _add_query_record(self) -> n.TypeRef:
         page = self._scope.page
         fields = [field for table in self._tables.values() for field in table.query_fields()]
-        fields += (replace(plain_param(x), default=x.default) for x in self._own_filters)
+        fields += (replace(x, type=without_notes(x.type, SOURCES)) for x in self._own_filters)
         names = [field.name for field in fields]
         if twice := next((name for name in names if names.count(name) > 1), None):
             message = f"the address of this page would have '{twice}' twice"
@@ -120,14 +119,12 @@ class LoweredPage:
         for item in written:
             if not isinstance(item, n.Column):
                 raise InvalidPage("`show` only has columns", item, "move this below the `show`")
-        name = f"_shown{show.span.start}"
         declared = self._pages.types.of(show.subject, self._scope.variables)
-        if isinstance(show.subject, n.Name):
-            return [
-                _adding(items([Cells(self._scope, show.subject.name, declared).shown(written)]))
-            ]
-        shown = Cells(self._scope, name, declared).shown(written)
-        return [s.let(name, show.subject), _adding(items([shown]))]
+        lines: s.Lines = []
+        name = show.subject.name if isinstance(show.subject, n.Name) else "_shown"
+        if not isinstance(show.subject, n.Name):
+            lines.append(s.let(name, show.subject))
+        return [*lines, _adding(items([Cells(self._scope, name, declared).shown(written)]))]
 
     def _button(self, button: n.Button, rows: RowSource | None) -> LoweredButton:
         called = button.target.span.text.partition("(")[0].rpartition(".")[2].strip()

@@ -9,6 +9,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.declarations.route_paths import PLACEHOLDER
 from ..frontend.expansion.wire_notes import OF_PARAMETERS, SOURCES
 from ..frontend.program import REQUEST
+from ..resolve.annotations.routes import REJECTED_TO
 from ..workflows import syntax as s
 from .cell_pages import CellPages
 from .lookups import Lookups, LookupUse
@@ -22,7 +23,6 @@ from .syntax import (
     without_notes,
 )
 
-REJECTED_TO = "rejected_to"
 _FIXED_SOURCES = frozenset(SOURCES) - {"query"}
 
 

@@ -8,8 +8,10 @@ from typing import TypeVar
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
+from ..frontend.expansion.form_records import BUILT_IN_FORM, NEW_FORM
 from ..frontend.source import NOWHERE, Span
 from ..frontend.syntax.printer import expr_text, is_name, quoted
+from ..frontend.syntax.shorthands import type_value
 from ..workflows import syntax as s
 
 N = TypeVar("N", bound=n.Node)
@@ -72,6 +74,15 @@ def is_any_of(value: s.Operand, allowed: Iterable[str]) -> n.Call:
 
 def displayed(value: n.Expr) -> n.Call:
     return s.call("display", value, s.field(VIEW, "zone"), s.field(VIEW, "words"))
+
+
+def form_of(record: n.TypeRef) -> n.TypeRef:
+    return n.TypeRef(BUILT_IN_FORM, (s.optional(s.plain(record), False),))
+
+
+def new_form(record: n.TypeRef, values: n.Expr) -> n.Call:
+    """Return `new_form(T, values, zone)`, with its arguments as loading orders them."""
+    return s.call(NEW_FORM, values, type_value(form_of(record)), s.field(VIEW, "zone"))
 
 
 def noted(declared: n.TypeRef, word: str, *args: n.Literal) -> n.TypeRef:

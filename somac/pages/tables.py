@@ -32,6 +32,7 @@ FILTERS, QUERY = "_filters", "_query"
 _PAGE_SIZE = 25
 _LAST_PAGE = 100_000
 _LONGEST_SEARCH = 100
+_NO_SUCH_ORDER = "This table cannot be sorted in that way."
 _ORDERS = ("asc", "desc")
 
 
@@ -107,9 +108,8 @@ class LoweredTable:
         if not fields:
             return [], []
         scope, prefix = self._scope, self.rows.prefix
-        carried = s.map_of({param.name: param.name for param in scope.queried})
-        source = scope.pages.draw("action", scope.address(), carried)
-        controls = Controls(scope, f"{prefix}filter", source)
+        carried = {param.name: param.name for param in scope.queried}
+        controls = Controls(scope, f"{prefix}filter", scope.address(), carried)
         members = s.field(FILTERS, "fields")
         drawn = items(
             controls.single(field.name.removeprefix(prefix), s.field(members, field.name))
@@ -117,7 +117,7 @@ class LoweredTable:
         )
         names = texts(field.name for field in fields)
         form = scope.pages.draw("filters", s.text(prefix), names, drawn)
-        return [*controls.searches(), *controls.choices()], [form]
+        return [*controls.searches(), *controls.preparation()], [form]
 
     def _reading(self) -> s.Lines:
         rows, matches = self.rows, self.rows.query()
@@ -132,10 +132,8 @@ class LoweredTable:
         if not self._sorted:
             return [*lines, s.let(self._local("rows"), self._page_of(self._local("matches")))]
         column, order = self._local("sort"), self._local("dir")
-        lines.append(
-            s.require(is_any_of(column, self._sorted), 422, s.text("There is no such column."))
-        )
-        lines.append(s.require(is_any_of(order, _ORDERS), 422, s.text("There is no such order.")))
+        for chosen, allowed in ((column, self._sorted), (order, _ORDERS)):
+            lines.append(s.require(is_any_of(chosen, allowed), 422, s.text(_NO_SUCH_ORDER)))
         *others, listed = map(self._sorted_page, self._sorted)
         for name, page in reversed(list(zip(self._sorted, others, strict=False))):
             listed = choice(s.equal(column, s.text(name)), page, listed)

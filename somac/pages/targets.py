@@ -9,7 +9,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.base.spelling import nearest
 from ..frontend.catalogue.builtins import Effect
 from ..frontend.expansion.constant_defaults import as_argument
-from ..frontend.expansion.wire_notes import OF_PARAMETERS
+from ..frontend.expansion.wire_notes import SOURCES, WIRE
 from ..frontend.syntax.printer import params_text
 from ..resolve.annotations.rate_limits import rate_limit_notes
 from ..resolve.code.bodies import handler_body
@@ -92,7 +92,7 @@ class Target:
             return
         elif fields:
             self.partial[param.name] = {}
-        control = replace(param, type=without_notes(whole(param.type), OF_PARAMETERS))
+        control = replace(param, type=without_notes(whole(param.type), (*SOURCES, WIRE)))
         for field in fields.values() or [control]:
             if field.name in self.partial.get(param.name, ()):
                 continue
@@ -150,7 +150,7 @@ class Target:
 
     def _opening_lines(self) -> s.Lines:
         effects = effects_of(self._pages.program)
-        body = handler_body(self.cell, self.handler)
+        graph, body = effects.graph, handler_body(self.cell, self.handler)
         inputs = {param.name for param in self.handler.params} - self.given.keys()
         lines: s.Lines = []
         end = 0
@@ -164,10 +164,8 @@ class Target:
             if combined(effects.within(body, nodes)) & ~_HARMLESS:
                 break
             lines.append(line)
-            calls = (edge.callee for node in nodes for edge in effects.graph.edges_at(body, node))
-            reached = (
-                node for callee in effects.graph.reachable(calls) for node in walk(callee.root)
-            )
+            calls = (edge.callee for node in nodes for edge in graph.edges_at(body, node))
+            reached = (node for callee in graph.reachable(calls) for node in walk(callee.root))
             if any(isinstance(node, n.Require) for node in (*nodes, *reached)):
                 end = len(lines)
         return lines[:end]

@@ -27,6 +27,7 @@ def _explain_reads(path: str, line: str | None, as_json: bool) -> int:
     """Print the query plans and shards of one line, or of the whole program if `line` is None."""
     from somart.core.model.step_labels import labelled, with_labels
 
+    from ...reports.page_code import page_code
     from ...reports.query_plans import plans_json, plans_text
 
     unit = read(path)
@@ -38,6 +39,8 @@ def _explain_reads(path: str, line: str | None, as_json: bool) -> int:
             json.dumps(with_labels(plans_json(unit.program, number)), indent=2, ensure_ascii=False)
         )
     else:
+        if number and (code := page_code(unit.program, path, number)):
+            print_stdout(code)
         print_stdout(
             labelled(plans_text(unit.program, number)) or "no queries; slots are read only by key"
         )

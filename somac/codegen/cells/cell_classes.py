@@ -499,6 +499,7 @@ class CellLowering:
             "form": route and FORM in handler.annotations,
             "tag": route and tag_of(self.cell, handler),
             "max_body": route and max_body_of(handler),
+            "page": route and handler.page_role and route.method.lower(),
             "effects": has_effects(handler),
             "rate_limits": tuple(
                 map(tuple, rate_limits_of(self._routines.program, self.cell, handler))

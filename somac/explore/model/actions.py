@@ -196,7 +196,8 @@ class ActionGenerator:
                 # A request also runs the login handlers, and an `[authenticate, effects]` handler,
                 # so these change memory on behalf of clients although they are private.
                 is_hook = info.effects or (cell.soma_name, info.name) in logins
-                is_closed = info.private and not is_hook
+                is_button = info.route is not None and info.route.page == "post"
+                is_closed = is_button or (info.private and not is_hook)
                 if is_closed or not (info.changes or (cell.soma_name, info.name) in readers):
                     continue
                 _, body = cell.soma_find(info.name) or (None, None)

@@ -74,6 +74,12 @@ sessions#webhooks
 rate-limits#rate-limits
     rate_limit(100, "1min", user)   HANDLER CELL   at most so many calls in that time
 
+rate-limits#sharing-a-limit
+    limits_of(Accounts.login)   ROUTE      its requests count as requests to that route
+
+pages#frames
+    frame(shop_frame)       CELL           gives the name, menu, words and zone of its pages
+
 routes#routes
     status(201)             ROUTE          the status of a success
     embed                   ROUTE          the body holds the arguments by name, even a single one
@@ -190,7 +196,12 @@ validation#constraints
     lt(100)                 VALUE          below this number
     pattern("^[a-z]+$")     VALUE          matches this regular expression
     max_size("5MB")         VALUE          the maximum size of a File
+    places(2)               VALUE          the maximum number of decimal places
     email                   VALUE          an email address
+
+validation#labels-and-controls
+    label("SKU")            FIELD PARAMETER   its name on a page
+    multiline               FIELD PARAMETER   a form takes it in a text area
 
 validation#field-names-nulls-and-unknown-fields
     wire("$ref")            FIELD PARAMETER   the name that clients use

@@ -357,6 +357,8 @@ also html()
     -     --C-- --- escapes
 redirect(address: String = "/", fallback_or_status: as String | Int?, status: Int = 302) -> Response
     -     --C-- ---
+redirect_after(result: Any, redirect: Any) -> Response
+    -     --C-- --- late
 sse(event: as Text…) -> Response
     -     --C-- ---
 markup(page: as String) -> Any

@@ -268,6 +268,8 @@ def transactions_of(context: Context, validates: bool) -> Iterator[Step]:
 
 
 def _is_public(handler: n.Handler) -> bool:
+    if handler.page_role == n.BUTTON_POST:  # the step of its route covers all that it can do
+        return False
     return not handler.name.startswith("_") or is_published(handler)
 
 

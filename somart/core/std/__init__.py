@@ -263,7 +263,7 @@ from .web.forms import (
     with_error,
 )
 from .web.rate_limits import reset_rate_limit
-from .web.responses import html, redirect, response, sse
+from .web.responses import html, redirect, redirect_after, response, sse
 from .web.tokens import issue_token
 from .workflow_runs import hand_over
 

@@ -107,6 +107,7 @@ def handler(
     form: bool = False,
     tag: str = "",
     max_body: int = 0,
+    page: str = "",
     error_handler: bool = False,
     was: str = "",
     rate_limits: Sequence[tuple[Any, ...]] = (),
@@ -116,11 +117,12 @@ def handler(
 
     Each parameter is a bare name or is written as in the source, `amount: Int = 20`, with the
     default as JSON. See `AccessPolicy` for `user`, `roles`, `signed` and `also`,
-    `HttpRoute` for `http_route` (`GET /items/{id}`), `status`, `embed`, `form`, `tag` and
-    `max_body`, and `HandlerInfo` for the rest.
+    `HttpRoute` for `http_route` (`GET /items/{id}`), `status`, `embed`, `form`, `tag`,
+    `max_body` and `page`, and `HandlerInfo` for the rest.
     """
     names, types, defaults = _parse_params(params)
     method, _, path = http_route.partition(" ")
+    route = HttpRoute(method, path, status, embed, form, tag, max_body, page)
     access = AccessPolicy(user, roles, signed, tuple(AccessPolicy(**one) for one in also))
     info = HandlerInfo(
         name,
@@ -132,7 +134,7 @@ def handler(
         access=access if user or roles or signed else None,
         outside=outside,
         python=python,
-        route=HttpRoute(method, path, status, embed, form, tag, max_body) if http_route else None,
+        route=route if http_route else None,
         error_handler=error_handler,
         was=was,
         rate_limits=tuple(RateLimit(*limit) for limit in rate_limits),

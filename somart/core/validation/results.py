@@ -27,21 +27,25 @@ def is_response(value: Value) -> bool:
     return has_marker(value, STATUS) or has_marker(value, STREAM)
 
 
+def is_document(response: dict[str, Value]) -> bool:
+    """Return whether a response is anything but a success with JSON."""
+    return str(response.get(STATUS)) >= "3" or any(
+        key.lower() in ("content-type", "_content_type") and not is_json(str(item))
+        for key, item in response.items()
+        if item is not None
+    )
+
+
 def with_body(result: Value, convert: Callable[[Value], Value]) -> Value:
     """Convert a result, or the body of a `response(…)` that is neither an error nor a document."""
     if not is_response(result):
         return convert(result)
     body, status = result.get(BODY), str(result.get(STATUS))
-    is_document = status >= "3" or any(
-        key.lower() in ("content-type", "_content_type") and not is_json(str(item))
-        for key, item in result.items()
-        if item is not None
-    )
     if body in (None, "") or status >= "4" or is_markup(body):
         return result
     return (
         result
-        if is_document and type(body) in (str, bytes)
+        if is_document(result) and type(body) in (str, bytes)
         else {**result, BODY: converted_body(body, convert)}
     )
 

@@ -20,7 +20,7 @@ def document_of(spec: ProgramSpec, dispatcher: Dispatcher, router: Router) -> di
     public |= {
         f"/{name}" if cell == dispatcher.served else f"/{cell}/{name}": (cell, info)
         for (cell, name), info in handlers.items()
-        if info.route is not None
+        if info.route is not None and not info.route.page
     }
     return document(spec, public, dispatcher.contracts)
 

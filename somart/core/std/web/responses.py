@@ -7,7 +7,8 @@ import re
 from ...errors import type_error
 from ...model.header_syntax import CONTROL_CHARACTER
 from ...txn.outcomes.error_values import unhandled_error
-from ...values.markup import with_htmx
+from ...validation.results import BODY, is_document, is_response
+from ...values.markup import is_markup, with_htmx
 from ...values.response_marker import REDIRECT_STATUSES, SET_COOKIE, STATUS, STREAM
 from ...values.string_format import excerpt, text
 from ...values.value_types import Value
@@ -62,6 +63,17 @@ def redirect(*args: Value) -> dict[str, Value]:
         address = text(args[1])
     address = CONTROL_CHARACTER.sub(lambda match: f"%{ord(match[0]):02X}", address)
     return {STATUS: status, "_body": "", "Location": address}
+
+
+def redirect_after(result: Value, onward: Value, *_: Value) -> Value:
+    """Return `onward` with the cookies of `result`, unless a browser must get `result` itself."""
+    if not is_response(onward):
+        raise type_error("redirect_after(result, redirect) takes a redirect")
+    if not is_response(result):
+        return result if is_markup(result) else onward
+    if STREAM in result or is_document(result) or is_markup(result.get(BODY)):
+        return result
+    return onward | {name: item for name, item in result.items() if name.lower() == SET_COOKIE}
 
 
 def sse(*args: Value) -> dict[str, Value]:
