@@ -16,6 +16,7 @@ _NAME = "markup"
 _HTMX = '<script src="https://unpkg.com/htmx.org@2.0.4"></script>'
 _NOT_IN_XML = lazy_pattern(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 _START_TAG, _QUOTED = re.compile(r"<\w[^<>]*+>"), re.compile(r"\"[^\"]*+\"|'[^']*+'")
+_TAG = lazy_pattern(r"""<\w(?:[^<>"']++|"[^"]*+"|'[^']*+')*+>""")
 _ATTRIBUTE_SPACES = str.maketrans({"\t": "&#9;", "\n": "&#10;", "\r": "&#13;"})
 _ESCAPES = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "'": "&#39;"})
 
@@ -65,6 +66,9 @@ def with_htmx(page: str) -> str:
     """Add the htmx script to a whole page that uses htmx attributes but does not load it."""
     whole = any(tag in page for tag in ("<html", "<!DOCTYPE", "<!doctype"))
     if not whole or "hx-" not in page or "htmx.org" in page:
+        return page
+    # A user's text, between tags or in the value of an attribute, must not load a script.
+    if not any("hx-" in _QUOTED.sub("", tag) for tag in _TAG.findall(page)):
         return page
     for mark in ("</head>", "<body"):
         if mark in page:
