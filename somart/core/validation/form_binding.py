@@ -11,7 +11,7 @@ from ..values import Value
 from .browser_controls import item_type, normalized, zone_in
 from .declared_types import BoolType, ListType, RecordType, is_file
 from .form_controls import Control, control_name, controls_of
-from .form_values import Fields, shown_texts
+from .form_values import Fields, shown_texts, shown_values
 from .forms import Form, grouped
 from .list_versions import list_version, sent_versions, unversioned
 from .sum_types import SumType
@@ -101,7 +101,7 @@ class Binding:
         """Return the same for a nested record. The page shows an absent one with its defaults."""
         record = parent.record
         assert record is not None
-        shown = record.defaults | (stored if type(stored) is dict else {})
+        shown = shown_values(record, stored)
         form = grouped(form, record.by_wire_name)
         for control in controls_of(record, parent):
             sent, value = form.get(control.wire, []), shown.get(control.field)

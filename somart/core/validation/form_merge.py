@@ -19,11 +19,11 @@ from urllib.parse import parse_qsl, urlencode
 from ..values import Value, text
 from .browser_controls import item_type, normalized
 from .declared_types import RecordType
-from .form_binding import UNBOUND, Binding, nested_form
+from .form_binding import UNBOUND, Binding, nested_form, stored_field
 from .form_controls import Control, controls_of
 from .form_descriptions import description
 from .form_messages import FormError, conflict
-from .form_values import Fields, shown_texts
+from .form_values import Fields, items_of, shown_texts, shown_values
 from .forms import Form, grouped, listed_items, unsent_control
 from .mismatch import TypeMismatch
 from .sum_types import SumType
@@ -45,7 +45,7 @@ def _merged_fields(
     record: RecordType, stored: Value, parent: Control | None
 ) -> Iterator[tuple[Control, Value]]:
     """Yield the fields that have a digest. That of a secret would let a reader guess it."""
-    shown = record.defaults | (stored or {})
+    shown = shown_values(record, stored)
     for control in controls_of(record, parent):
         if control.record and not control.is_list:
             yield from _merged_fields(control.record, shown.get(control.field), control)
@@ -64,10 +64,13 @@ class Merge:
     def form(self, record: RecordType, form: Form, stored: Value, parent: Control | None) -> Form:
         """Return a submission as if its page had shown the others' changes."""
         form = grouped(form, record.by_wire_name)
-        current = record.defaults if stored is None else stored
         for control in controls_of(record, parent):
             sent = form.get(control.wire, [])
-            value = current.get(control.field, None if stored is None else UNBOUND)
+            value = (
+                record.defaults.get(control.field)
+                if stored is None
+                else stored_field(stored, control.field)
+            )
             if value is UNBOUND:
                 continue
             if control.record and not control.is_list:
@@ -101,10 +104,10 @@ def _as_sent(control: Control, value: Value, zone: tzinfo) -> list[Value]:
     if (record := control.record) is None:
         return list(shown_texts(control, value, zone))
     if control.is_list:
-        rows = enumerate(value or ())
+        rows = enumerate(items_of(control, value))
         parts = {str(at): _as_sent(control.row(at), row, zone) for at, row in rows}
     else:
-        shown, inner = record.defaults | (value or {}), controls_of(record, control)
+        shown, inner = shown_values(record, value), controls_of(record, control)
         parts = {part.wire: _as_sent(part, shown.get(part.field), zone) for part in inner}
     return [Form((name, sent) for name, sent in parts.items() if sent)]
 
@@ -150,7 +153,7 @@ def _summary(record: RecordType, control: Control, value: Value, zone: tzinfo) -
             return "Yes" if value else "No"
         return ", ".join(labels.get(word, word) for word in shown_texts(control, value, zone))
     if control.is_list:
-        rows = enumerate(value or ())
+        rows = enumerate(items_of(control, value))
         return "; ".join(_summary(record, control.row(at), row, zone) for at, row in rows)
-    parts = controls_of(inner, control) if value else ()
+    parts = controls_of(inner, control) if type(value) is dict else ()
     return ", ".join(filter(None, (_summary(inner, x, value.get(x.field), zone) for x in parts)))

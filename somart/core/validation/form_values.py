@@ -84,7 +84,7 @@ def field_value(
 
 def _stored_files(control: Control, stored: Value, removed: Container[str]) -> Iterator[Fields]:
     version = list_version(control, stored)
-    for at, file in enumerate(_items(control, stored)):
+    for at, file in enumerate(items_of(control, stored)):
         if is_file(control.kind) and type(file) is dict:
             own = control.row(at, version) if control.is_list else control
             name = text(file.get("name", ""))
@@ -123,7 +123,7 @@ def _omitted(record: RecordType, given: Fields, parent: Control | None) -> Itera
 def _filled_fields(
     record: RecordType, values: Value, parent: Control | None, zone: tzinfo
 ) -> Fields:
-    shown = record.defaults | (values if type(values) is dict else {})
+    shown = shown_values(record, values)
     fields: Fields = {}
     for control in controls_of(record, parent):
         field, value = control.field, shown.get(control.field)
@@ -139,11 +139,17 @@ def _filled_fields(
 def filled_rows(control: Control, record: RecordType, stored: Value, zone: tzinfo) -> list[Fields]:
     """Return the fields that show a List of records."""
     version = list_version(control, stored)
-    rows = enumerate(_items(control, stored))
+    rows = enumerate(items_of(control, stored))
     return [_filled_fields(record, row, control.row(at, version), zone) for at, row in rows]
 
 
-def _items(control: Control, value: Value) -> list[Value]:
+def shown_values(record: RecordType, values: Value) -> Fields:
+    """Return what a page shows for a record, which may be absent or lack fields."""
+    return record.defaults | (values if type(values) is dict else {})
+
+
+def items_of(control: Control, value: Value) -> list[Value]:
+    """Return the items of a List, or else the value alone."""
     if value is None:
         return []
     return value if control.is_list and type(value) is list else [value]
@@ -153,7 +159,7 @@ def shown_texts(control: Control, value: Value, zone: tzinfo) -> list[str]:
     """Return the texts with which a page shows a value."""
     if not control.has_text:
         return []
-    return [_text_of(control.kind, item, zone) for item in _items(control, value)]
+    return [_text_of(control.kind, item, zone) for item in items_of(control, value)]
 
 
 def _text_of(kind: Type, value: Value, zone: tzinfo) -> str:
