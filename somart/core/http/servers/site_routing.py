@@ -18,6 +18,7 @@ from ..routes.route_parameters import RouteParameters
 from ..routes.route_table import Endpoint, RouteTable
 from ..routes.routing import DOCS, GuardedRoute, HandlerCall, Route, Router, StaticFile, SystemPage
 from ..routes.static_files import StaticFolder
+from ..routes.ui_assets import ui_asset
 
 if TYPE_CHECKING:
     from ...executor.app import App
@@ -57,6 +58,8 @@ class SiteRouting:
 
     def route(self, request: Request) -> Route:
         """Route a request. The front end gets what nothing else takes."""
+        if asset := ui_asset(request):
+            return asset
         if self._frontend is None:
             return self.router.route(request)
         try:
