@@ -27,8 +27,8 @@ from ..resolve.access.entry_names import slot_names
 from ..resolve.access.policies import restricting
 from ..resolve.access.rights import client_handlers
 from ..resolve.annotations.access_control import EVENTS, enforced_access, names_of
-from ..resolve.annotations.routes import START_HOOKS
-from ..resolve.code.bodies import Body
+from ..resolve.annotations.routes import START_HOOKS, is_redraw_handler, redraw_handler
+from ..resolve.code.bodies import Body, handler_body
 from ..resolve.code.effects import effects_of
 from .copies import Copy, CopyFinder
 from .guards import decisions, guarded_fields, guarded_steps, streams
@@ -42,19 +42,26 @@ from .twins import NEEDS_USER, UseFinder
 from .writes import DEFAULT, Operation, Write, is_new, writes_in
 
 _USER = "a user"
+_ERROR = v.apply("the rejection")
 _OF_EVENTS = (Kind.AUDIENCE, Kind.PUBLIC, Kind.CHANNELS)
 """The steps that are recorded in the same way with and without a bypass."""
 
 
 def entry_points(program: Program) -> list[Body]:
     """Return the routes, and the code that a node starts by itself."""
-    clients = {id(body.root) for body in client_handlers(program)}
+    clients = {id(x.root) for x in client_handlers(program) if not _only_redraws(program, x)}
     return [
         body
         for body in effects_of(program).graph.bodies
         if body.is_entry
         if id(body.root) in clients or not _is_for_clients(body) or _identifies(program, body)
     ]
+
+
+def _only_redraws(program: Program, body: Body) -> bool:
+    """Return whether a handler belongs to the entries of the routes that are `rejected_to` it."""
+    handler = body.handler
+    return handler is not None and not handler.routes and is_redraw_handler(program, handler)
 
 
 def _is_for_clients(body: Body) -> bool:
@@ -83,12 +90,22 @@ class RouteTrace:
         self.guards = dict(_declared_guards(program, body.handler)) if body.handler else {}
 
     def _evaluated(self, trace: Trace) -> tuple[Trace, Value]:
-        args = []
+        args = {}
         params = self.body.handler.params if self.body.handler else ()
         for param in params:
             label = self.labels.get(param.name)
-            args.append(argument_of(self.program, param, label) if label else any_request())
-        return trace, evaluator_of(self.program, trace).call(self.body, args)
+            args[param.name] = argument_of(self.program, param, label) if label else any_request()
+        evaluator, cell = evaluator_of(self.program, trace), self.body.cell
+        if (redraw := self.body.handler and redraw_handler(cell, self.body.handler)) is None:
+            return trace, evaluator.call(self.body, [*args.values()])
+        # It comes first, because no `require` of the route protects what it shows.
+        args_of_page = [
+            any_request() if x.name in self.program.requests(redraw) else args.get(x.name, _ERROR)
+            for x in redraw.params
+        ]
+        with trace.inside(is_rejected := trace.drawn("rejection"), "after a rejection"):
+            page = evaluator.call(handler_body(cell, redraw), args_of_page)
+        return trace, v.choice(is_rejected, page, evaluator.call(self.body, [*args.values()]))
 
     def tests(self) -> list[Value]:
         """Return the tests that decide access: those of the caller, and those under a bypass."""

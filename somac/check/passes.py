@@ -23,6 +23,7 @@ from .contracts.tenant_jobs import check_tenant_jobs
 from .contracts.tenants import check_tenant, without_tenant_handlers
 from .contracts.user_names import check_user_names
 from .contracts.verify_settings import check_verify_config
+from .effects.attempts import check_attempts
 from .effects.determinism import check_determinism
 from .effects.each_loops import check_steps
 from .effects.jobs import advise_later, advise_progress, check_job_timeouts, check_later
@@ -39,6 +40,7 @@ from .handlers.foreign_operators import check_confusable_syntax
 from .handlers.native_handlers import check_native
 from .handlers.python_handlers import check_python
 from .handlers.unused_expressions import check_stray
+from .http.blamed_inputs import check_blamed_inputs
 from .http.control_names import check_control_names
 from .http.edit_forms import check_edit_forms
 from .http.html_escaping import check_markup
@@ -130,6 +132,8 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_python,
     check_routes,
     check_edit_forms,
+    check_blamed_inputs,
+    check_attempts,
     check_control_names,
     check_token_issuer,
     check_login_limits,

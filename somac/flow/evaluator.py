@@ -289,6 +289,8 @@ class Evaluator:
                 return self._match(node, self.value(subject), arms)
             case n.Try(attempt):
                 return self._try(attempt)
+            case n.Propagate(operand) if self._types.is_of_form(node):
+                return self._form_value(self.value(operand))
             case n.Propagate(operand):
                 return self._propagate(self.value(operand))
             case n.Return(value):
@@ -372,6 +374,9 @@ class Evaluator:
             entry += (Condition(v.junction("||", map(all_hold, ends)), is_own=condition.is_own),)
         self._trace.path = entry
         return v.choice(condition.value, *results)
+
+    def _form_value(self, form: Value) -> Value:
+        return v.field(form, "value")
 
     def _propagate(self, result: Value) -> Value:
         is_error = Condition(v.outcome("is error", result))

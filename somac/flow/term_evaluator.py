@@ -167,6 +167,9 @@ class TermEvaluator(Evaluator):
         error = t.Derived("an error", [*self._evaluated[first:], t.ERROR])
         return value_of(t.Entries({"value": value, **dict.fromkeys(_ERROR_FIELDS, error)}))
 
+    def _form_value(self, form: Value) -> Value:
+        return value_of(t.Part(self.term_of(form), "value"))
+
     def _propagate(self, result: Value) -> Value:
         outcome = self.term_of(result)
         failure = t.Entries({name: t.Part(outcome, name) for name in _ERROR_FIELDS})

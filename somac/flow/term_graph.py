@@ -16,6 +16,7 @@ from ..frontend.catalogue.builtins import Builtin, Effect
 from ..frontend.declarations.settings import setting_read
 from ..frontend.program import Program, per_program
 from ..resolve.access.rights import client_handlers
+from ..resolve.annotations.routes import is_redraw_handler
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation, effects_of
 from ..resolve.code.jobs import JobCall, job_calls
@@ -104,7 +105,8 @@ class TermGraph:
     def _client_input(self, body: Body, handler: n.Handler, position: int) -> Iterator[Term]:
         if id(body.root) not in self._entries:
             return
-        provider = Provider.CLIENT if is_served(self.program, handler) else Provider.COMMAND_LINE
+        has_clients = is_served(self.program, handler) or is_redraw_handler(self.program, handler)
+        provider = Provider.CLIENT if has_clients else Provider.COMMAND_LINE
         source = Source(provider, body.name)
         if body.params[position] in self.program.requests(handler):
             added = Source(Provider.SERVER, body.name)

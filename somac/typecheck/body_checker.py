@@ -9,11 +9,12 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import cached_by_class, children, walk
 from ..frontend.base.limits import LOOP_PASSES, RETYPED_LOOPS, TYPE_SIZE, TYPED_DEPTH
 from ..frontend.declarations.migrations import result_label
+from ..frontend.expansion.form_records import form_record
 from ..resolve.code.scopes import Var
 from . import model as t
 from .context import BodyContext
 from .conversions import Action, Conversion, is_widened
-from .findings import INEXHAUSTIVE, NodeFacts
+from .findings import ABSENT, INEXHAUSTIVE, NodeFacts
 from .flow import Changes
 from .model import Absence, Type
 from .narrowing import always_fails
@@ -354,11 +355,19 @@ class BodyChecker:
             self.narrowing.assume(node.constraint, False)
             self.infer(node.refusal.value)
             self.context.send(node.refusal.value)
+            if node.refusal.at is not None:
+                self._blamed(node.refusal.at)
             self.flow.undo(mark)
         if isinstance(node, n.Fail):
             return self._leave()
         self.narrowing.assume(node.constraint, True)
         return t.UNIT
+
+    def _blamed(self, path: n.Expr) -> None:
+        """Check the names after `at`. Nothing is read there, so any part may be `()`."""
+        mismatches, reported = self.context.mismatches, len(self.context.mismatches)
+        self.infer(path)
+        mismatches[reported:] = [x for x in mismatches[reported:] if x.kind != ABSENT]
 
     def _constraint(self, node: n.Node) -> None:
         """Type the condition of a `require`, which is compared with `true`."""
@@ -382,6 +391,13 @@ class BodyChecker:
 
     def _propagate(self, node: n.Propagate) -> Type:
         context, outcome = self.context, self.infer(node.value)
+        context.facts.properties.pop(id(node), None)  # a loop is typed several times
+        program = context.resolution.program
+        if outcome.kind == "Record" and form_record(program, n.TypeRef(outcome.name)):
+            context.present(node.value, "`?`")
+            context.facts.raising.add(id(node))
+            context.facts.properties[id(node)] = "form"
+            return (context.declarations.fields(outcome) or {})["value"].present
         errors = context.declarations.errors_in(outcome)
         if errors and self._returned is not None:
             self._returned.append(node.value)

@@ -381,3 +381,7 @@ def _join_field(a: Type, b: Type) -> Type:
     return join(a, b)._replace(
         origin=a.origin or b.origin, omissible=a.omissible or b.omissible, owner=a.owner or b.owner
     )
+
+
+FAILURE_PROPERTIES = {"status": INT, "reason": ANY, "message": STRING, "field": STRING.optional()}
+"""What the result of a `try` has besides its entries `value` and `error`."""

@@ -273,9 +273,13 @@ class ProgramTypes:
         """Return whether a `?` raises the error again, because the result type cannot hold it."""
         return id(node) in self.facts.raising
 
+    def is_of_form(self, node: n.Propagate) -> bool:
+        """Return whether a `?` gives the value of a `Form<T>`, or else `raises` its errors."""
+        return self.facts.properties.get(id(node)) == "form"
+
     @cached_property
     def reads_failures(self) -> bool:
-        """Whether any code reads the `status` or the `reason` of a `try` result."""
+        """Whether any code reads a property of a `try` result, such as its `status`."""
         return "failure" in self.facts.properties.values()
 
     def time_function(self, node: n.Binary | n.Assign) -> str | None:

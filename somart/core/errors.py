@@ -7,7 +7,7 @@ prints after `error: `. `kind` classifies the error for Python callers.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
 from .base import limits
@@ -65,6 +65,19 @@ class BrokenRule(NamedTuple):
     is_bug: bool = False
 
 
+class Blame(NamedTuple):
+    """An input that has caused a rejection. Its `path` has the program's names, and row numbers.
+
+    `message` is for a form. `code`, `wanted` and `params` are for the `fields` of a JSON error.
+    """
+
+    path: tuple[str | int, ...]
+    code: str
+    message: str
+    wanted: str = "another value"
+    params: Mapping[str, Any] = {}
+
+
 class SomaError(Exception):
     """A run-time error of a Soma program."""
 
@@ -95,6 +108,15 @@ class SomaError(Exception):
 
     client_message = ""
     """The message for HTTP clients, if this one names slots or constructs of the language."""
+
+    sentence = ""
+    """The message for the user of a form, if the runtime has a better one than for the status."""
+
+    blamed: tuple[Blame, ...] = ()
+    """The inputs that have caused the rejection."""
+
+    form: Any = None
+    """The form that `form?` has rejected, or else the last one that `bind_form` has returned."""
 
     failed_check: Literal["requirement", "invariant"] | None = None
     """What has rejected the call. The errors of `delegate` and `each` keep that of their cause."""
@@ -224,6 +246,7 @@ def illegal_transition(message: str) -> SomaError:
     """Return the error for a transition that is not allowed from the entity's current state."""
     error = require_failed(message)
     error.status, error.client_message = 409, "the request is not allowed in the current state"
+    error.sentence = "This is not possible in the current state."
     return error
 
 

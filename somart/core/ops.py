@@ -16,6 +16,7 @@ from .errors import (
     CONSTRAINT_VIOLATED,
     REQUIRE_FAILED,
     TYPE,
+    Blame,
     SomaError,
     as_soma_error,
     require_failed,
@@ -300,10 +301,14 @@ def ensure(v: Value) -> None:
         raise require_failed("ensure postcondition failed")
 
 
-def rejected(status: int, value: Value) -> SomaError:
-    """Return the error of `require … else STATUS VALUE`, which carries both to the caller."""
+def rejected(status: int, value: Value, *at: str | int) -> SomaError:
+    """Return the error of `require … else STATUS VALUE at PATH`, which carries all three."""
     error = require_failed(f"{text(value)}{CONSTRAINT_VIOLATED}")
     error.status, error.value = status, without_settings(value) if type(value) is str else value
+    if at:
+        reason = error.value.get("error") if type(value) is dict else error.value
+        message = reason if type(reason) is str else "Enter a valid value."
+        error.blamed = (Blame(at, "custom", message),)
     return error
 
 

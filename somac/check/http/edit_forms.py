@@ -83,6 +83,8 @@ class _Flow:
                 return self._variables.get(name, {})
             case n.Field(target, name):
                 return {at[1:]: x for at, x in self.follow(target).items() if at[:1] == (name,)}
+            case n.Propagate(form) if self._context.types.is_of_form(node):
+                return self.follow(n.Field(form, "value"))
             case n.Let(name, value) | n.Assign(name, _, value):
                 self._variables[name], self._definitions[name] = self.follow(value), value
                 if not self._is_fresh(value):

@@ -34,6 +34,7 @@ from ...resolve.annotations.routes import (
 from ...resolve.code.call_syntax import calls
 from ...resolve.code.effects import effects_of
 from ..context import CheckContext, error
+from .browser_pages import browser_page_errors
 from .edge_annotations import edge_annotation_errors
 from .parameters import ambiguous_body, check_parameters, forms_without_routes
 
@@ -100,6 +101,7 @@ def _check_routes(program: Program) -> Iterator[Diagnostic]:
             )
             yield error("E403", _KIND, message, handler.routes[0], fix)
     yield from _conflicts(valid)
+    yield from browser_page_errors(program, writing)
     yield from _check_error_handlers(program, shaping, writing)
 
 

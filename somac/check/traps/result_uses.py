@@ -18,7 +18,7 @@ from ...resolve.code.name_resolution import LocalCall
 from ...resolve.code.scopes import Var
 from ..context import CheckContext
 
-_ERROR_FIELDS = ("error", "status", "reason")
+_ERROR_FIELDS = ("error", "status", "reason", "message", "field")
 
 
 class _Carrier(Enum):

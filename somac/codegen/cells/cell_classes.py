@@ -32,8 +32,10 @@ from ...resolve.annotations.routes import (
     EMBED,
     ERROR_HANDLER,
     FORM,
+    LOGIN_PAGE,
     has_effects,
     max_body_of,
+    redraw_handler,
     route_of,
     status_of,
     tag_of,
@@ -185,6 +187,8 @@ class CellClass(NamedTuple):
     has_unique_jobs: bool  # or jobs with `each`, which need the status table too
     secret_jobs: str
     has_streams: bool
+    rejected_to: dict[str, str]
+    login_page: str
     loops: list[str]  # the methods of the handlers and timers that may compute for long
     scale: dict[str, object] | None
     shareable: bool
@@ -267,6 +271,7 @@ class CellLowering:
         cell = self.cell
         children = [child for section in sections(cell, n.Interior) for child in section.cells]
         enqueuing = list(self._laters())
+        routes = [handler for handler in handlers_of(cell).values() if handler.routes]
         return CellClass(
             span=cell.span,
             class_name=self._names.class_name,
@@ -280,6 +285,8 @@ class CellLowering:
             or any(owner is cell for owner, _ in batched_jobs(self._routines.program)),
             secret_jobs=job_protection(self._routines.program, cell),
             has_streams=any(stream_calls(self._routines.resolution, cell)),
+            rejected_to={x.name: page.name for x in routes if (page := redraw_handler(cell, x))},
+            login_page=next((x.routes[0].path for x in routes if LOGIN_PAGE in x.annotations), ""),
             loops=self._loops,
             scale=self._scale(),
             shareable=is_shared(self._routines.program, self.cell),

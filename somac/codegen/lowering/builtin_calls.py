@@ -85,7 +85,8 @@ def builtin_call(
     if name == "bind_form":
         form = string(lowering.types.of(args[0]).present.name)
         listed = argument_list(lowering.operands(args))
-        return PyExpr(f"{lowering.use('std')}.typed_bind_form({form}, {listed})", k.MAP)
+        bound = f"{lowering.use('std')}.typed_bind_form({form}, {listed})"
+        return PyExpr(f"self.soma_binding({bound})", k.MAP)
     if name == "decimal" and isinstance(args[0], n.Float) and args[0].digits:
         lowering.substitutes[id(args[0])] = PyExpr(string(args[0].digits), k.STRING, pure=True)
     values = lowering.operands(args)

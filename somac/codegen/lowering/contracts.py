@@ -1,12 +1,14 @@
 """Lowers `require` and `ensure`.
 
 require n > 0 else 400 "empty"  →       if n <= 0: raise ops.rejected(400, "empty")
+require ok else 409 "no" at rows[i].qty  →  … ops.rejected(409, "no", "rows", i, "qty")
 ensure total >= 0               →       ops.ensure(total >= 0)
 """
 
 from __future__ import annotations
 
 from ...frontend import nodes as n
+from ...resolve.web.blamed_paths import blamed_path
 from ..analysis import type_inference as k
 from ..python.literals import string
 from ..python.py_expr import (
@@ -37,8 +39,10 @@ def _refuse(lowering: Lowering, node: n.Require) -> bool:
     if node.refusal is None:
         message = string(f"{node.otherwise}: constraint violated")
         return lowering.deliver(lowering.fail(f"require_failed({message})"), DROP)
-    value = lowering.expr(node.refusal.value).text
-    return lowering.deliver(lowering.fail(f"ops.rejected({node.refusal.status}, {value})"), DROP)
+    args = [str(node.refusal.status), lowering.expr(node.refusal.value).text]
+    for step in (node.refusal.at and blamed_path(node.refusal.at)) or ():
+        args.append(string(step) if isinstance(step, str) else lowering.expr(step).text)
+    return lowering.deliver(lowering.fail(f"ops.rejected({', '.join(args)})"), DROP)
 
 
 def _constraint(lowering: Lowering, node: n.Constraint) -> PyExpr:

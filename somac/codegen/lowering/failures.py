@@ -4,6 +4,7 @@ let r = try { f() }     →       try: r = ops.succeeded(self.f())
                                 except FAILURES as _error: r = ops.failed(_error)
 let v = r?              →       if ops.propagates(r): return r
                                 v = ops.unwrap(r)
+form?                   →       self.soma_valid(form)
 reply.status            →       ops.entry(self.soma_tested(reply, "status"), "status")
 """
 
@@ -41,8 +42,8 @@ def deliver_try(lowering: Lowering, node: n.Try, dest: Dest) -> bool:
     lowering.use("ops")
     with lowering.out.suite("try:"):
         value = lowering.expr(node.body)
-        if mark and lowering.routine.cell.kind == "test" and lowering.routines.enforces_rules:
-            value = PyExpr(f"{lowering.use('enforced_rules')}.checked({value.text})")
+        if mark and lowering.routines.enforces_rules:
+            value = _with_rules_checked(lowering, node, mark, value)
         if value.kind == k.UNIT and not value.pure:
             lowering.deliver(value, DROP)
             value = PyExpr("None")
@@ -58,6 +59,21 @@ def deliver_try(lowering: Lowering, node: n.Try, dest: Dest) -> bool:
     return dest.kind == "return"
 
 
+def _with_rules_checked(lowering: Lowering, node: n.Try, mark: str, value: PyExpr) -> PyExpr:
+    """Return the value of the body of a `try`, after a check of the rules that it may violate."""
+    is_of_workflow = node.span in lowering.routines.program.generated_spans  # it has its own check
+    if is_of_workflow:
+        return value
+    rules = lowering.use("enforced_rules")
+    if lowering.routine.cell.kind == "test":
+        return PyExpr(f"{rules}.checked({value.text})")
+    if value.error:
+        return value
+    waits = lowering.in_async and lowering.effects.of(lowering.routine, node.body)[0]
+    check = "check_attempt" if waits else "check_attempt_now"
+    return lowering.awaited(f"{rules}.{check}({mark}, {value.text})", waits)
+
+
 def _tracks_failures(lowering: Lowering) -> bool:
     is_needed = lowering.routines.passes_failures or lowering.types.reads_failures
     return is_needed and not lowering.routine.source.is_test
@@ -66,6 +82,8 @@ def _tracks_failures(lowering: Lowering) -> bool:
 def propagate(lowering: Lowering, node: n.Propagate) -> PyExpr:
     """Lower `e?`, which returns early from the handler if `e` is a failed result."""
     value = lowering.expr(node.value)
+    if lowering.types.is_of_form(node):
+        return PyExpr(f"self.soma_valid({value.text})", static="Value")
     name = value.text
     if not (value.constant and name.isidentifier()):
         name = lowering.temp_for(node)

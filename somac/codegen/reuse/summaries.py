@@ -80,7 +80,7 @@ class Summaries:
         """Yield what any code may depend on, besides the declarations."""
         context, routines, program = self._context, self._routines, self._program
         yield self._streams_files
-        yield routines.passes_failures, self._types.reads_failures
+        yield routines.passes_failures, self._types.reads_failures, routines.enforces_rules
         yield context.effects.lambdas, context.kinds.checked.assumptions
         yield context.parameters.types.hidden, has_links(program)
         for cell in program.live:

@@ -103,6 +103,12 @@ openapi#openapi
 http-errors#custom-error-responses
     error_handler           HOOK           builds the response for each error
 
+http-errors#rejected-forms
+    rejected_to(edit_page)   ROUTE          this handler shows a browser the route's rejections
+
+sessions#the-login-page
+    login_page              ROUTE          where a browser is sent if it has no session
+
 http-errors#failures-and-responses
     commit_on_error         HANDLER        it means to keep its writes with an error status
 

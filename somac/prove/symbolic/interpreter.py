@@ -315,6 +315,10 @@ class Interpreter:
                 return self._match(self.value(subject), arms, self._types.must_match(node))
             case n.Try():
                 return self._try(node)
+            case n.Propagate(form) if self._types.is_of_form(node):
+                submitted = self.value(form).field("value")
+                self.run.fail(submitted.is_(UNIT))
+                return submitted
             case n.Propagate(value):
                 return self._propagate(self.value(value), self._types.raises(node))
             case n.Pipe() | n.Unary() | n.ForRows() | n.Not():

@@ -8,7 +8,7 @@ from functools import cached_property
 from ...frontend import nodes as n
 from ...frontend.program import LoweredWorkflow, Program, per_program, slots_of
 from ..annotations.access_control import access_of
-from ..annotations.routes import ERROR_HANDLER, START_HOOKS, is_published
+from ..annotations.routes import ERROR_HANDLER, START_HOOKS, is_published, is_redraw_handler
 from ..code.bodies import Body
 from ..code.callgraph import call_graph
 from ..code.jobs import internal_handlers, job_calls, job_targets, tenant_of_job
@@ -123,12 +123,12 @@ def _is_webhook(body: Body) -> bool:
 
 
 def client_handlers(program: Program) -> Iterator[Body]:
-    """Yield the handlers that run for a client, which include the error handler."""
+    """Yield the handlers that run for a client, which include those that show its errors."""
     internal = internal_handlers(program)
     for body in call_graph(program).bodies:
         if body.is_entry and body.handler:
             is_hook = _is_start_hook(body)
             is_closed = is_hook or body.name.startswith("_") or id(body.root) in internal
             is_called = is_published(body.handler) or ERROR_HANDLER in body.handler.annotations
-            if is_called or not is_closed:
+            if is_called or not is_closed or is_redraw_handler(program, body.handler):
                 yield body

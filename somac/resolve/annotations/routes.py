@@ -13,11 +13,12 @@ from ...frontend.catalogue.annotations import (
 )
 from ...frontend.declarations.cell_guards import MAIN, RATE_LIMIT
 from ...frontend.declarations.identity_handlers import AUTHENTICATE, identity_kind
-from ...frontend.program import Program, handlers_of
+from ...frontend.program import Program, handlers_of, per_program
 from .access_control import PUBLIC, access_of, names_of
 
 STATUS, EMBED, ERROR_HANDLER = "status", "embed", "error_handler"
 FORM, TAG, MAX_BODY = "form", "tag", "max_body"
+REJECTED_TO, LOGIN_PAGE = "rejected_to", "login_page"
 COMMIT_ON_ERROR = "commit_on_error"
 """Declares that a handler means to keep its writes when it responds with an error status."""
 EFFECTS = "effects"
@@ -49,6 +50,23 @@ def max_body_of(handler: n.Handler) -> int | None:
 def tag_of(cell: n.Cell, handler: n.Handler) -> str:
     """Return the OpenAPI tag that a route or its cell declares, or ""."""
     return next(iter(names_of(handler, TAG)), dict(cell.options).get(TAG, ""))
+
+
+def redraw_handler(cell: n.Cell, handler: n.Handler) -> n.Handler | None:
+    """Return the handler that a route names in `rejected_to`, if its cell has that."""
+    names = names_of(handler, REJECTED_TO) if handler.routes else ()
+    return handlers_of(cell).get(names[0]) if names else None
+
+
+def is_redraw_handler(program: Program, handler: n.Handler) -> bool:
+    """Return whether a handler is named in a `rejected_to`, and so gets input from clients."""
+    return id(handler.body) in _redraw_bodies(program)
+
+
+@per_program
+def _redraw_bodies(program: Program) -> frozenset[int]:
+    handlers = (redraw_handler(*route) for route in routed_handlers(program))
+    return frozenset(id(handler.body) for handler in handlers if handler)
 
 
 def is_route_annotation(note: str, handler: n.Handler) -> bool:

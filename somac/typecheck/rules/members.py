@@ -80,11 +80,11 @@ def member(context: BodyContext, node: n.Field | n.Method) -> Type:
 
 def _property(context: BodyContext, node: n.Field, owner: Type) -> Type | None:
     """Return the type of `.status` and the like on a `try` result or a response, or None."""
-    if node.name in ("status", "reason") and all(one.is_outcome for one in owner.options):
+    if node.name in t.FAILURE_PROPERTIES and all(one.is_outcome for one in owner.options):
         if any(node.name in (one.fields or ()) for one in owner.options):
             return None
         context.facts.properties[id(node)] = "failure"
-        return t.INT if node.name == "status" else t.ANY
+        return t.FAILURE_PROPERTIES[node.name]
     if node.name in ("status", "body", "headers") and owner.kind == "Map" and owner.is_response:
         context.facts.properties[id(node)] = "response"
         if node.name == "body" and any(map(context.declarations.layouts.of, owner.parts)):

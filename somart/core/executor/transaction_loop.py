@@ -234,10 +234,12 @@ class TransactionLoop:
     def _abort(self, transaction: Transaction, error: Exception) -> Ended:
         """End a run that has failed. Raises Conflict if it may have failed for outdated reads."""
         transaction.restart()
-        error = self._without_commit(transaction) or error
+        failure = as_soma_error(self._without_commit(transaction) or error)
+        if failure.form is None:
+            failure.form = getattr(transaction, "bound_form", None)
         # An error reveals what was read, as in "insufficient funds". So the reads are confirmed
         # like those of a read-only transaction.
-        return transaction, None, self._store.confirm(transaction.base), as_soma_error(error)
+        return transaction, None, self._store.confirm(transaction.base), failure
 
     def inline(
         self, plan: RunPlan, body: Body, args: Sequence[Value], cause: CallContext | None

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from ..model.rule_spec import RuleSpec
-from ..storage.rows import TableEntry
+from ..storage.rows import Key, TableEntry
 from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT
 from ..values import Value
@@ -25,15 +27,17 @@ class HiddenTargets:
         target = self._target(key, TableEntry(stored))
         is_new = target is not None and target != self._target(key, old)
         if is_new and not self._parent.may_read(caller, target):
-            notes_of(CURRENT.get(), self)[key, target] = caller
+            notes_of(CURRENT.get(), self).setdefault(key, {})[target] = caller
 
-    def is_violated(self) -> bool:
-        """Return whether such a reference is about to commit, and its target is still hidden.
+    def is_violated(self, keys: Iterable[Key]) -> bool:
+        """Return whether one of these rows has such a reference, whose target is still hidden.
 
         The caller knows of a row that this transaction has inserted.
         """
         transaction, parent = CURRENT.get(), self._parent
-        for (key, target), caller in notes_of(transaction, self).items():
+        notes = notes_of(transaction, self)
+        noted = ((key, *note) for key in keys if key in notes for note in notes[key].items())
+        for key, target, caller in noted:
             remains = target == self._target(key, transaction.get(self._slot.table, key))
             is_older = remains and transaction.base.get(parent.table, target) is not None
             if is_older and not parent.may_read(caller, target):

@@ -13,7 +13,15 @@ from typing import Any, TypeVar
 
 from .. import ops
 from ..base import limits
-from ..errors import FAILURES, REQUIRE_FAILED, BrokenRule, SomaError, invalid_value, require_failed
+from ..errors import (
+    FAILURES,
+    REQUIRE_FAILED,
+    Blame,
+    BrokenRule,
+    SomaError,
+    invalid_value,
+    require_failed,
+)
 from ..model.rule_spec import (
     ANYWHERE,
     BY_FIELD,
@@ -24,6 +32,7 @@ from ..model.rule_spec import (
     RULE,
     TENANT_REFERENCE,
     RuleRead,
+    RuleSpec,
 )
 from ..storage.fetching import gather
 from ..storage.interface import TableHandle
@@ -41,6 +50,10 @@ Row = tuple[Key, TableEntry | None]
 Test = Callable[[Iterable[Id]], Awaitable[None]]
 Sums = dict[int, WrittenRows]
 T = TypeVar("T")
+
+_MISSING = "This no longer exists."
+_STILL_USED = "This cannot be deleted, because it is still in use."
+_STILL_REFERRED = "This cannot be changed, because it is still in use."
 
 
 class Violation(SomaError):
@@ -64,6 +77,20 @@ class Violation(SomaError):
             self.client_message = "the request refers to a missing item, or removes one in use"
 
 
+def _violation(rule: RuleSpec, in_use: str = "") -> Violation:
+    """Return the rejection by a rule. `in_use` is the sentence if a referenced row has changed."""
+    violation = Violation(rule.kind, rule.title)
+    if rule.kind == RULE:
+        violation.sentence = rule.name
+    elif rule.kind in (FOREIGN_KEY, TENANT_REFERENCE):
+        violation.sentence = in_use or _MISSING
+        if not in_use:
+            path = tuple(name for name in rule.referring_path if not name.startswith("_"))
+            blame = Blame(path, "reference", _MISSING, "an existing item")
+            violation.blamed = (blame,) if path else ()
+    return violation
+
+
 class IncrementalCheck:
     """One check of the `changes` of the current transaction. Its methods raise `Violation`.
 
@@ -83,20 +110,22 @@ class IncrementalCheck:
         self._old_aggregates: dict[object, list[Value]] = {}
         self._sums: tuple[Sums, Sums] | None = None
         self._growing: set[Id] | None = None
+        self._in_use = ""
 
     async def run(self) -> None:
         """Test the ids of the changed rows, and those of the rows that refer to them."""
         if self._condition.part.over == CHANGES:
             written = self._changes.get(self._condition.tables[0][0].table, ())
             if any(await for_all(self._condition.change_problem, list(written))):
-                raise Violation(self._condition.rule.kind, self._condition.rule.title)
+                raise _violation(self._condition.rule)
             return
         rule = self._condition.rule
         slot = self._condition.tables[0][0].slot if rule.kind == FOREIGN_KEY else None
         guard = slot.references.get(rule.name) if slot else None
-        if guard is not None and await fetched(guard.is_violated):
+        keys = self._changes.get(self._condition.tables[0][0].table, ()) if guard else ()
+        if guard is not None and await fetched(guard.is_violated, keys):
             # It is raised here, so that it cannot be told from a missing row.
-            raise Violation(rule.kind, rule.title)
+            raise _violation(rule)
         if not self._condition.part.shares_aggregates:
             await self._follow_changes()
             return
@@ -108,6 +137,10 @@ class IncrementalCheck:
             for source in sources:
                 if keys := self._changes.get(source.table):
                     rows = await fetched(self._changed_rows, self._reads[at], source, keys)
+                    if at and self._condition.rule.kind == FOREIGN_KEY:
+                        written = self._transaction.writes[source.table].data
+                        has_deleted = any(written[key] is None for key in keys)
+                        self._in_use = _STILL_USED if has_deleted else _STILL_REFERRED
                     if self._reads[at].pair_method and not source.table.log:
                         await self._follow_pairs(at, source, rows)
                     else:
@@ -126,7 +159,7 @@ class IncrementalCheck:
         for batch in batches:
             for one in compress(batch, await for_all(condition.evaluate, batch)):
                 if not await self._is_excused(one):
-                    raise Violation(condition.rule.kind, condition.rule.title)
+                    raise _violation(condition.rule, self._in_use)
 
     # --- sums and counts --------------------------------------------------------------------------
 
@@ -169,7 +202,7 @@ class IncrementalCheck:
             return False
         # Validation does not cover the ids of a rule on `_id` that occur nowhere yet.
         if self._is_validated and (condition.part.over or not condition.roots):
-            raise Violation(condition.rule.kind, condition.rule.title)
+            raise _violation(condition.rule)
         return True
 
     def _had_rows(self) -> bool:

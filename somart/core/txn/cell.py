@@ -64,6 +64,7 @@ from .outcomes.caught_failures import (
     passed_on,
 )
 from .outcomes.failed_requests import tested
+from .outcomes.form_outcomes import noted_binding, valid_value
 from .owner import StorageHost
 from .policy_host import PolicyHost
 from .slots.slot_decl import SlotDecl
@@ -275,6 +276,10 @@ class Cell:
     soma_loops: ClassVar[tuple[str, ...]] = ()
     """The methods of the handlers and timers that may reach a poll (see `preempt.py`)."""
     soma_unique_jobs: ClassVar[bool] = False
+    soma_rejected_to: ClassVar[dict[str, str]] = {}
+    """The handler that shows a browser the rejections of a route, by the route's name."""
+    soma_login_page: ClassVar[str] = ""
+    """The path of the program's `[login_page]`, if that is in this cell."""
     soma_secret_jobs: ClassVar[Literal["", "hidden", "encrypted"]] = ""
     """How to protect its jobs, if they may pass a secret to or from a workflow run."""
     soma_migrations: ClassVar[tuple[MigrationSpec, ...] | None] = None
@@ -390,6 +395,8 @@ class Cell:
     soma_failure = staticmethod(failure_property)
     soma_response = staticmethod(response_property)
     soma_tested = staticmethod(tested)
+    soma_valid = staticmethod(valid_value)
+    soma_binding = staticmethod(noted_binding)
 
     # --- signals ---------------------------------------------------------------------------------
 

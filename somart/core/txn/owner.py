@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, ClassVar, Protocol
 
 from ..model.program_spec import InvariantInfo, ManifestSpec, Prop, ScaleSpec, TimerInfo
@@ -136,7 +136,7 @@ class ReferenceGuard(Protocol):
 
     def on_write(self, key: str, old: TableEntry | None, stored: Value) -> None: ...
 
-    def is_violated(self) -> bool: ...
+    def is_violated(self, keys: Iterable[Key]) -> bool: ...
 
 
 class StorageHost(Protocol):

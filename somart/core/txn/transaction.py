@@ -259,6 +259,7 @@ class Transaction(Overlay[TableHandle]):
     * `printed`: how many lines it has printed, less those that a preempted run printed for it.
     * `cause`: the external call that it belongs to.
     * `caught`: the failures of its `try`s, by the id of their Maps (see `caught_failures.py`).
+    * `bound_form`: the last result of `bind_form`. It is set only if there is one.
     * `error_values`: the errors that builtins have returned as Maps (see `error_values.py`).
     * `failed_requests`: the `FailedRequests` of a job, once it has any.
     * `entity`: the entity whose state it last accessed.
@@ -268,11 +269,14 @@ class Transaction(Overlay[TableHandle]):
     * `policy_notes`: what row policies and workflows remember.
     """
 
+    bound_form: Any
+
     __slots__ = (
         "aggregates",
         "allowance",
         "app",
         "batches",
+        "bound_form",
         "caller",
         "caught",
         "cause",
@@ -551,6 +555,15 @@ class Transaction(Overlay[TableHandle]):
                 pending.put(key, before)
         self.epoch += 1
         del self.events[mark[1] :]
+
+    def written_since(self, mark: Mark) -> dict[TableHandle, dict[Key, None]]:
+        """Return the keys that were written since `mark`, in time linear in their number."""
+        tables = {id(pending): table for table, pending in self.writes.items()}
+        written: dict[TableHandle, dict[Key, None]] = {}
+        for pending, key, _ in self.journal[mark[0] :]:
+            if id(pending) in tables:  # else it is the session
+                written.setdefault(tables[id(pending)], {})[key] = None
+        return written
 
     def restart(self) -> None:
         """Discard all effects but keep what was read, so that the body can run again."""

@@ -119,7 +119,7 @@ def identify_request(
     visible = sorted(cookies.items()) if info.reads_headers and caller.user is None else []
     named = [cookie for cookie in visible if _CREDENTIAL_NAME.search(cookie[0])]
     scope = ascii((caller.user, info.access.signed if info.access else (), headers, named))
-    body = request.body if request.upload is None else _described(request.upload)
+    body = request.body if request.upload is None else described_form(request.upload)
     content = b"\n".join(
         [request.method.encode(), request.target.encode("utf-8", "surrogatepass"), body]
     )
@@ -190,24 +190,22 @@ class IdempotencyStore:
             transaction = CURRENT.get()
             own, record, legacy = await fetched(self._records, transaction, identity, claims)
             if record is not None:
-                if policies and any(await fetched(policies.hidden, _protected_rows(record))):
+                if policies and any(await fetched(policies.hidden, protected_rows(record))):
                     record = [record[0], 403, JSON_TYPE, [], to_json({"error": _WITHHELD})]
-                return _replay(
-                    transaction, record, identity.fingerprint, *identity.old_fingerprints
-                )
+                return replay(transaction, record, identity.fingerprint, *identity.old_fingerprints)
             if legacy is not None:
-                return _replay(transaction, legacy, identity.legacy_fingerprint)
+                return replay(transaction, legacy, identity.legacy_fingerprint)
             if policies:
                 policies.track_rows()
             value = body(*args)
             value = await value if isawaitable(value) else value
             if (response := reply(value, status)).stream is not None:
-                if isinstance(response, StreamedResponse) and _has_effects(transaction):
+                if isinstance(response, StreamedResponse) and has_effects(transaction):
                     refusal = Response(410, to_json({"error": _STREAMED}).encode())
-                    self._store(transaction, own, refusal, owner)
+                    self.store(transaction, own, refusal, owner)
                 return value
             used = await fetched(policies.tracked_rows) if policies else []
-            self._store(transaction, own, response, [*owner, *used])
+            self.store(transaction, own, response, [*owner, *used])
             return response
 
         return run
@@ -219,13 +217,14 @@ class IdempotencyStore:
         rows = [identity.row, identity.legacy_row]
         if claims:
             rows.append(f"{identity.row}.{key_digest(claims)}")
-        first, legacy, *derived = gather([partial(self._find, transaction, row) for row in rows])
+        first, legacy, *derived = gather([partial(self.find, transaction, row) for row in rows])
         is_taken = first is not None and not are_alike(_claims_of(first), claims)
         if derived and (is_taken or derived[0] is not None):  # it outlives the first record
             return identity._replace(row=rows[-1]), derived[0], legacy
         return identity, first, legacy
 
-    def _find(self, transaction: Transaction, row: str) -> Sequence[Any] | None:
+    def find(self, transaction: Transaction, row: str) -> Sequence[Any] | None:
+        """Return the record in a row, unless it has expired. Raises NotFetched."""
         for table in self.tables:
             transaction.assume_absent(table, row)
             entry = transaction.get(table, row)
@@ -234,13 +233,14 @@ class IdempotencyStore:
                 return record
         return None
 
-    def _store(
+    def store(
         self,
         transaction: Transaction,
         identity: RequestIdentity,
         response: Response,
         rows: list[list[str]],
     ) -> None:
+        """Write the record of a response that shows these protected `rows`."""
         if len(response.body) > MAX_RESPONSE_BYTES:
             raise SomaError(
                 f"a response of {len(response.body)} bytes is too large for an Idempotency-Key: "
@@ -275,18 +275,23 @@ def purged_record(record: Sequence[Any]) -> list[Any]:
     return [record[0], 410, JSON_TYPE, headers, to_json({"error": error})]
 
 
-def _has_effects(transaction: Transaction) -> bool:
+def changes_session(record: Sequence[Any]) -> bool:
+    """Return whether the request of a record has signed its caller in or out."""
+    return bool(record[5:])
+
+
+def has_effects(transaction: Transaction) -> bool:
     return bool(
         transaction.writes or transaction.events or transaction.final or transaction.session
     )
 
 
-def _protected_rows(record: Sequence[Any]) -> list[list[str]]:
+def protected_rows(record: Sequence[Any]) -> list[list[str]]:
     return [row for name, value in record[3] if name == _ROWS for row in json.loads(value)]
 
 
 def _claims_of(record: Sequence[Any]) -> str:
-    return next((claims for table, claims in _protected_rows(record) if table == _CLAIMS), "")
+    return next((claims for table, claims in protected_rows(record) if table == _CLAIMS), "")
 
 
 def _text_or_bytes(body: bytes) -> str | bytes:
@@ -311,7 +316,8 @@ def _session_change(transaction: Transaction) -> list[Any]:
     return [[user, list(roles), *fields, *filter(None, [claims])]]  # as version 0.2.0 reads it
 
 
-def _replay(transaction: Transaction, record: Sequence[Any], *fingerprints: str) -> Response:
+def replay(transaction: Transaction, record: Sequence[Any], *fingerprints: str) -> Response:
+    """Return the stored response and repeat its sign-in, or return `REUSED_KEY`."""
     stored, status, content_type, headers, body, *signed = record
     if not any(hmac.compare_digest(stored, fingerprint) for fingerprint in fingerprints):
         error = to_json(REUSED_KEY)
@@ -327,7 +333,7 @@ def _replay(transaction: Transaction, record: Sequence[Any], *fingerprints: str)
     return Response(status, content, content_type, (*named, ("Idempotent-Replayed", "true")))
 
 
-def _described(upload: Form) -> bytes:
+def described_form(upload: Form) -> bytes:
     """Return what identifies a streamed form. A retry has the same files under other ids."""
 
     def without_id(value: Value) -> Value:

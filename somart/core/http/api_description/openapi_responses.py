@@ -345,7 +345,11 @@ def _error_schema() -> Json:
         "type": "object",
         "properties": {
             "error": {"type": "string", "description": "What went wrong"},
-            "fields": {"type": "array", "items": entry, "description": "Only with status 422"},
+            "fields": {
+                "type": "array",
+                "items": entry,
+                "description": "The inputs that are to blame",
+            },
             "definite": {
                 "type": "boolean",
                 "description": "Whether the request certainly had no effect",
@@ -364,7 +368,7 @@ _RESPONSES = {
     "Foreign": "Cross-origin request forbidden",
     "TooLarge": "The body is too large",
     "Packed": "The body is compressed",
-    "Unfit": "Validation failed; the handler did not run",
+    "Unfit": "Validation failed; nothing was stored",
     "Failed": "Internal error; the transaction was rolled back",
     "Later": "Temporarily unavailable: retry after `Retry-After` seconds",
     "Undecided": "The outcome is unknown: retry with the same `Idempotency-Key`",

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 
 from ...errors import SomaError
-from ...validation.handler_signature import ValidationError
+from ...validation.handler_signature import FieldError, ValidationError
 from ...validation.violations import ConstraintViolation
 from ...values import Value
 from ..messages.message import Request, RequestRejected, Response
@@ -25,41 +25,50 @@ _KINDS = {
 _LANGUAGE = re.compile(r"([a-z]{1,8}(?:-[a-z0-9]{1,8})*)(?:\s*;\s*q=([01](?:\.\d*)?))?", re.I)
 
 
-async def shape_error(
-    handler: Callable[[Value], Awaitable[Value]],
+def error_details(
     request: Request,
     error: Exception,
     default: Response,
     shown: dict[str, Value],
-) -> Response:
-    """Return the response that `handler` makes of an error. Raises SomaError if it fails.
+    blamed: Sequence[FieldError],
+) -> dict[str, Value]:
+    """Return the argument of an error handler. `blamed` are the inputs that a rejection names.
 
     The handler passes on what it gets, so it gets the message in `shown`, if there is one.
-    Statuses above 500 keep their body, because clients decide by its `definite` whether to retry.
     """
-    if default.status > 500 and not (isinstance(error, SomaError) and error.value is not None):
-        return default
     problems = error.problems if isinstance(error, ValidationError) else ()
     detail = message = shown.get("error") or _message(error, default)
     if isinstance(error, SomaError) and client_message(error):
         detail = error.public_message if default.status < 500 else message
-    value = await handler(
-        {
-            "status": default.status,
-            "kind": _kind(error, default.status),
-            "message": message,
-            "detail": detail,
-            # Released programs read these entries as records of exactly three fields.
-            "fields": [problem.as_value(with_details=False) for problem in problems],
-            "paths": [list(problem.path) for problem in problems],
-            "problems": _coded_problems(error),
-            "value": error.value if isinstance(error, SomaError) else None,
-            "method": request.method,
-            "path": request.path,
-            "languages": _languages(request),
-        }
-    )
-    if value is None:
+    return {
+        "status": default.status,
+        "kind": _kind(error, default.status),
+        "message": message,
+        "detail": detail,
+        # Released programs read these entries as records of exactly three fields.
+        "fields": [problem.as_value(with_details=False) for problem in problems],
+        "paths": [list(problem.path) for problem in problems],
+        "problems": _coded_problems(error, blamed),
+        "value": error.value if isinstance(error, SomaError) else None,
+        "method": request.method,
+        "path": request.path,
+        "languages": _languages(request),
+    }
+
+
+async def shape_error(
+    handler: Callable[[Value], Awaitable[Value]],
+    error: Exception,
+    default: Response,
+    details: dict[str, Value],
+) -> Response:
+    """Return the response that `handler` makes of an error. Raises SomaError if it fails.
+
+    Statuses above 500 keep their body, because clients decide by its `definite` whether to retry.
+    """
+    if default.status > 500 and not (isinstance(error, SomaError) and error.value is not None):
+        return default
+    if (value := await handler(details)) is None:
         return default
     shaped = reply(value, default.status)
     replaced = {name.lower() for name, _ in shaped.headers}
@@ -73,14 +82,14 @@ async def shape_error(
     )
 
 
-def _coded_problems(error: Exception) -> list[Value]:
+def _coded_problems(error: Exception, blamed: Sequence[FieldError]) -> list[Value]:
     """Return the `path`, `code` and `params` of each invalid field of a request or of a write."""
     if isinstance(error, ValidationError):
         reasons = [(problem.path, problem.reason) for problem in error.problems]
     elif isinstance(error, ConstraintViolation):
         reasons = [(problem.location, problem.reason) for problem in error.public_problems]
     else:
-        return []
+        reasons = [(problem.path, problem.reason) for problem in blamed]
     return [{"path": list(path), **reason.as_value()} for path, reason in reasons]
 
 

@@ -38,6 +38,7 @@ from ..messages.body_parsing import (
     parse_query,
     text_of,
 )
+from ..messages.browser_requests import PAGE_FIELDS
 from ..messages.message import (
     ALLOW_WRITING,
     METHODS,
@@ -489,10 +490,11 @@ def _content(
 
 def _from_sender(handler: HandlerContract, request: Request, form: Form) -> Form:
     """Return a form as a handler reads it. A browser is known by the `Origin` of its every body."""
+    own = PAGE_FIELDS.difference(handler.params, handler.record_fields)
+    kind = BrowserForm if b"origin" in request.headers else Form
+    fields = kind(field for field in form.items() if field[0].partition("[")[0] not in own)
     with _bounded_validation():
-        return adapted(
-            BrowserForm(form) if b"origin" in request.headers else form, handler.typed_params
-        )
+        return adapted(fields, handler.typed_params)
 
 
 def _route_content(

@@ -15,15 +15,18 @@ from ...model.error_location import callers, locate
 from ...txn.outcomes.call_metrics import is_rejection
 from ...txn.outcomes.failure_reports import report_failure
 from ...txn.program import ProgramSpec
-from ...validation.handler_signature import ValidationError
+from ...validation.blamed_fields import blamed_inputs
+from ...validation.codecs import Codecs
+from ...validation.handler_signature import FieldError, ValidationError
 from ...values import Value
 from ..access.authenticator import Authenticator
 from ..messages.message import Request, RequestRejected, Response
 from ..messages.site_log import SiteLog
 from ..routes.disclosure import Disclosure
-from ..routes.error_handler import shape_error
+from ..routes.error_handler import error_details, shape_error
 from ..routes.navigation import continue_page, is_navigation
 from ..routes.response_builder import error_reply, rejection_reply, validation_reply
+from .browser_errors import BrowserErrors
 from .site_routing import SiteRouting
 
 Invoke = Callable[[str, Sequence[Value], str], Awaitable[Value]]
@@ -36,13 +39,17 @@ class SiteErrors:
     def __init__(
         self,
         spec: ProgramSpec,
+        codecs: Codecs,
         routing: SiteRouting,
         gate: Authenticator,
         log: SiteLog,
         invoke: Invoke,
         opened: trio.Event,
+        pages: BrowserErrors,
     ) -> None:
         self._spec = spec
+        self._codecs = codecs
+        self.pages = pages
         self._routing = routing
         self._gate = gate
         self._log = log
@@ -53,16 +60,30 @@ class SiteErrors:
         self._handler = next(shaping, None)
         self.has_handler = self._handler is not None
 
-    async def respond(self, request: Request, error: Exception, local: bool) -> Response:
+    async def respond(
+        self, request: Request, error: Exception, local: bool, sender: str = ""
+    ) -> Response:
         """Report an error, and return its response without the common headers."""
         response, shown = self.default_response(error, request, local)
         if isinstance(error, RequestRejected) and self._is_cross_site_link(request, error):
             return continue_page(request, error.reason)
+        if self.pages.may_replace(request):
+            trace_context.CURRENT.set(request.trace)
+            details = error_details(request, error, response, shown, self._blamed(error, request))
+            if page := await self.pages.respond(request, sender, error, response, details):
+                return page
         is_for_program = self._opened.is_set() and not request.path.startswith("/__soma")
         if self.has_handler and is_for_program:
             trace_context.CURRENT.set(request.trace)
             response = await self.shape(request, error, response, shown)
         return response
+
+    async def shed(self, request: Request, sender: str, error: SomaError) -> Response:
+        """Return the response to a request that the node has no capacity for. No handler runs."""
+        response = error_reply(error)
+        if not self.pages.may_replace(request):
+            return response
+        return await self.pages.respond(request, sender, error, response, {}) or response
 
     def _is_cross_site_link(self, request: Request, rejected: RequestRejected) -> bool:
         """Return whether a user's session was ignored because another site linked to `effects`."""
@@ -82,13 +103,10 @@ class SiteErrors:
         if self._handler is None:
             return default
         cell, name = self._handler
+        details = error_details(request, error, default, shown, self._blamed(error, request))
         try:
             return await shape_error(
-                lambda value: self._invoke(name, [value], cell),
-                request,
-                error,
-                default,
-                shown,
+                lambda value: self._invoke(name, [value], cell), error, default, details
             )
         except Exception as failure:
             self._log.error(f"error handler '{name}' failed: {printable(str(failure))}")
@@ -110,11 +128,22 @@ class SiteErrors:
         failure = as_soma_error(error)
         shown = self.disclosure.error_fields(failure, request, local)
         self.report(failure, request, shown)
-        response = error_reply(failure, shown, self._spec.to_wire)
+        fields = [field.as_value(with_details=True) for field in self._blamed(failure, request)]
+        has_own_body = failure.value is not None and type(failure.value) is not str
+        added = {**shown, "fields": fields} if fields and not has_own_body else shown
+        response = error_reply(failure, added, self._spec.to_wire)
         if "request_id" in shown:  # also as a header, which survives an error handler
             response.headers += (("Soma-Request-Id", shown["request_id"]),)
         response.location = self.location(failure)
         return response, shown
+
+    def _blamed(self, error: Exception, request: Request) -> list[FieldError]:
+        """Return the inputs of a request that its rejection names."""
+        if not (isinstance(error, SomaError) and error.blamed):
+            return []
+        cell, _, name = (self._routing.handler_of(request) or "").rpartition(".")
+        info = self._routing.handlers.get((cell, name))
+        return [] if info is None else blamed_inputs(error.blamed, info, self._codecs)
 
     def report(
         self, error: SomaError, request: Request, shown: dict[str, Value], subject: str = ""

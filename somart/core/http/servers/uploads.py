@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator, Callable, Container, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from io import BytesIO
 from typing import TYPE_CHECKING
 
@@ -108,7 +108,6 @@ class Uploads:
         Raises RequestRejected or SomaError.
         """
         body: IncomingBody = request.incoming
-        request.incoming = None
         parameters, scope = route.parameters, FileScope(self._app, self._app.files)
         fields = info.route and info.route.max_body and parameters and parameters.files
         files = _ReceivedFiles(scope, fields) if self._app.files and fields else None
@@ -116,6 +115,7 @@ class Uploads:
         if is_early:
             await self._admission.authenticate_call(info, request, sender)
             request.transfer_caller = self._admission.gate.admit(info, request, sender)
+        request.incoming = None  # until here, `read_texts` can have it
         began, responses = trio.current_time(), list[Response]()
         async with scope:
             if parameters is not None and files is not None:
@@ -133,6 +133,22 @@ class Uploads:
             yield responses
             for response in responses:
                 keep_for_download(response, scope)
+
+    async def read_texts(self, request: Request) -> None:
+        """Read a form that was rejected before its body, so that a page can keep its texts."""
+        if (body := request.incoming) is None:
+            return
+        from ..messages.multipart import FormReader  # lazy: few programs receive files
+
+        request.incoming = None
+        with suppress(RequestRejected):
+            if media_type(request) != MULTIPART:
+                request.body = await body.read_all(min(body.most, self._most))
+                return
+            reader = FormReader(request, (), _SkippedFiles())
+            while reader.held <= self._most and (data := await body.read()):
+                reader.feed(data)
+            request.upload, request.upload_bytes = reader.finish(), reader.held
 
     async def _read_held_form(
         self, request: Request, body: IncomingBody, parameters: RouteParameters
@@ -249,6 +265,19 @@ def _check_is_whole(request: Request, parameters: RouteParameters) -> None:
     if b"content-range" in request.headers and "content-range" not in declared:
         raise RequestRejected(400, "Content-Range is not supported: send the whole file")
     reject_coding(request)
+
+
+class _SkippedFiles:
+    """A `FileSink` that keeps no content."""
+
+    def begin(self, field: str) -> bool:
+        return True
+
+    def write(self, data: bytes) -> None:
+        pass
+
+    def end(self, is_kept: bool) -> Value:
+        return b""
 
 
 class _ReceivedFiles:

@@ -18,6 +18,7 @@ from ...errors import CONSTRAINT_VIOLATED, SomaError, as_soma_error, error_statu
 from ...ops import failed
 from ...values import Value
 from ..transaction import CURRENT, CaughtFailure
+from .customer_messages import customer_message
 
 _IN_TESTS: dict[int, CaughtFailure] = {}
 """The failures that tests have caught. Unlike a handler, a test outlives its transactions."""
@@ -55,12 +56,17 @@ def error_of(outcome: Value) -> SomaError:
 
 
 def failure_property(outcome: Value, name: str) -> Value:
-    """Return the `status` or the `reason` of the result of a `try`. A success has 200 and `()`."""
+    """Return the `status`, `reason`, `message` or `field` of the result of a `try`."""
     if outcome["error"] is None:
-        return 200 if name == "status" else None
+        return {"status": 200, "message": ""}.get(name)
     error = error_of(outcome)
     if name == "status":
         return error_status(error)
+    if name == "message":
+        return customer_message(error)
+    if name == "field":
+        path = error.blamed[0].path if error.blamed else ()
+        return next((key for key in reversed(path) if type(key) is str), None)
     message = error.bare_message.removesuffix(CONSTRAINT_VIOLATED)
     return message if error.value is None else error.value
 

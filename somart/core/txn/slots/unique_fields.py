@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from itertools import chain
 
-from ...errors import require_failed
+from ...errors import Blame, SomaError, require_failed
 from ...model.index_spec import FIELD, OPTIONAL_FIELD, UNCHECKED, Column, IndexSpec
 from ...storage.index_keys import FAILED
 from ...storage.index_ranges import IndexUnusable
@@ -25,6 +25,7 @@ from .file_store import has_files
 from .slot_index import SlotIndex
 
 _LOWERCASE = "lowercase("
+_IN_USE = "This is already in use."
 
 
 def field_path(field: str) -> list[str]:
@@ -85,14 +86,20 @@ class UniqueFields:
             return  # also for duplicates that were stored before the property was declared
         for other, entry in self._candidates(transaction, table, values):
             if other != key and equal(self.values(entry.value), values):
-                error = require_failed(
-                    f"unique({', '.join(self._named)}) of slot '{self._slot}' violated:"
-                    f" another row has the same {' and '.join(self._named)}"
-                )
-                error.status = 409
-                error.duplicate_fields = tuple(self._named)
-                error.client_message = f"this {' and '.join(self._named)} is already in use"
-                raise error
+                raise self._rejection()
+
+    def _rejection(self) -> SomaError:
+        error = require_failed(
+            f"unique({', '.join(self._named)}) of slot '{self._slot}' violated:"
+            f" another row has the same {' and '.join(self._named)}"
+        )
+        error.status, error.sentence = 409, _IN_USE
+        error.duplicate_fields = tuple(self._named)
+        error.client_message = f"this {' and '.join(self._named)} is already in use"
+        # The first fields are usually the scope, such as the tenant, so the last is the likeliest.
+        paths = (tuple(field_path(field)) for field in reversed(self._named))
+        error.blamed = tuple(Blame(path, "unique", _IN_USE, "an unused value") for path in paths)
+        return error
 
     def find(self, transaction: Transaction, table: TableHandle, values: list[Value]) -> Key | None:
         """Return the key of the row that has these values, if there is one."""

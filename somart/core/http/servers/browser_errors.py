@@ -1,0 +1,189 @@
+"""What a browser gets in place of a JSON error: its form again, the login page, or a message."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING
+from urllib.parse import quote
+
+from ...errors import Blame, SomaError, as_soma_error
+from ...model.program_spec import HandlerInfo
+from ...txn.outcomes.customer_messages import customer_message, status_message
+from ...txn.outcomes.form_outcomes import InvalidForm
+from ...validation.blamed_fields import with_rejection
+from ...validation.form_binding import REMOVE_FIELD
+from ...validation.form_values import form_record
+from ...validation.handler_signature import HandlerContract, ValidationError
+from ...values import Value
+from ...values.markup import is_markup
+from ..access.admission import Admission
+from ..messages.body_parsing import parse_query
+from ..messages.browser_requests import is_from_browser, submitted_fields
+from ..messages.message import READING, Caller, Request, RequestRejected, Response
+from ..routes.rejection_pages import Submission, error_page
+from ..routes.routing import GuardedRoute, HandlerCall, path_of
+from .site_routing import SiteRouting
+from .uploads import Uploads
+
+if TYPE_CHECKING:
+    from ...executor.app import App
+
+Draw = Callable[[HandlerCall, Request, Caller], Awaitable[Response]]
+"""Runs a read-only handler for a caller, and returns its response."""
+Report = Callable[[SomaError, Request], None]
+
+ERROR = "error"
+"""The parameter of a `rejected_to` handler that gets the fields of the rejection."""
+
+
+class BrowserErrors:
+    """Serves `[rejected_to(handler)]` and `[login_page]`. `report` logs a handler's failure."""
+
+    def __init__(
+        self,
+        app: App,
+        routing: SiteRouting,
+        admission: Admission,
+        uploads: Uploads,
+        draw: Draw,
+        report: Report,
+    ) -> None:
+        self._codecs, self._routing, self._admission = app.codecs, routing, admission
+        self._uploads, self._draw, self._report = uploads, draw, report
+        self._redraws = {
+            f"{cell.soma_name}.{route}": routing.handlers[cell.soma_name, name]
+            for cell in app.spec.live
+            for route, name in cell.soma_rejected_to.items()
+        }
+        self._login = next((x.soma_login_page for x in app.spec.live if x.soma_login_page), "")
+
+    def may_replace(self, request: Request) -> bool:
+        """Return whether an error of this request may become a page."""
+        has_pages = self._login or self._routing.handler_of(request) in self._redraws
+        return bool(has_pages) and is_from_browser(request)
+
+    async def respond(
+        self, request: Request, sender: str, error: Exception, default: Response, details: Value
+    ) -> Response | None:
+        """Return what replaces the `default` response, if anything does.
+
+        `details` are the fields that an error handler would get.
+        """
+        info, is_reading = self._routing.info_of(request), request.method in READING
+        if info is None or (isinstance(error, SomaError) and is_markup(error.value)):
+            return None
+        if not is_reading and self._admission.gate.csrf_reason(info, request):
+            return None  # a page of ours must neither show nor send what another site has chosen
+        redraw = self._redraws.get(self._routing.handler_of(request) or "")
+        needs_login = bool(self._login) and _needs_login(info, error, default.status)
+        if needs_login and is_reading:
+            return self._login_redirect(request, default)
+        if redraw is None and not needs_login:
+            return None
+        await self._uploads.read_texts(request)
+        message = status_message(default.status)
+        if isinstance(error, SomaError) and not needs_login:
+            message = customer_message(error)
+        page = None
+        if redraw is not None and default.status < 500 and not needs_login:
+            details = {**details, "message": message}
+            page = await self._redrawn(info, redraw, request, sender, error, details)
+        if page is None:
+            submission = Submission.of(submitted_fields(request), info, self._codecs)
+            login = request.root + self._login if needs_login else ""
+            page = error_page(message, submission, request.root, login)
+        headers = default.headers + page.headers
+        return replace(default, body=page.body, content_type=page.content_type, headers=headers)
+
+    def _login_redirect(self, request: Request, default: Response) -> Response:
+        # A browser reads `//host` and `/\host` as the address of another site.
+        path = "/" + path_of(request).replace("\\", "%5C").lstrip("/")
+        back = f"{request.root}{path}?{request.query}".removesuffix("?")
+        location = f"{request.root}{self._login}?back={quote(back, errors='replace')}"
+        headers = (("Location", location), ("Cache-Control", "no-store"))
+        return Response(303, b"", "", headers, error=default.error)
+
+    async def _redrawn(
+        self,
+        info: HandlerInfo,
+        redraw: HandlerInfo,
+        request: Request,
+        sender: str,
+        error: Exception,
+        details: Value,
+    ) -> Response | None:
+        """Return the page of a `rejected_to` handler, or None if it has none for this caller."""
+        if isinstance(error, RequestRejected) and error.closes:  # the body may be incomplete
+            return None
+        try:
+            # No `[authenticate]` handler runs here: after a 429, that would test a password.
+            await self._admission.confirm_session(request, sender)
+            caller = self._admission.gate.admit(info, request, sender)
+            if redraw.route is not None:
+                self._admission.gate.admit(redraw, request, sender)
+            route = self._routing.route(request)
+            assert isinstance(route, GuardedRoute)
+            values = {ERROR: details, **self._arguments(route, info, redraw, request)}
+            for name in redraw.requests:
+                values[name] = self._admission.gate.value(caller, request, path_of(request), sender)
+            args = self._with_errors(redraw, values, request, error, details["message"])
+            page = await self._draw(HandlerCall(redraw.name, args, route.cell), request, caller)
+        except (RequestRejected, ValidationError):
+            return None
+        except Exception as failure:  # from the program or the store
+            self._report(as_soma_error(failure), request)
+            return None
+        return page if page.status < 300 and page.content_type.startswith("text/html") else None
+
+    def _arguments(
+        self, route: GuardedRoute, info: HandlerInfo, redraw: HandlerInfo, request: Request
+    ) -> dict[str, Value]:
+        """Return the route's arguments by name. If its body is invalid, the URL may suffice."""
+        given, table = info.given, self._routing.table
+        with suppress(ValidationError):
+            return dict(zip(given.params, route.call().args, strict=True))
+        match = table and table.find(request.method, path_of(request))
+        assert match is not None
+        typed = zip(given.params, given.types, strict=False)
+        types = {name: declared for name, declared in typed if name in redraw.params}
+        needed = replace(given, params=tuple(types), types=tuple(types.values()))
+        contract, query = HandlerContract(needed, self._codecs), parse_query(request.query)
+        args = contract.route_arguments(match.variables, query, None, "")
+        return dict(zip(types, args, strict=True))
+
+    def _with_errors(
+        self,
+        redraw: HandlerInfo,
+        values: dict[str, Value],
+        request: Request,
+        error: Exception,
+        message: str,
+    ) -> list[Value]:
+        """Return the arguments of a `rejected_to` handler, with the rejection in its form."""
+        blamed: Sequence[Blame] = error.blamed if isinstance(error, SomaError) else ()
+        for name, kind in zip(redraw.params, map(self._codecs.of, redraw.types), strict=False):
+            if form_record(kind) is None:
+                continue
+            values[name] = form = _latest_form(values[name], error)
+            if not (isinstance(error, InvalidForm) and form is error.form):
+                removed = submitted_fields(request).get(REMOVE_FIELD, [])
+                values[name] = with_rejection(form, kind, blamed, message, removed)
+        return [values[name] for name in redraw.params]
+
+
+def _needs_login(info: HandlerInfo, error: Exception, status: int) -> bool:
+    """Return whether an error means that the session has ended, and not that a field is wrong."""
+    is_for_users = info.access is not None and bool(info.access.user or info.access.roles)
+    return status == 401 and is_for_users and not (isinstance(error, SomaError) and error.blamed)
+
+
+def _latest_form(submitted: Value, error: Exception) -> Value:
+    """Return the route's form as the rejected handler last knew it."""
+    if not isinstance(error, SomaError) or error.form is None:
+        return submitted
+    # A bound form has parts of a row, which the program has just refused to this caller.
+    is_refused = error.value is not None and error.status in (401, 403, 404)
+    is_same_type = error.form["fields"].keys() == submitted["fields"].keys()
+    return error.form if is_same_type and not is_refused else submitted

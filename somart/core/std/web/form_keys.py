@@ -1,0 +1,15 @@
+"""The key with which a form takes effect once (design/typed-forms.md)."""
+
+from __future__ import annotations
+
+import secrets
+
+from ...context.call_context import CAUSE
+from ...txn.form_keys import bound_key
+
+
+def new_form_key() -> str:
+    """Return a value for the hidden field `_key`, bound to the caller. Nothing is stored."""
+    cause = CAUSE.get()
+    caller = None if cause is None else cause.origin
+    return bound_key(secrets.token_urlsafe(18), None if caller is None else caller.user)

@@ -1,0 +1,1 @@
+"""Rejections on forms and in `try`, double submits, and ended sessions."""
