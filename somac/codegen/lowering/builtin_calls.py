@@ -85,7 +85,8 @@ def builtin_call(
     if name == "bind_form":
         form = string(lowering.types.of(args[0]).present.name)
         listed = argument_list(lowering.operands(args))
-        return PyExpr(f"{lowering.use('std')}.typed_bind_form({form}, {listed})", k.MAP)
+        bound = f"{lowering.use('std')}.typed_bind_form({form}, {listed})"
+        return PyExpr(f"self.soma_binding({bound})", k.MAP)
     if name == "display":
         declared_as = string(_displayed_type(lowering, args[0]))
         listed = argument_list(lowering.operands(args))
