@@ -195,7 +195,7 @@ class LoweredButton:
             keys = (n.Param(name, kind) for name, kind in self._keys.items())
             sent = n.Param(_FORM, s.optional(form_of(self._record)))
             params = (*map(plain_param, scope.params), *keys, sent)
-            name = self._add(n.Handler(self._handler_name("form"), params, (), s.block(body)))
+            name = self._add(n.Handler("_" + self._handler_name("form"), params, (), s.block(body)))
             body = [s.do(s.call(name, *(param.name for param in params[:-1]), n.Unit()))]
             redraw = n.Annotation(REJECTED_TO, (name,))
         self._add(scope.with_error_page(self._route("GET", [], body)))
@@ -265,7 +265,7 @@ class LoweredButton:
     # --- both routes ---
 
     def _handler_name(self, role: str) -> str:
-        return f"_{self._scope.page.name}_{self.name}_{role}"
+        return f"{self._scope.page.name}_{self.name}_{role}"
 
     def _add(self, handler: n.Handler) -> str:
         return self._pages.add(handler, keyword_span(self._button))

@@ -164,9 +164,9 @@ class LoweredTable:
             "buttons": _buttons([x for x in written if not isinstance(x, n.Column)], button),
         }
         shown = pipe(self._local("rows"), "take", n.Int(_PAGE_SIZE))
-        order = (
-            [self._local("sort"), self._local("dir")] if self._sorted else map(s.text, ("", "asc"))
-        )
+        order: list[s.Operand] = [s.text(""), s.text(_ORDERS[0])]
+        if self._sorted:
+            order = [self._local("sort"), self._local("dir")]
         is_filtered = [
             s.binary(s.field(QUERY, field.name), "!=", field.default or n.Unit())
             for field in filters

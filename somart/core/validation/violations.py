@@ -5,18 +5,20 @@ Stored rows may predate a constraint (design/schemas.md). Nothing here runs for 
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from ..errors import SomaError, type_error
+from ..errors import Blame, SomaError, type_error
 from ..storage.value_codec import encode
 from ..values import Value, Variant
 from ..values.file_references import described_text
 from ..values.markup import plain
 from .constraints import ConstrainedType, unconstrained
 from .declared_types import WITHIN, IntType, ListType, MapType, OptionalType, RecordType, Type
+from .form_messages import INVALID, unmet_constraint
 from .mismatch import (
     LONGEST_NAME,
     MAX_PROBLEMS,
@@ -50,11 +52,16 @@ class ConstraintViolation(SomaError):
         problems = []
         self.public_problems: list[Problem] = []
         """The problems without values and without the keys of Maps."""
+        named = re.findall(r"^(?:parameter|field) '(\w+)'", subject)  # a scalar has no other name
         for kind, value, location, field in violated[:MAX_PROBLEMS]:
+            message = (unmet_constraint(kind, value) or INVALID).message
             path = tuple(at[:LONGEST_NAME] if isinstance(at, str) else at for at in location)
             for problem in kind.unmet(value):
                 problems.append(problem._replace(location=path))
                 self.public_problems.append(problem._replace(got="", location=field))
+                code, params = problem.reason
+                self.blamed += (Blame((*named, *field), code, message, problem.wanted, params),)
+        self.sentence = self.blamed[0].message if self.blamed else ""
         super().__init__(f"{subject}: {TypeMismatch(*problems)}")
         public = (f"{problem.prefix}expected {problem.wanted}" for problem in self.public_problems)
         self.client_message = "; ".join(public)

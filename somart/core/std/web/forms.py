@@ -6,6 +6,7 @@ from datetime import tzinfo
 from decimal import Decimal
 
 from ...errors import invalid_value, type_error
+from ...http.messages.browser_requests import KEY_FIELD
 from ...model.stored_types import HIDDEN, SUBMISSION, parse_type
 from ...model.time_zones import UnknownZone, zone_of
 from ...validation.browser_controls import SEEN_FIELD, ZONE_FIELD
@@ -17,6 +18,7 @@ from ...values import Value, Variant, text
 from ...values.markup import escaped, is_markup, markup_of
 from ..containers.row_queries import join
 from ..times.time_format import format_time
+from .form_keys import new_form_key
 
 _USAGE = "new_form(T, values, zone) takes a record type and a record"
 _BIND_USAGE = "bind_form(form, row) takes a Form and a record"
@@ -52,6 +54,7 @@ def hidden_fields(form: Value = None, *_: Value) -> Value:
     if form is not None and (type(form) is not dict or HIDDEN not in form):
         raise type_error("hidden_fields(form) takes a Form")
     inputs = [(text(each["name"]), text(each["value"])) for each in form[HIDDEN]] if form else []
+    inputs.append((KEY_FIELD, new_form_key()))
     template = "<input type='hidden' name='{}' value='{}'>"
     return markup_of("".join(template.format(*map(escaped, pair)) for pair in inputs))
 
