@@ -25,9 +25,9 @@ from ..frontend.declarations.tenant_slots import tenant_path
 from ..frontend.program import Program
 from ..resolve.access.entry_names import slot_names
 from ..resolve.access.policies import restricting
-from ..resolve.access.rights import client_handlers
+from ..resolve.access.rights import client_handlers, only_redraws
 from ..resolve.annotations.access_control import EVENTS, enforced_access, names_of
-from ..resolve.annotations.routes import START_HOOKS, is_redraw_handler, redraw_handler
+from ..resolve.annotations.routes import START_HOOKS, redraw_handler
 from ..resolve.code.bodies import Body, handler_body
 from ..resolve.code.effects import effects_of
 from .copies import Copy, CopyFinder
@@ -49,19 +49,15 @@ _OF_EVENTS = (Kind.AUDIENCE, Kind.PUBLIC, Kind.CHANNELS)
 
 def entry_points(program: Program) -> list[Body]:
     """Return the routes, and the code that a node starts by itself."""
-    clients = {id(x.root) for x in client_handlers(program) if not _only_redraws(program, x)}
+    served = (body for body in client_handlers(program) if not only_redraws(program, body))
+    # The post of a button can only do what its route can, and that has an entry.
+    clients = {id(x.root) for x in served if x.handler and x.handler.page_role != n.BUTTON_POST}
     return [
         body
         for body in effects_of(program).graph.bodies
         if body.is_entry
         if id(body.root) in clients or not _is_for_clients(body) or _identifies(program, body)
     ]
-
-
-def _only_redraws(program: Program, body: Body) -> bool:
-    """Return whether a handler belongs to the entries of the routes that are `rejected_to` it."""
-    handler = body.handler
-    return handler is not None and not handler.routes and is_redraw_handler(program, handler)
 
 
 def _is_for_clients(body: Body) -> bool:

@@ -21,7 +21,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..resolve.annotations.access_control import PUBLIC, ROLE, SIGNED, USER
 from ..resolve.annotations.rate_limits import LIMITS_OF, argument_keys, has_rate_limits
-from ..resolve.annotations.routes import COMMIT_ON_ERROR, EFFECTS, MAX_BODY, REJECTED_TO
+from ..resolve.annotations.routes import COMMIT_ON_ERROR, EFFECTS, MAX_BODY, REJECTED_TO, status_of
 from ..workflows import syntax as s
 from .columns import Cells
 from .controls import Controls
@@ -47,6 +47,7 @@ from .targets import VALUE, Target, branch_of, with_discards
 
 _FORM, _RESULT = "_form", "result"
 _GUARDS = (USER, ROLE, SIGNED)
+_CREATED = 201
 _ROW_IS_GONE = "This no longer exists."
 _BUTTON_IS_GONE = "This is no longer possible."
 
@@ -170,13 +171,18 @@ class LoweredButton:
             s.field(variable, "errors") if self._record else items(()),
             s.call("hidden_fields", *([variable] if self._record else [])),
             drawn,
-            self._button.text if is_in_place or not self._button.row else s.text("Save"),
+            self._button.text if is_in_place or not self._is_saved() else s.text("Save"),
             action,
             n.Unit() if is_in_place else draw("place", scope.address(), self._anchor()),
             n.Bool(self._is_deletion),
             texts(name.value for name in self._options.get("fragment", ())),
         )
         return [*([] if is_in_place else controls.searches()), *controls.preparation()], form
+
+    def _is_saved(self) -> bool:
+        """Return whether the button's text, such as "Edit" or "New part", only opens the form."""
+        creates = status_of(self._target.handler) == _CREATED
+        return bool(self._record and (self._button.row or creates))
 
     def _anchor(self) -> n.Expr:
         return self._rows.anchor(with_prefix=True) if self._rows else s.text("")

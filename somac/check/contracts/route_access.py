@@ -8,7 +8,7 @@ from ...frontend import nodes as n
 from ...frontend.declarations.identity_handlers import IDENTITY_KINDS, identity_handlers
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.access.policies import policies_of
-from ...resolve.access.rights import client_handlers, rights_of
+from ...resolve.access.rights import client_handlers, only_redraws, rights_of
 from ...resolve.annotations.access_control import (
     PUBLIC,
     SIGNED,
@@ -17,8 +17,8 @@ from ...resolve.annotations.access_control import (
     access_of,
     enforced_access,
 )
-from ...resolve.annotations.routes import is_server_hook
-from ...resolve.code.bodies import Body
+from ...resolve.annotations.routes import is_server_hook, redraw_handler
+from ...resolve.code.bodies import Body, handler_body
 from ...resolve.code.jobs import job_calls
 from ...resolve.web.served_handlers import is_served
 from ..context import CheckContext, diagnose, error
@@ -91,6 +91,7 @@ def _skipped_rules(context: CheckContext, served: list[Body]) -> Iterator[Diagno
     calls = _calls_of(context, set(rules))
     if not calls:
         return
+    served = [body for body in served if not only_redraws(program, body)]
     entries = {id(body.root) for body in served}
 
     def helpers(body: Body) -> Iterator[Body]:
@@ -99,7 +100,9 @@ def _skipped_rules(context: CheckContext, served: list[Body]) -> Iterator[Diagno
 
     for route in served:
         own = rules.get(id(route.root), AccessPolicy())
-        for body in context.effects.graph.reachable([route], helpers):
+        redraw = route.handler and redraw_handler(route.cell, route.handler)
+        starts = [route, handler_body(route.cell, redraw)] if redraw else [route]
+        for body in context.effects.graph.reachable(starts, helpers):
             for node, callee in list(calls.get(id(body.root), ())):
                 if missing := own.lacks(rules[id(callee.root)]):
                     calls[id(body.root)].remove((node, callee))

@@ -132,3 +132,9 @@ def client_handlers(program: Program) -> Iterator[Body]:
             is_called = is_published(body.handler) or ERROR_HANDLER in body.handler.annotations
             if is_called or not is_closed or is_redraw_handler(program, body.handler):
                 yield body
+
+
+def only_redraws(program: Program, body: Body) -> bool:
+    """Return whether a handler runs only as a part of the routes that are `rejected_to` it."""
+    handler = body.handler
+    return handler is not None and not handler.routes and is_redraw_handler(program, handler)
