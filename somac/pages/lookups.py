@@ -42,8 +42,7 @@ class LookupUse(NamedTuple):
 
     def label(self, key: n.Expr) -> n.Expr:
         """Return the label of a stored key, or the key if its row is not listed."""
-        given = key if self.key.name != s.STRING.name else s.call("to_string", key)
-        return s.binary(s.call(self.label_handler, *self.scope, given), "??", key)
+        return s.call(self.label_handler, *self.scope, key)
 
     def labels(self, keys: n.Expr) -> n.Expr:
         labelled = pipe(keys, "map", n.Lambda(_KEY, self.label(n.Name(_KEY))))
@@ -54,7 +53,7 @@ class LookupUse(NamedTuple):
         key: n.Expr = n.Name(_TEXT)
         if self.key.name != s.STRING.name:
             key = s.field(n.Try(s.call(f"to_{self.key.name.lower()}", key)), "value")
-        label = s.binary(s.call(self.label_handler, *self.scope, key), "??", _TEXT)
+        label = s.binary(self.label(key), "??", _TEXT)
         labelled = n.Lambda(_TEXT, s.map_of({"value": _TEXT, "label": label}))
         return pipe(s.field(control, "texts"), "map", labelled)
 
@@ -95,8 +94,11 @@ class Lookups:
             raise InvalidPage(message, lookup.rows, "name the field that is stored: `[key(user)]`")
         params = tuple(n.Param(name, kind) for name, kind in scope.items())
         label = s.call("to_string", lookup.label)
-        no_label = s.returning()
-        labelling = [s.when(s.is_absent(_KEY), [no_label]), *rows.row_with([_KEY], no_label)]
+        text = s.call("to_string", _KEY)
+        labelling = [
+            s.when(s.is_absent(_KEY), [s.returning()]),
+            *rows.row_with([_KEY if rows.fields else text], s.returning(text)),
+        ]
         handlers = (
             n.Handler(
                 f"_{lookup.field}_choices",
@@ -106,7 +108,7 @@ class Lookups:
             ),
             n.Handler(
                 f"_{lookup.field}_label",
-                (*params, n.Param(_KEY, s.optional(key))),
+                (*params, n.Param(_KEY, s.optional(key) if rows.fields else s.ANY)),
                 (),
                 s.block([*labelling, s.do(label)]),
                 s.optional(s.STRING),
