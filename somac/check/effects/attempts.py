@@ -9,6 +9,7 @@ A `try` checks the foreign keys and enforced rules when it ends, and so before t
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import islice, product
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
@@ -32,20 +33,26 @@ def check_attempts(context: CheckContext) -> Iterator[Diagnostic]:
     """Check each `try` of the program that writes, except for those of tests and workflows."""
     program = context.program
     rules = [(cell, x) for cell, x in checked_rules(program) if x.enforced and not x.of_tenant]
-    for body in context.bodies if rules else ():
-        for node in () if _is_test(body) else context.resolution.nodes(body):
-            if not isinstance(node, n.Try) or node.span in program.generated_spans:
-                continue
-            tried = [x for x in context.effects.within(body, walk(node)) if x.effects & _WRITES]
-            later = list(_later_writes(context, body, node, set())) if tried else []
-            for cell, rule in rules if later else ():
-                parts = rule_parts(program, rule_body(cell, rule))
-                if write := next((x for x in later if _may_restore(rule, parts, tried, x)), None):
-                    place = f"{write.node.span.source.path}:{write.node.site.line}"
-                    message = f'this `try` checks "{rule.name}" before the write at {place}'
-                    message += ", which may be needed to satisfy it"
-                    yield error("E604", "invalid_rejection", message, node, _FIX)
-                    break
+    if not rules:
+        return
+    for body in (body for body in context.bodies if not _is_test(body)):
+        for node in context.resolution.nodes(body):
+            if isinstance(node, n.Try) and node.span not in program.generated_spans:
+                yield from islice(_early_checks(context, body, node, rules), 1)
+
+
+def _early_checks(
+    context: CheckContext, body: Body, node: n.Try, rules: Sequence[tuple[n.Cell, n.DataRule]]
+) -> Iterator[Diagnostic]:
+    tried = [x for x in context.effects.within(body, walk(node)) if x.effects & _WRITES]
+    if not tried:
+        return
+    for write, (cell, rule) in product(_later_writes(context, body, node, set()), rules):
+        if _may_restore(rule, rule_parts(context.program, rule_body(cell, rule)), tried, write):
+            place = f"{write.node.span.source.path}:{write.node.site.line}"
+            message = f'this `try` checks "{rule.name}" before the write at {place}'
+            message += ", which may be needed to satisfy it"
+            yield error("E604", "invalid_rejection", message, node, _FIX)
 
 
 def _is_test(body: Body) -> bool:

@@ -58,9 +58,10 @@ def _located(blame: Blame, inputs: Sequence[_Input]) -> _Located | None:
         has_same_rows = sum(step.has_rows for step in steps[:-1]) == len(rows)
         return sum(takewhile(bool, same)), has_same_rows, -len(steps)
 
-    best, *others = sorted(inputs, key=fit, reverse=True)
-    if not fit(best)[0] or (others and fit(others[0]) == fit(best)):
+    fitting = sorted((steps for steps in inputs if fit(steps)[0]), key=fit, reverse=True)
+    if not fitting or (fitting[1:] and fit(fitting[0]) == fit(fitting[1])):
         return None
+    best = fitting[0]
     numbers = iter(rows if fit(best)[1] else ())
     return [(step, next(numbers, None) if step.has_rows else None) for step in best]
 
@@ -85,7 +86,7 @@ def _parameters(info: HandlerInfo, codecs: Codecs) -> list[_Input]:
 def blamed_inputs(blamed: Sequence[Blame], info: HandlerInfo, codecs: Codecs) -> list[FieldError]:
     """Return the `fields` of a rejection. Without the number of a row, a path ends at its List."""
     inputs, errors = _parameters(info, codecs), []
-    for blame in blamed if inputs else ():
+    for blame in blamed:
         if (located := _located(blame, inputs)) is None:
             continue
         path: list[str | int] = []

@@ -18,9 +18,9 @@ from ...errors import SomaError
 from ...executor.transaction_loop import memory_only
 from ...model.program_spec import HandlerInfo
 from ...ops import rejected
-from ...txn.form_keys import is_of_other_user
 from ...txn.transaction import CURRENT, Transaction, fetched
 from ...validation.forms import Form
+from ...validation.submission_keys import is_of_other_user
 from ...values import Value
 from ..messages.browser_requests import KEY_FIELD, submitted_fields
 from ..messages.message import Request, Response

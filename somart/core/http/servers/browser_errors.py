@@ -144,7 +144,7 @@ class BrowserErrors:
         given, table = info.given, self._routing.table
         with suppress(ValidationError):
             return dict(zip(given.params, route.call().args, strict=True))
-        match = table and table.find(request.method, path_of(request))
+        match = None if table is None else table.find(request.method, path_of(request))
         assert match is not None
         typed = zip(given.params, given.types, strict=False)
         types = {name: declared for name, declared in typed if name in redraw.params}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import secrets
 
 from ...context.call_context import CAUSE
-from ...txn.form_keys import bound_key
+from ...validation.submission_keys import bound_key
 
 
 def new_form_key() -> str:

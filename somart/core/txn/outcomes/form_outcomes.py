@@ -28,7 +28,8 @@ def is_control(part: Value) -> bool:
 
 def _errors_in(part: Value, path: tuple[str | int, ...]) -> Iterator[Blame]:
     if not is_control(part):
-        for key, inner in enumerate(part) if type(part) is list else part.items():
+        parts = enumerate(part) if type(part) is list else part.items()
+        for key, inner in parts:
             yield from _errors_in(inner, (*path, key))
     elif part["error"] is not None:
         yield Blame(path, part.get("code") or "invalid", part["error"])
