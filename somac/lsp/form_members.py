@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+from somart.core.model.stored_types import HIDDEN, SUBMISSION
+
 from ..frontend import nodes as n
 from ..frontend.expansion.form_records import FORM, FORM_FIELD, NEW_FORM, form_record
 from ..frontend.program import Program
@@ -19,7 +21,7 @@ def form_members(program: Program | None, cell: str) -> tuple[n.Param, ...]:
     fields = _fields(program, _declared_type(program, cell, path[1]))
     for name in re.findall(r"\w+", path[2]):
         fields = _fields(program, next((f.type.name for f in fields if f.name == name), ""))
-    return fields
+    return tuple(field for field in fields if field.name not in (SUBMISSION, HIDDEN))
 
 
 def _declared_type(program: Program, cell: str, variable: str) -> str:

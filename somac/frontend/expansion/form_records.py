@@ -102,6 +102,7 @@ class FormRecords:
             _defaulted("label", _type("String", span), n.Str("", span=span)),
             _defaulted("kind", _type("String", span), n.Str("text", ("text",), span=span)),
             _defaulted("required", _type("Bool", span), n.Bool(False, span=span)),
+            _defaulted("optional", _type("Bool", span), n.Bool(False, span=span)),
             _defaulted("multiple", _type("Bool", span), n.Bool(False, span=span)),
             _defaulted("choices", _list(self.choice(span), span), n.ListLit((), span=span)),
         )

@@ -39,6 +39,7 @@ def _described(record: RecordType, control: Control) -> dict[str, Value]:
         "label": record.types.label(record.name, control.field),
         "kind": _kind(record, control),
         "required": _is_required(record, control),
+        "optional": control.kind.optional,
         "multiple": control.is_list,
         "choices": _choices(record, control),
     }

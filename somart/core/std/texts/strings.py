@@ -96,7 +96,7 @@ def contains(*args: Value) -> bool:
         return any(equal(item, part) for item in whole)
     if type(whole) is dict:
         return text(part) in whole
-    return _all_strings(whole, part) and part in whole
+    return type(whole) is str and type(part) is str and part in whole
 
 
 def starts_with(*args: Value) -> bool:

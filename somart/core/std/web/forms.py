@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from datetime import tzinfo
+from datetime import UTC, datetime, tzinfo
 from decimal import Decimal
+from functools import lru_cache
 
 from ...errors import invalid_value, type_error
 from ...model.stored_types import HIDDEN, SUBMISSION, parse_type
@@ -16,7 +17,6 @@ from ...validation.form_values import filled_form, form_record, hidden_inputs
 from ...values import Value, Variant, text
 from ...values.markup import escaped, is_markup, markup_of
 from ..containers.row_queries import join
-from ..times.time_format import format_time
 
 _USAGE = "new_form(T, values, zone) takes a record type and a record"
 _BIND_USAGE = "bind_form(form, row) takes a Form and a record"
@@ -40,6 +40,7 @@ def typed_new_form(values: Value, declared: str, zone: Value = None, *_: Value) 
     return filled_form(record, values or {}, shown_in) | {HIDDEN: hidden}
 
 
+@lru_cache(maxsize=64)
 def _zone(name: str) -> tzinfo:
     try:
         return zone_of(name)
@@ -78,12 +79,20 @@ def typed_display(
     if kind is dict and current_codecs().types.options(declared).is_file:
         return value["name"]
     if kind is str and declared == "DateTime":
-        return format_time(value, "UTC" if zone is None else zone, "%Y-%m-%d %H:%M")
+        return _local_time(value, UTC if zone is None else _zone(text(zone)))
     places = dict(parse_type(declared).constraints).get("places")
     if kind is Decimal and places is not None:
         padded = Decimal(f"{value:.{places}f}")
         return padded if padded == value else value  # a row may predate the constraint
     return value
+
+
+def _local_time(instant: str, zone: tzinfo) -> str:
+    try:
+        local = datetime.fromisoformat(instant).astimezone(zone)
+    except (ValueError, OverflowError):  # the zone has moved it out of the years 1 to 9999
+        return instant
+    return local.replace(tzinfo=None).isoformat(" ", "minutes")
 
 
 def _translated(label: str, words: Value) -> Value:
