@@ -74,6 +74,8 @@ FULL = {
     "format_time": (0, "Asia/Tokyo", "%H:%M"),
     "parse_time": ("12:30", "Asia/Tokyo", "%H:%M"),
     "from_csv": ("a,b\n1,2", ";"),
+    "hidden_fields": ({"hidden": [{"name": "_seen", "value": "a"}]},),
+    "display": (True, "UTC", {"Yes": "Ja"}),
     "error_code": ({"code": "ge"},),
     "with_error": ({"fields": {"a": {"name": "a"}}, "errors": []}, "taken", {"name": "a"}),
     "decimal": ("1.25", 1, "down"),

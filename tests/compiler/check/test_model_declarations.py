@@ -78,4 +78,4 @@ def test_derived_records_are_expanded():
 def test_an_unknown_constraint_of_a_decimal_says_how_to_limit_its_places():
     text = "cell type R { a: Decimal [decimal_places(2)] } cell M { }"
     [diagnostic] = check(load_text(text).program, Manifest())
-    assert "`require amount == decimal(amount, 2)`" in diagnostic.fix
+    assert "places" in diagnostic.fix

@@ -112,9 +112,13 @@ def test_a_cell_completes_to_its_handlers_slots_and_constants(tmp_path):
 @pytest.mark.parametrize(
     ("path", "expected"),
     [
-        ("form.", "value fields errors"),
+        ("form.", "value fields errors code"),
         ("form.fields.", "title rank"),
-        ("form.fields.rank.", "name text texts checked error"),
+        (
+            "form.fields.rank.",
+            "name text texts checked error code limit minimum maximum step files label kind"
+            " required optional multiple choices",
+        ),
     ],
 )
 def test_a_form_completes_to_its_fields(tmp_path, path, expected):

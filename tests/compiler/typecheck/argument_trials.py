@@ -94,6 +94,7 @@ VALID = {
     "bind_form.form": "new_form(Row)",
     "bind_form.row": "()",
     "error_code.field": "new_form(Row).fields.name",
+    "hidden_fields.form": "new_form(Row)",
     "with_error.form": "new_form(Row)",
     "with_error.field": "new_form(Row).fields.name",
     "read_file.encoding": '"bytes"',

@@ -105,6 +105,8 @@ ARGUMENTS = {
         "base64_decode": '"YQ=="',
         "from_csv": '"a,b\\n1,2"',
         "to_csv": ROWS,
+        "hidden_fields": '{ hidden: [{ name: "_seen", value: "a" }] }',
+        "display": '[true, false], "UTC"',
         "error_code": '{ code: "ge", errors: [] }',
         "with_error": '{ value: 1, fields: {}, errors: [] }, "taken"',
         "to_uuid": '"0F8FAD5B-D9CB-469F-A165-70867728950E" ; "x"',

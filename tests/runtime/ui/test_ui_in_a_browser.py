@@ -1,5 +1,6 @@
 """Chromium uses the handwritten pages of workshop.cell, which have every piece of `ui`."""
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -34,8 +35,9 @@ FULL = {
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
-    program = Path(__file__).with_name("workshop.cell")
-    with ServedNode(tmp_path_factory.mktemp("ui"), "a", None, program=program) as served:
+    folder = tmp_path_factory.mktemp("ui")
+    program = shutil.copy(Path(__file__).with_name("workshop.cell"), folder)
+    with ServedNode(folder, "a", None, program=program) as served:
         yield served.wait_ready()
 
 

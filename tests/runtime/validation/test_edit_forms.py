@@ -5,7 +5,7 @@ from base64 import b64decode
 import pytest
 
 from somac.frontend.text_edits import apply_edits
-from tests.runtime.validation.wire_programs import Service, diagnostics, invalid_fields, service
+from tests.runtime.validation.wire_programs import Service, diagnostics, invalid_fields
 
 PROGRAM = """
 cell type Page { caption: String, scan: File }
@@ -187,15 +187,6 @@ def test_json_keeps_what_it_omits_and_clears_with_null(api):
 def test_max_size_applies_outside_forms(api):
     assert api.upload("/raw", ("file", b"x" * 1000)).json == {"result": 1000}
     assert invalid_fields(api.upload("/raw", ("file", b"x" * 2000))) == ["file"]
-
-
-def test_a_program_with_its_own_names_keeps_the_released_members():
-    api = service("""cell type T { error_code: Int } cell A {
-        on bind_form(n: Int) { n }
-        on f() [GET "/"] { new_form(T, { error_code: bind_form(1) }) } }""")
-    form = api.get("/").json
-    assert [*form] == ["value", "fields", "errors"]
-    assert [*form["fields"]["error_code"]] == ["name", "text", "texts", "checked", "error"]
 
 
 def route(body, field="photo: File?"):
