@@ -41,6 +41,7 @@ from .handlers.native_handlers import check_native
 from .handlers.python_handlers import check_python
 from .handlers.unused_expressions import check_stray
 from .http.blamed_inputs import check_blamed_inputs
+from .http.button_posts import check_button_posts
 from .http.control_names import check_control_names
 from .http.edit_forms import check_edit_forms
 from .http.html_escaping import check_markup
@@ -131,6 +132,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_streamed_files,
     check_python,
     check_routes,
+    check_button_posts,
     check_edit_forms,
     check_blamed_inputs,
     check_attempts,

@@ -12,6 +12,7 @@ from ..frontend.expansion.constant_defaults import as_argument
 from ..frontend.expansion.wire_notes import SOURCES, WIRE
 from ..frontend.syntax.printer import params_text
 from ..resolve.annotations.rate_limits import rate_limit_notes
+from ..resolve.annotations.routes import COMMIT_ON_ERROR
 from ..resolve.code.bodies import handler_body
 from ..resolve.code.effects import combined, effects_of
 from ..workflows import syntax as s
@@ -58,6 +59,9 @@ class Target:
         if any(note.word == "signed" for note in handler.named):
             message = f"'{handler.name}' is a webhook, and a browser cannot sign a request"
             raise InvalidPage(message, call, "add a route for users")
+        if COMMIT_ON_ERROR in handler.annotations:
+            message = f"a rejected button stores nothing, but '{handler.name}' keeps its writes"
+            raise InvalidPage(message, call, "write its form by hand, or count with `rate_limit`")
         return cell, handler
 
     def _written_arguments(self) -> dict[str, n.Expr]:
@@ -159,10 +163,14 @@ class Target:
             is_plain = isinstance(line, n.Let | n.Require | n.ExprStmt) and not any(
                 isinstance(node, n.Return | n.Propagate) for node in nodes
             )
-            if not is_plain or names_in([line]) & inputs:
+            if not is_plain or combined(effects.within(body, nodes)) & ~_HARMLESS:
                 break
-            if combined(effects.within(body, nodes)) & ~_HARMLESS:
-                break
+            if names_in([line]) & inputs:
+                # A test of the input may guard what the later messages reveal.
+                if not (isinstance(line, n.Let) and _cannot_fail(line.value)):
+                    break
+                inputs.add(line.name)
+                continue
             lines.append(line)
             calls = (edge.callee for node in nodes for edge in graph.edges_at(body, node))
             reached = (node for callee in graph.reachable(calls) for node in walk(callee.root))

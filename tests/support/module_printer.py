@@ -104,6 +104,9 @@ def _section(section: n.Section, indent: int) -> str:
     match section:
         case n.Handler():
             return _handler(section, indent)
+        case n.Lookup(field, params, rows, label):
+            head = f"lookup {field}({params_text(params)})" if params else f"lookup {field}"
+            return f"{head} {_page_rows(rows)} {{ {_expr(label, indent)} }}"
         case n.Memory(slots, invariants):
             entries = [_slot(s) for s in slots]
             entries += [f"invariant {_expr(e, indent + 1)}" for e in invariants]
@@ -153,7 +156,7 @@ def _plain_section(section: n.Section, indent: int) -> str:
             return _braces(head, entries, indent)
         case n.Variants(variants):
             return _braces(
-                "variants", [_variant(v) + _wire(v) + _notes((), v.was) for v in variants], indent
+                "variants", [_variant(v) + _wire(v) + _variant_notes(v) for v in variants], indent
             )
     raise AssertionError(f"not a section: {type(section).__name__}")
 
@@ -185,6 +188,8 @@ def _handler(handler: n.Handler, indent: int) -> str:
         notes = _notes(map(_property, handler.properties), handler.was)
         head = f"workflow {handler.name}({params_text(handler.params)}){notes}"
     body = handler.body
+    if isinstance(handler, n.Page):
+        return _page_block(head.replace("on", "page", 1), body, indent)
     if python_of(handler) is not None:
         return head
     statements = ExpressionPrinter(indent + 1).statements(body.statements)
@@ -299,3 +304,53 @@ def _variant(variant: n.VariantDecl) -> str:
         inside = ", ".join(f"{name}: {_type(t)}" for name, t in variant.fields)
         return f"{variant.name} {{ {inside} }}" if inside else f"{variant.name} {{}}"
     return variant.name
+
+
+def _variant_notes(variant: n.VariantDecl) -> str:
+    labels = [] if variant.label is None else [f"label({quoted(variant.label)})"]
+    return _notes(labels, variant.was)
+
+
+def _page_block(head: str, block: n.Block, indent: int) -> str:
+    return _braces(head, (_page_part(part, indent + 1) for part in block.statements), indent)
+
+
+def _page_part(part: n.Node, indent: int) -> str:
+    printer = ExpressionPrinter(indent)
+    match part:
+        case n.If(condition, then, otherwise):
+            text = _page_block(f"if {printer.header(condition)}", then, indent)
+            if isinstance(otherwise, n.If):
+                return f"{text} else {_page_part(otherwise, indent)}"
+            return _page_block(f"{text} else", otherwise, indent) if otherwise else text
+        case n.Heading(value, is_title):
+            return f"{'title' if is_title else 'heading'} {printer.expr(value)}"
+        case n.Show(subject, columns):
+            return _page_block(f"show {printer.header(subject)}", columns, indent)
+        case n.Table(rows, columns):
+            return _page_block(f"table {_page_rows(rows)}", columns, indent)
+        case n.Column(field, label, value):
+            head = printer.expr(label) if label else field
+            return f"{head}: {printer.expr(value)}," if value else f"{head},"
+        case n.Button(text, target, args, options, row, address, is_form):
+            call = f"{printer.expr(target).removesuffix('()')}({printer.args(args)})"
+            words = ["form" if is_form else "button", printer.expr(text), call]
+            words += [_page_options(options)] if options else []
+            words += ["from", printer.expr(row)] if row else []
+            return " ".join(words + (["to", printer.expr(address)] if address else []))
+    return printer.stmt(part)
+
+
+def _page_rows(rows: n.PageRows) -> str:
+    printer = ExpressionPrinter(None)
+    options = f"{_page_options(rows.options)} " if rows.options else ""
+    condition = f" where {printer.header(rows.condition)}" if rows.condition else ""
+    return f"{options}for {rows.row.name} in {printer.header(rows.source)}{condition}"
+
+
+def _page_options(options: Iterable[n.PageOption]) -> str:
+    def text(option: n.PageOption) -> str:
+        args = ", ".join(quoted(arg.value) if arg.parts else arg.value for arg in option.args)
+        return f"{option.word}({args})" if args else option.word
+
+    return f"[{', '.join(map(text, options))}]"

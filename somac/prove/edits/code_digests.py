@@ -109,6 +109,8 @@ class _Digester:
         context, program = self._context, self._program
         entries = [step.body for step in steps if step.body]
         covered = {id(body.root) for body in self._reachable(entries)}
+        buttons = [x for x in code if x.handler and x.handler.page_role == n.BUTTON_POST]
+        covered.update(id(body.root) for body in self._reachable(buttons))  # no proof reads them
         shared = [body for body in code if id(body.root) not in covered]
         shared += (body for body in code if body.kind not in ("handler", "every", "after"))
         shared += (policy.body for policy in policies_of(program))

@@ -6,10 +6,17 @@ import re
 
 from ...errors import type_error
 from ...model.header_syntax import CONTROL_CHARACTER
+from ...ops import rejected
 from ...txn.outcomes.error_values import unhandled_error
 from ...validation.results import BODY, is_document, is_response
 from ...values.markup import is_markup, with_htmx
-from ...values.response_marker import REDIRECT_STATUSES, SET_COOKIE, STATUS, STREAM
+from ...values.response_marker import (
+    REDIRECT_STATUSES,
+    SET_COOKIE,
+    STATUS,
+    STREAM,
+    has_error_status,
+)
 from ...values.string_format import excerpt, text
 from ...values.value_types import Value
 
@@ -66,12 +73,18 @@ def redirect(*args: Value) -> dict[str, Value]:
 
 
 def redirect_after(result: Value, onward: Value, *_: Value) -> Value:
-    """Return `onward` with the cookies of `result`, unless a browser must get `result` itself."""
+    """Return `onward` with the cookies of `result`, unless a browser must get `result` itself.
+
+    Raises SomaError for an error response that is no page, so that a form can show it.
+    """
     if not is_response(onward):
         raise type_error("redirect_after(result, redirect) takes a redirect")
     if not is_response(result):
         return result if is_markup(result) else onward
-    if STREAM in result or is_document(result) or is_markup(result.get(BODY)):
+    is_page = is_markup(result.get(BODY)) or "html" in str(result.get("_content_type"))
+    if has_error_status(result) and not is_page:
+        raise rejected(int(result[STATUS]), result.get(BODY))
+    if is_page or STREAM in result or is_document(result):
         return result
     return onward | {name: item for name, item in result.items() if name.lower() == SET_COOKIE}
 
