@@ -1277,7 +1277,6 @@ Section = (
     | Policy
     | Tenant
     | Migration
-    | Lookup
 )
 
 

@@ -130,7 +130,7 @@ class LoweredButton:
         key = {param.name: s.expr(param.name) for param in self._scope.queried}
         if self._rows:
             key |= zip(self._keys, map(self._rows.field, self._rows.keys), strict=True)
-        args = [self._button.text, self._scope.address(self._suffix), s.map_of(key)]
+        args: list[n.Expr] = [self._button.text, self._scope.address(self._suffix), s.map_of(key)]
         kind = "button" if self._has_page else "post_button"
         return self._pages.draw(kind, *args, *filter(None, [obstacle]))
 
@@ -138,8 +138,8 @@ class LoweredButton:
         if (opening := self._target.opening()) is None:
             return None
         outcome = n.Name("_outcome")
-        is_rejected = s.binary(s.field(outcome, "status"), "<", n.Int(500))
-        is_rejected = s.both(s.is_present(s.field(outcome, "error")), is_rejected)
+        is_no_fault = s.binary(s.field(outcome, "status"), "<", n.Int(500))
+        is_rejected = s.both(s.is_present(s.field(outcome, "error")), is_no_fault)
         reason = choice(is_rejected, s.field(outcome, "message"), n.Unit())
         arm = n.Arm((n.Binding(outcome.name),), None, reason)
         return n.Match(n.Try(opening), (arm,))

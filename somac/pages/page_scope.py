@@ -84,7 +84,7 @@ class PageScope:
         ui = self.pages.ui
         params = [plain_param(param) for param in self.params if param not in self.queried]
         frame = s.binary(s.field(n.Try(self.frame), "value"), "??", s.map_of({}))
-        lines = [
+        lines: s.Lines = [
             s.let(VIEW, ui("view", self.request, frame)),
             s.do(ui("error_page", VIEW, "error", self.address())),
         ]

@@ -91,10 +91,11 @@ class RowSource:
 
     def row_with(self, key: list[s.Operand], otherwise: n.Stmt) -> s.Lines:
         """Return the code that binds the row with a key, or runs `otherwise` if none is listed."""
-        values = [self.field(name) for name in self.keys]
-        compared = values if self.fields else [s.call("to_string", value) for value in values]
-        tests = [s.equal(value, wanted) for value, wanted in zip(compared, key, strict=True)]
-        is_wanted = reduce(s.both, tests[1:], tests[0])
+        tests: list[n.Expr] = []
+        for name, wanted in zip(self.keys, key, strict=True):
+            value = self.field(name) if self.fields else s.call("to_string", self.field(name))
+            tests.append(s.equal(value, wanted))
+        is_wanted = reduce(s.both, tests)
         if not self._is_key_of_slot():
             # If a key fits several rows, nobody can tell which of them the user has meant.
             return [
@@ -129,8 +130,8 @@ class RowSource:
         if slot is None or pages.tenant not in variables:
             return []
         marks = (prop for prop in slot.properties if prop.name == n.TENANT)
-        path = next((arg.value for mark in marks for arg in mark.args[:1]), None)
-        if not isinstance(path, str):
+        path = next((x.value for mark in marks for x in mark.args[:1] if type(x) is n.Str), None)
+        if path is None:
             return []
         names = None if path.startswith(KEY) else fields_of(path)
         if not names and pages.tenant not in self.fields:
