@@ -118,6 +118,18 @@ def test_rows_lookups_and_files_survive_a_rejection(node, page):
     }
 
 
+def test_a_conflict_shows_both_values(node, page):
+    job = added(node, owner=1)
+    page.goto(f"/jobs/{job['id']}")
+    node.request("PATCH", f"/api/jobs/{job['id']}", {"owner": 2, "urgent": True})
+    page.get_by_label("Owner").select_option("3")
+    press(page, "Save")
+    expect(page.locator(".ui-error")).to_contain_text("their version: <i>Part</i> 2")
+    expect(page.get_by_label("Owner")).to_have_value("3")
+    press(page, "Save")
+    assert stored(node, job) == job | {"owner": 3, "urgent": True}
+
+
 def test_the_place_in_a_table_outlasts_a_deletion(node, page):
     jobs = [added(node, title=f"Paged {number:02}") for number in range(27)]
     page.goto("/jobs")
