@@ -16,6 +16,7 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtins import HIGHER_ORDER, Builtin, Items, has_trait, items_of
+from ..resolve.annotations.routes import is_redraw_handler
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import calls, literal_string, written_entries
 from ..resolve.code.callgraph import CallEdge, CallGraph
@@ -177,6 +178,7 @@ class ValueOrigins:
         if part.calls:
             return
         is_private = not body.is_entry or body.name.startswith("_")
+        is_private &= not is_redraw_handler(program, body.handler)
         if not (edges and (is_private or id(body.root) in internal_handlers(program))):
             yield None
         for job in (job for job in job_calls(program) if not job.cancels):

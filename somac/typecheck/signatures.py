@@ -10,7 +10,7 @@ from ..frontend.program import Program
 from ..resolve.access.policies import policies_of
 from ..resolve.access.tenants import tenant_of
 from ..resolve.annotations.access_control import access_of
-from ..resolve.annotations.routes import unrouted_handlers
+from ..resolve.annotations.routes import routes_rejected_to, unrouted_handlers
 from ..resolve.code.bodies import Body
 from ..resolve.code.callgraph import call_graph
 from ..resolve.code.jobs import is_outside, job_calls
@@ -76,14 +76,19 @@ class Signatures:
         if tenant := tenant_of(self.program):
             policies |= {id(body.root): False for body in (tenant.role, tenant.test)}
 
+        def needs_user(handler: n.Handler) -> bool:
+            access = access_of(handler)
+            return access is not None and bool(access.user or access.roles)
+
         def is_open(body: Body) -> bool:
             if id(body.root) in policies:
                 return policies[id(body.root)]
             if body.handler is None or not self.program.requests(body.handler):
                 return False
-            access = access_of(body.handler)
-            is_guarded = access is not None and (access.user or access.roles)
-            is_called = self.graph.callers(body) or has_policy_copy(body.cell, body.name)
-            return not (is_guarded or (self._is_helper(body) and is_called))
+            routes = routes_rejected_to(self.program, body.handler)
+            if not (all(map(needs_user, routes)) or body.handler.routes):
+                return True
+            is_called = routes or self.graph.callers(body) or has_policy_copy(body.cell, body.name)
+            return not (needs_user(body.handler) or (self._is_helper(body) and is_called))
 
         return {id(body.root) for body in self.graph.reachable(filter(is_open, self.graph.bodies))}

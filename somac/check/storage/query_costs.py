@@ -15,7 +15,12 @@ from ...plan.program_plans import plans_of
 from ...plan.verdicts import Cause, Cost, Growth, Verdict
 from ...resolve.access.policies import policies_of
 from ...resolve.access.tenants import tenant_code
-from ...resolve.annotations.routes import START_HOOKS, is_published, is_server_hook
+from ...resolve.annotations.routes import (
+    START_HOOKS,
+    is_published,
+    is_redraw_handler,
+    is_server_hook,
+)
 from ...resolve.annotations.scale_settings import BOUNDED, SCAN
 from ...resolve.code.bodies import Body
 from ...resolve.code.callgraph import call_graph
@@ -76,7 +81,9 @@ def check_queries(context: CheckContext) -> Iterator[Diagnostic]:
             continue
         is_served = body.name[0] != "_" and id(body.root) not in internal
         is_served &= is_published(body.handler) or body.name not in ("run", *START_HOOKS)
-        is_served |= is_server_hook(program, body.handler)
+        is_served |= is_server_hook(program, body.handler) or is_redraw_handler(
+            program, body.handler
+        )
         if BOUNDED in body.handler.annotations:
             yield from _unbounded(program, body)
         elif is_served and context.warns:

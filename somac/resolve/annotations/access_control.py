@@ -8,6 +8,7 @@ from itertools import zip_longest
 from somart.core.base.lazy_dataclass import Frozen
 
 from ...frontend import nodes as n
+from ...frontend.catalogue.annotations import Target, annotations_of
 from ...frontend.declarations.identity_handlers import (
     AUTHENTICATE,
     identity_handlers,
@@ -85,7 +86,8 @@ def mistaken_guards(program: Program, handler: n.Handler) -> tuple[str, ...]:
 
     Their error says how to guard the handler, because removing one would publish it.
     """
-    words = [note for note in handler.annotations if note.isidentifier() and note not in KINDS]
+    known = (*KINDS, *annotations_of(Target.ROUTE))  # `login_page` only sounds like a guard
+    words = [note for note in handler.annotations if note.isidentifier() and note not in known]
     is_decided = PUBLIC in handler.annotations or any(one.word in NAMED for one in handler.named)
     if not words or is_decided or handler.name.startswith("_") or identity_kind(program, handler):
         return ()

@@ -60,13 +60,21 @@ def redraw_handler(cell: n.Cell, handler: n.Handler) -> n.Handler | None:
 
 def is_redraw_handler(program: Program, handler: n.Handler) -> bool:
     """Return whether a handler is named in a `rejected_to`, and so gets input from clients."""
-    return id(handler.body) in _redraw_bodies(program)
+    return bool(routes_rejected_to(program, handler))
+
+
+def routes_rejected_to(program: Program, handler: n.Handler) -> list[n.Handler]:
+    """Return the routes whose rejections a handler shows."""
+    return _routes_by_redraw(program).get(id(handler.body), [])
 
 
 @per_program
-def _redraw_bodies(program: Program) -> frozenset[int]:
-    handlers = (redraw_handler(*route) for route in routed_handlers(program))
-    return frozenset(id(handler.body) for handler in handlers if handler)
+def _routes_by_redraw(program: Program) -> dict[int, list[n.Handler]]:
+    routes: dict[int, list[n.Handler]] = {}
+    for cell, route in routed_handlers(program):
+        if handler := redraw_handler(cell, route):
+            routes.setdefault(id(handler.body), []).append(route)
+    return routes
 
 
 def is_route_annotation(note: str, handler: n.Handler) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from ...frontend import nodes as n
 from ...frontend.program import Program
+from ..annotations.routes import is_redraw_handler
 from ..code.bodies import Body
 from ..code.effects import effects_of
 from ..code.name_resolution import resolve
@@ -59,5 +60,6 @@ def _values(program: Program, body: Body, name: n.Name) -> list[_Source]:
     position = body.params.index(name.name)
     edges = effects_of(program).graph.callers(body)
     values: list[_Source] = [(x.caller, x.args[position]) for x in edges if x.args[position:]]
-    is_private = body.name.startswith("_") and not (body.handler and body.handler.routes)
+    has_clients = body.handler and (body.handler.routes or is_redraw_handler(program, body.handler))
+    is_private = body.name.startswith("_") and not has_clients
     return values if is_private and len(values) == len(edges) else [*values, (body, name)]

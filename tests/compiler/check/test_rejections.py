@@ -64,6 +64,18 @@ def test_a_misspelt_field_after_at_is_reported():
     assert codes(BLAMING % "d.qyt") == codes('on save(d: Draft) [POST "/"] { d.qyt }') != []
 
 
+def test_the_page_has_a_user_only_if_its_route_has():
+    page = 'on _page(req: Request) { markup("<p>{lowercase(req.user)}</p>") }'
+    assert codes(ROUTE.replace("rejected_to", "user, rejected_to") + page) == []
+    guarded_call = 'on show(req: Request) [GET "/", user] { _page(req) }\n'
+    assert codes(ROUTE + guarded_call + page) != []
+
+
+def test_a_login_page_needs_no_access_rule_in_a_program_without_one():
+    program = load_program(f'cell A {{ on entry() [GET "/login", login_page] {PAGE} }}')
+    assert not list(check(program, Manifest()))
+
+
 def test_a_clients_input_reaches_the_page():
     body = "{ html(form.fields.next.text) }"
     direct = codes(f'on page(form: Form<Draft>) [POST "/"] {body}')

@@ -26,8 +26,7 @@ def is_from_browser(request: Request) -> bool:
         return False
     if b"text/html" in accepted:
         return has_form_type(request) or not media_type(request)
-    is_client = b"json" in accepted or b"authorization" in request.headers
-    return has_form_type(request) and not is_client
+    return has_form_type(request) and b"json" not in accepted
 
 
 def may_have_key(request: Request) -> bool:

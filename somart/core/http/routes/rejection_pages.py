@@ -77,7 +77,7 @@ def _is_secret(name: str, controls: list[Control]) -> bool:
 
 def error_page(message: str, submission: Submission, root: str, login: str = "") -> Response:
     """Return the page for an error. With the address of the `login` page, it can send again."""
-    parts = []
+    parts = [] if submission.is_complete else [_WITHHELD]
     if login:
         hidden = (
             f'<input type="hidden" name="{escaped(name)}" value="{escaped(value)}">'
@@ -91,8 +91,6 @@ def error_page(message: str, submission: Submission, root: str, login: str = "")
         parts += ["<h2>What you entered</h2>", "<dl>"]
         parts += (f"<dt>{escaped(name)}</dt><dd>{_lines(value)}</dd>" for name, value in typed)
         parts.append("</dl>")
-    if not submission.is_complete:
-        parts.append(_WITHHELD)
     page = _PAGE.format(message=escaped(message), root=escaped(root), content="\n".join(parts))
     return Response(200, page.encode("utf-8", "replace"), HTML_TYPE, _HEADERS)
 

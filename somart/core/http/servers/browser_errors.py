@@ -77,7 +77,8 @@ class BrowserErrors:
         if not is_reading and self._admission.gate.csrf_reason(info, request):
             return None  # a page of ours must neither show nor send what another site has chosen
         redraw = self._redraws.get(self._routing.handler_of(request) or "")
-        needs_login = bool(self._login) and _needs_login(info, error, default.status)
+        may_log_in = bool(self._login) and b"authorization" not in request.headers
+        needs_login = may_log_in and _needs_login(info, error, default.status)
         if needs_login and is_reading:
             return self._login_redirect(request, default)
         if redraw is None and not needs_login:
@@ -119,6 +120,7 @@ class BrowserErrors:
             return None
         try:
             # No `[authenticate]` handler runs here: after a 429, that would test a password.
+            await self._admission.gate.verify_token(info, request)
             await self._admission.confirm_session(request, sender)
             caller = self._admission.gate.admit(info, request, sender)
             if redraw.route is not None:
