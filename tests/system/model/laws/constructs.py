@@ -678,6 +678,35 @@ def forms(program, rng):
         program.last_calls.append(Call("POST", "/form", body, USERS[0], media_type))
     partial = body.partition("&")[2]
     program.last_calls.append(Call("POST", "/bound_form", partial, USERS[0], media_type))
+    _add_rejected_form(program, control, [body, body, partial, f"{partial}&_key=k"], media_type)
+
+
+def _add_rejected_form(program, control, bodies, media_type):
+    """Add a form that `form?`, an `at` or a foreign key rejects, and a `try` that catches such."""
+    program.add_slot("filings", "Map<Int, Draft>")
+    program.add_slot("stamps", "Map<Int, Int>")
+    if program.traits & {"rules", "unique", "foreign_keys"}:  # else it may get weak consistency
+        program.add_property("stamps", "references(_value -> filings)")
+    shown = f'{{{control[2:]}.text}} {{{control[2:]}.error ?? ""}}' if control else ""
+    blamed = control.replace(", form.fields", " at draft")
+    program.add_section(f"""on _filing_page(form: Form<Draft>, error: Map) {{
+        markup("<p>{{error.status}} {{form.errors}} {shown}</p>")
+        }}
+        on file_form(at: Int, form: Form<Draft>)
+        [POST "/filings/{{at}}", user, rejected_to(_filing_page)] {{
+        let draft = form?
+        require !filings.has(at) else 409 "filed already"{blamed}
+        filings.set(at, draft)
+        stamps.set(at, 1)
+        return at
+        }}
+        on stamp(at: Int) [POST "/stamps/{{at}}", user] {{
+        let outcome = try {{ stamps.set(0, at) }}
+        return [outcome.message, outcome.field, stamps.values]
+        }}""")
+    for body, at in zip([bodies[0], *bodies], [2, 1, 1, 3, 4], strict=True):
+        program.last_calls.append(Call("POST", f"/filings/{at}", body, USERS[0], media_type))
+    program.last_calls += [Call("POST", f"/stamps/{at}", None, USERS[0]) for at in (1, 9)]
 
 
 @construct(share=0.2)
