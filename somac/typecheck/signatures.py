@@ -76,20 +76,19 @@ class Signatures:
         if tenant := tenant_of(self.program):
             policies |= {id(body.root): False for body in (tenant.role, tenant.test)}
 
+        def needs_user(handler: n.Handler) -> bool:
+            access = access_of(handler)
+            return access is not None and bool(access.user or access.roles)
+
         def is_open(body: Body) -> bool:
             if id(body.root) in policies:
                 return policies[id(body.root)]
             if body.handler is None or not self.program.requests(body.handler):
                 return False
             routes = routes_rejected_to(self.program, body.handler)
-            if not all(map(_needs_user, routes)):
+            if not (all(map(needs_user, routes)) or body.handler.routes):
                 return True
             is_called = routes or self.graph.callers(body) or has_policy_copy(body.cell, body.name)
-            return not (_needs_user(body.handler) or (self._is_helper(body) and is_called))
+            return not (needs_user(body.handler) or (self._is_helper(body) and is_called))
 
         return {id(body.root) for body in self.graph.reachable(filter(is_open, self.graph.bodies))}
-
-
-def _needs_user(handler: n.Handler) -> bool:
-    access = access_of(handler)
-    return access is not None and access.needs_user

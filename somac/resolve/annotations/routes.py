@@ -64,12 +64,12 @@ def is_redraw_handler(program: Program, handler: n.Handler) -> bool:
 
 
 def routes_rejected_to(program: Program, handler: n.Handler) -> list[n.Handler]:
-    """Return the routes whose rejections a handler shows. Their access rules guard it."""
-    return _redrawn_routes(program).get(id(handler.body), [])
+    """Return the routes whose rejections a handler shows."""
+    return _routes_by_redraw(program).get(id(handler.body), [])
 
 
 @per_program
-def _redrawn_routes(program: Program) -> dict[int, list[n.Handler]]:
+def _routes_by_redraw(program: Program) -> dict[int, list[n.Handler]]:
     routes: dict[int, list[n.Handler]] = {}
     for cell, route in routed_handlers(program):
         if handler := redraw_handler(cell, route):
