@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import threading
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, closing, contextmanager, nullcontext, suppress
 from functools import partial
 from io import BytesIO
@@ -326,6 +326,17 @@ def connect(
             connection.close()
 
 
+async def _wait_readable_or_writable(socket: int) -> None:
+    async def wait(until_ready: Callable[[int], Awaitable[None]]) -> None:
+        with suppress(OSError):  # libpq reports a broken socket
+            await until_ready(socket)
+        waits.cancel_scope.cancel()
+
+    async with trio.open_nursery() as waits:
+        waits.start_soon(wait, trio.lowlevel.wait_readable)
+        waits.start_soon(wait, trio.lowlevel.wait_writable)
+
+
 class ConnectionGroup:
     """The open connections of a node to one database, which all its pools share.
 
@@ -537,7 +548,9 @@ class Connection:
                 pg.send_query_params(sql, list(values), types, formats, pq.Format.BINARY)
         pg.pipeline_sync()
         while pg.flush():
-            await trio.lowlevel.wait_writable(pg.socket)
+            # A server whose results are not read stops reading the rest of the pipeline.
+            await _wait_readable_or_writable(pg.socket)
+            pg.consume_input()
 
     def _dump(self, value: Any) -> tuple[int, Any]:
         """Return a parameter's type, or 0 to let the server infer it, and its binary form."""
