@@ -25,7 +25,7 @@ from .runtime_vendoring import VENDORED_NAME, runtime_files, vendor_runtime
 
 LINE_LENGTH = 100
 STATIC = "static"  # the package's directory of static files
-_COMPILER_REQUIREMENTS = ("parsimonious>=0.10", "jinja2>=3.1")
+_COMPILER_REQUIREMENTS = ("parsimonious>=0.10,<0.12", "jinja2>=3.1")
 
 WRITTEN = ".soma-build.json"  # lists the files of the last build, with their digests
 

@@ -20,8 +20,8 @@ BACKENDS = ("single", "cluster", "postgres")
 
 REQUIREMENTS = {
     "trio": "trio>=0.29,<0.36",  # `executor/time_slicer.py` uses its private state
-    "apsw": "apsw>=3.45",
-    "msgspec": "msgspec>=0.18",
+    "apsw": "apsw>=3.51",
+    "msgspec": "msgspec>=0.18.6",
     "httptools": "httptools>=0.6.3",
     "wsproto": "wsproto>=1.2",
     "sortedcontainers": "sortedcontainers>=2.4",
