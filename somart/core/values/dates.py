@@ -13,10 +13,13 @@ from ..base.lazy_pattern import lazy_pattern
 
 _UUID = lazy_pattern(r"[0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 _DATE = lazy_pattern(r"\d{4}-\d\d-\d\d", re.ASCII)
-_DATETIME = lazy_pattern(
-    rf"{_DATE.pattern}[Tt]\d\d:\d\d:\d\d(?:\.\d{{1,12}})?(?:[Zz]|[+-]\d\d:[0-5]\d)", re.ASCII
-)
 _LOCAL_TIME = lazy_pattern(rf"{_DATE.pattern}[Tt ]\d\d:\d\d(?::\d\d(?:\.\d{{1,12}})?)?", re.ASCII)
+ZONE_SUFFIX = r"(?:\[[A-Za-z][\w/:+-]{0,63}\])?"
+"""Java appends a zone such as `[Europe/Paris]`, although the offset alone decides the instant."""
+_DATETIME = lazy_pattern(
+    rf"({_LOCAL_TIME.pattern}(?:[Zz]|[+-]\d\d(?:[0-5]\d|(?::[0-5]\d){{0,2}}))){ZONE_SUFFIX}",
+    re.ASCII,
+)
 
 
 def parse_uuid(text: str) -> str | None:
@@ -33,11 +36,15 @@ def parse_date(text: str) -> str | None:
 
 
 def parse_datetime(text: str) -> str | None:
-    """Return the DateTime for an RFC 3339 time, or None. A time without an offset is ambiguous."""
-    if not _DATETIME.fullmatch(text):
+    """Return the DateTime for a time of RFC 3339, Java, Python or PostgreSQL, or else None.
+
+    A time without an offset is ambiguous. Digits beyond microseconds are cut off, since rounding
+    could change the day.
+    """
+    if not (time := _DATETIME.fullmatch(text)):
         return None
     try:
-        return datetime_text(datetime.fromisoformat(text.upper()))
+        return datetime_text(datetime.fromisoformat(time[1].upper()))
     except (ValueError, OverflowError):
         return None
 

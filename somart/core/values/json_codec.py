@@ -39,20 +39,22 @@ MAX_REQUEST_MEMBERS = 100_000
 """Members of one object in a request: sorting them is the one step that is not linear."""
 
 _SHORT = 2 * MAX_DEPTH
-"""A text up to this length cannot exceed any limit of the parser."""
+"""A string up to this length cannot exceed any limit of the parser."""
 _NUMBERS_ALIKE = bytes.maketrans(b"123456789E+", b"000000000e0")
 _DEPTH_STEPS = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
 _NOT_BRACKETS = bytes(set(range(256)) - set(b"[]{}"))
 _SURROGATE_ESCAPE = lazy_pattern(r"\\u[dD][89a-fA-F]")
+_HIGH, _LOW = r"\\u[dD][89abAB][0-9a-fA-F]{2}", r"\\u[dD][c-fC-F][0-9a-fA-F]{2}"
+_LONE_SURROGATE_ESCAPE = lazy_pattern(rf"{_HIGH}(?!{_LOW})|{_LOW}(?<!{_HIGH}{_LOW})")
 _NEGATIVE_ZERO = lazy_pattern(rb"-0(?![.eE0-9])")
 
 
 class InvalidJSON(ValueError):
-    """The text is not JSON as the language understands it."""
+    """The string is not JSON as the language understands it."""
 
 
 class JSONLimitExceeded(InvalidJSON):
-    """The text may be valid JSON, but parsing it would take too long."""
+    """The string may be valid JSON, but parsing it would take too long."""
 
 
 def to_json(v: Value) -> str:
@@ -114,26 +116,25 @@ def json_or_text(v: Value) -> str:
 
 
 def parse_json(s: str, exact: bool = False, request: bool = False) -> Value:
-    """Return the value of a JSON text, with object keys in ascending order.
+    """Return the value of a JSON string, with object keys in ascending order.
 
-    Integers keep all their digits. `-0` is a Float, or the Int 0 if `exact`. Raises InvalidJSON,
-    also for nesting beyond MAX_DEPTH, lone surrogates, numbers that overflow or have more than
-    MAX_DIGITS digits. The limits on values and members apply to a `request` only.
+    Integers keep all their digits. `-0` is a Float, or the Int 0 if `exact`. An escape of half a
+    character becomes U+FFFD. Raises InvalidJSON, also for nesting beyond MAX_DEPTH, and numbers
+    that overflow or have more than MAX_DIGITS digits. The limits on values and members apply to a
+    `request` only.
     """
+    if "\\u" in s and _SURROGATE_ESCAPE.search(s):
+        s = _without_lone_surrogates(s)
     try:
         if len(s) <= _SHORT:
-            value = _decoder(True, not exact, request).decode(s)
-        else:
-            value = _parse_long(s, exact, request)
+            return _decoder(True, not exact, request).decode(s)
+        return _parse_long(s, exact, request)
     except InvalidJSON:
         raise
     except ValueError as error:
         raise InvalidJSON(str(error)) from error
     except RecursionError as error:
         raise InvalidJSON(TOO_DEEP) from error
-    if "\\u" in s and _SURROGATE_ESCAPE.search(s):
-        _reject_lone_surrogates(value)
-    return value
 
 
 @contextmanager
@@ -210,7 +211,7 @@ def looks_like_json(value: str) -> Value:
 
 
 def parse_if_json(s: str) -> Value:
-    """Return the value of a JSON text from a peer, or the String itself if it is not accepted."""
+    """Return the value of JSON from a peer, or the String itself if it is not accepted."""
     try:
         return parse_json(s)
     except InvalidJSON:
@@ -220,7 +221,7 @@ def parse_if_json(s: str) -> Value:
 def from_json(v: Value) -> Value:
     """Parse a JSON String. Maps, Lists and `()` are returned unchanged.
 
-    Programs detect invalid JSON by getting their String back, so only a text beyond the parser's
+    Programs detect invalid JSON by getting their String back, so only JSON beyond the parser's
     limits is an error.
     """
     if type(v) is not str:
@@ -274,8 +275,7 @@ def _no_constant(name: str) -> NoReturn:
     raise InvalidJSON(f"{name} is not JSON")
 
 
-def _reject_lone_surrogates(value: Value) -> None:
-    try:
-        _fast_encoder()[0](value)
-    except UnicodeEncodeError as error:
-        raise InvalidJSON("lone surrogate") from error
+def _without_lone_surrogates(s: str) -> str:
+    # Once escaped backslashes are spelled as numbers, every backslash begins an escape.
+    replaced, count = _LONE_SURROGATE_ESCAPE.subn("\ufffd", s.replace("\\\\", "\\u005c"))
+    return replaced if count else s

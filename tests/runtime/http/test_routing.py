@@ -191,7 +191,6 @@ def test_the_type_of_a_body_is_respected(body: bytes, content_type: str, wanted:
         (b'{"v": 1,}', "", 400),
         (b'\n{"v": 1', "application/json", 400),
         (b"v=1", "application/json", 400),
-        (b'{"v": "\\ud83d"}', "application/json", 400),
         (b"--x\r\nbroken", "multipart/form-data; boundary=x", 400),
         (b"--x--\r\n", "multipart/form-data", 400),
         (b"x", "text/plain; charset=klingon", 400),

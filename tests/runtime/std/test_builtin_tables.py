@@ -72,7 +72,7 @@ CONVERSIONS: list[Case] = [
     ("from_json", ("1e999",), "1e999"),
     ("from_json", ("NaN",), "NaN"),
     ("from_json", ("{oops",), "{oops"),
-    ("from_json", ('"\\ud800"',), '"\\ud800"'),
+    ("from_json", ('"\\ud800"',), "\ufffd"),
     ("from_json", ("\x0c1",), "\x0c1"),
     ("from_json", ("\ufeff1",), "1"),
     ("from_json", (5,), "5"),

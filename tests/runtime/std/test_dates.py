@@ -38,7 +38,7 @@ def test_dates_subtract_like_those_of_python(a, b):
         (std.add_months, ("2028-01-31", 1), "2028-02-29"),
         (std.add_months, ("2028-02-29", -12), "2027-02-28"),
         (std.add_months, ("2028-03-15T08:00:00.000Z", 1, BERLIN), "2028-04-15T07:00:00.000Z"),
-        (std.add_days, ("2028-03-25T01:30:00.000Z", 1, BERLIN), "2028-03-26T01:00:00.000Z"),
+        (std.add_days, ("2028-03-25T01:30:00.000Z", 1, BERLIN), "2028-03-26T01:30:00.000Z"),
         (std.add_days, ("2028-10-29T01:30:00.000Z", 0, BERLIN), "2028-10-29T01:30:00.000Z"),
         (std.datetime, ("2028-07-01", BERLIN), "2028-06-30T22:00:00.000Z"),
         (std.format_time, ("2028-07-01", "America/Lima", "%d %H"), "01 00"),

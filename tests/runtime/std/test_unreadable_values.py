@@ -148,7 +148,6 @@ def test_rows_on_disk_fail_like_rows_in_memory():
         ('["\\\\",' + "9" * 4001 + "]", "more than 4,000 digits"),
         ("[" + "1," * 200 + "1E+999]", "out of range"),
         ("[" + "9" * 400 + ".0]", "out of range"),
-        ('["' + "a" * 300 + '\\ud800"]', "lone surrogate"),
     ],
     ids=lambda v: v[:20],
 )

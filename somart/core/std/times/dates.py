@@ -92,9 +92,7 @@ def _shifted(name: str, value: Value, zone: Value, shift: Callable[[datetime], d
         before = _local(name, value, zone)
         after = shift(before)
         # In the hour that occurs twice, a shift by zero must not move to the first occurrence.
-        return datetime_text(
-            before if after == before else instant_of(after, time_zone(name, zone))
-        )
+        return datetime_text(before if after == before else after.replace(fold=0))
 
 
 def _is_date(value: Value) -> bool:

@@ -6,6 +6,7 @@ import re
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 
 from ...base.lazy_pattern import lazy_pattern
+from ...values.dates import ZONE_SUFFIX
 
 _LONGEST = 200
 _MONTHS = "january february march april may june july august september october november december"
@@ -25,7 +26,8 @@ _LAST_SHORT_YEAR = 68
 _ISO_DATE = r"\d{4}-?(?:\d\d-?\d\d|W\d\d(?:-?\d)?)"
 _ISO = lazy_pattern(
     _ISO_DATE
-    + r"(?:[Tt _]\d\d(?::?\d\d(?::?\d\d(?:[.,]\d+)?)?)? ?(?:Z|[+-]\d\d(?::?\d\d){0,2})?)?",
+    + r"(?:[Tt _]\d\d(?::?\d\d(?::?\d\d(?:[.,]\d+)?)?)? ?"
+    + rf"(?:(?:Z|[+-]\d\d(?::?\d\d){{0,2}}){ZONE_SUFFIX})?)?",
     re.ASCII,
 )
 _CLOCK = lazy_pattern(
@@ -51,7 +53,7 @@ def read_time(text: str) -> datetime:
         raise ValueError(text)
     text = " ".join(text.split())
     if _ISO.fullmatch(text):
-        return datetime.fromisoformat(re.sub(r" (?=[Z+-])", "", text))
+        return datetime.fromisoformat(re.sub(r" (?=[Z+-])", "", text.partition("[")[0]))
     bare = _COMMENT.sub("", text)
     clock = _CLOCK.search(bare)
     zone = None if clock is None else _zone(clock)
