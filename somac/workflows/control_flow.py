@@ -77,6 +77,20 @@ def is_cleanup(step: n.Step, rest: Code, flow: n.Workflow) -> bool:
     return not any(isinstance(node, n.End) and node.state for node in nodes)
 
 
+def handles_failure(step: n.Step) -> bool:
+    """Return whether a call has an `else` in which nothing aborts the run."""
+    if step.kind not in (CALL, ALL) or step.otherwise is None:
+        return False
+    return not any(map(_may_abort, walk(step.otherwise)))
+
+
+def _may_abort(node: n.Node) -> bool:
+    match node:
+        case n.End(None) | n.Require() | n.Call("fail"):
+            return True
+    return False
+
+
 def free_names(code: Iterable[n.Node]) -> set[str]:
     """Return the names that statements use before they declare them."""
     names, declared = set[str](), set[str]()

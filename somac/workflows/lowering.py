@@ -21,7 +21,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.program import LoweredWorkflow
 from ..resolve.annotations.slot_annotations import written_annotations
 from . import syntax as s
-from .control_flow import steps_in
+from .control_flow import handles_failure, steps_in
 from .encryption import can_encrypt
 from .layout import Layout
 from .step_jobs import StepJobs
@@ -75,6 +75,7 @@ class WorkflowLowering:
             layout.adopts,
             retried=tuple(x.name for x in steps_in(flow) if "tries" in (o.word for o in x.options)),
             cleanups=tuple(name for name, step in layout.steps.items() if step.is_cleanup),
+            handled=tuple(x.name for x in steps_in(flow) if handles_failure(x)),
             bypasses=bool(layout.rights),
             keep=getattr(keep.args[0], "milliseconds", 0) if keep else 0,
             secret=self._secret,
@@ -94,6 +95,7 @@ class WorkflowLowering:
             record=layout.record,
             kept=layout.kept,
             is_cancellable=self._code.is_cancellable,
+            calls_outside=any(step.is_outside for step in layout.steps.values()),
         )
 
     def _record(self) -> n.Cell:

@@ -3,15 +3,21 @@
 from __future__ import annotations
 
 import math
+import re
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from ..core.base import limits
+from ..core.context.external_effects import SAFE_METHODS, end_request, note_in_flight
 from ..core.context.job_context import ATTEMPT, Attempt
+from ..core.txn.outbox.job_failures import is_in_progress
 from ..core.values.value_types import Value
 
-_MAX_DELAY_DIGITS = 10
+NO_RESPONSE = 0
+_UNANSWERED = (NO_RESPONSE, 502, 504)
+"""With 502 and 504, a gateway reports that it has no response either."""
+_DELAY_SECONDS = re.compile(r"[0-9]{1,10}(?:\.[0-9]*)?")
 
 
 def default_timeout_ms() -> float:
@@ -52,6 +58,13 @@ def note_endpoint(has_failed: bool, was_redirected: bool = False) -> None:
         attempt.was_redirected = was_redirected
 
 
+def note_exchange(method: str, status: int) -> None:
+    """Tell the attempt whether a request may have taken effect, or may still do so."""
+    end_request(method, status)
+    if method not in SAFE_METHODS and (status in _UNANSWERED or is_in_progress(status)):
+        note_in_flight()
+
+
 def note_status(status: int, headers: Mapping[str, str]) -> None:
     """Pass the `Retry-After` of a failing response on to the attempt."""
     attempt = ATTEMPT.get()
@@ -71,16 +84,17 @@ def note_body(body: Value) -> Value:
 def retry_after_ms(headers: Mapping[str, str]) -> int:
     """Return the delay in `Retry-After` (RFC 9110, 10.2.3), or 0 if it is absent or malformed.
 
-    A date is measured from the response's `Date`, so the two clocks need not agree.
+    Some providers send a fraction of seconds. A date is measured from the response's `Date`, so the
+    two clocks need not agree. A valid value gives at least 1 ms, since even 0 invites a retry.
     """
     value = headers.get("retry-after", "").strip()
-    if value.isascii() and value.isdigit():
-        return int(value) * 1000 if len(value) <= _MAX_DELAY_DIGITS else 0
+    if _DELAY_SECONDS.fullmatch(value):
+        return max(1, math.ceil(float(value) * 1000))
     until = _unix_seconds(value)
     if until is None:
         return 0
     now = _unix_seconds(headers.get("date", "")) or time.time()
-    return max(0, math.ceil((until - now) * 1000))
+    return max(1, math.ceil((until - now) * 1000))
 
 
 def _unix_seconds(http_date: str) -> float | None:

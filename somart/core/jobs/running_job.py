@@ -31,12 +31,14 @@ from ..model.step_labels import handler_label
 from ..model.workflow_spec import is_generated
 from ..txn.outbox.job_failures import (
     CANCELLED_ERROR,
+    IN_FLIGHT,
     LOST_ACCESS,
     AccessLost,
     RequestFailed,
     check_result,
     declined_status,
     error_of,
+    is_settled,
     outside_result,
 )
 from ..txn.outbox.job_outbox import CALL, CANCELLED_LATE, WITHDRAWN, Job, job_id_of, public_error
@@ -86,6 +88,8 @@ class RunningJob:
         self._call = new_attempt(self.job.policy.timeout / 1000)
         self._call.on_idle = on_idle
         self._transaction = new_attempt()
+        for attempt in (self._call, self._transaction):
+            attempt.effects.is_repeat = self.job.stage == CALL and self.job.has_unknown_outcome
         if self.job.policy.timeout != DEFAULT.timeout and not self.record.outside:
             self._transaction.compute_seconds = self.job.policy.timeout / 1000
         self._callers = app.spec.callers
@@ -150,7 +154,7 @@ class RunningJob:
                 return await self._park(job)
             job = await self._call_outside(job, found)
             if job.stage == CALL:
-                return await (self._remove if job.cancelled and job.stopped else self._store)(job)
+                return await (self._remove if job.stopped and not job.is_dead else self._store)(job)
         try:
             await self._run_stage_handler(job)
         except AccessLost:
@@ -163,7 +167,7 @@ class RunningJob:
             return None
         is_atomic = not (found and found[0].steps)
         is_rejected = is_atomic and self._transaction.effects.is_rejected(why)
-        job = job.attempted(is_rejected, self._transaction.endpoint_failed)
+        job = job.attempted(is_rejected, True, self._transaction.endpoint_failed)
         await self._store(
             self._after_failure(job, why, retry_after, self._transaction.was_redirected)
         )
@@ -231,7 +235,8 @@ class RunningJob:
             await self._pacer.wait()  # all jobs of a node are interrupted at the same moment
             return job.interrupted()
         is_rejected = why is not None and attempt.effects.is_rejected(why)
-        job = job.attempted(is_rejected, attempt.endpoint_failed)
+        settled = is_settled(job, attempt.effects, why or {})
+        job = job.attempted(is_rejected, settled, attempt.endpoint_failed)
         if attempt.stop_requested:
             job = replace(job, cancelled=CANCELLED_LATE)
         if why is None:
@@ -286,10 +291,11 @@ class RunningJob:
         self, job: Job, why: Mapping[str, Value], retry_after: int = 0, was_redirected: bool = False
     ) -> Job:
         now, draw = self._app.engine.clock(), self._rng.random()
-        has_callback = _has_failure_handler(self._app, job)
+        must_park = not (job.settled or job.rejected) and _parks_in_flight(self._app, job)
+        has_callback = _has_failure_handler(self._app, job) and not must_park
         after = job.failed(why, now, draw, has_callback, retry_after, was_redirected)
         error, self._error = self._error or self._error_for(job, why), None
-        after = replace(after, error=mask_text(after.error, error.secrets))
+        after = _explained(replace(after, error=mask_text(after.error, error.secrets)), must_park)
         _report(self._app, self.outbox, job, after)
         is_last = after.is_dead or after.stage != job.stage
         is_expected = after.cancelled or after.endpoint_failed or is_rejection(error)
@@ -392,8 +398,9 @@ class RunningJob:
     def _is_withdrawn(self, job: Job) -> bool:
         """Return whether a transactional job was paused or cancelled after its claim."""
         entry = CURRENT.get().get(*self.ref)
-        is_cancelled = job.stage == CALL and entry is not None and entry.value.get("cancelled")
-        return bool(is_cancelled) or self.outbox.is_paused(job, CURRENT.get())
+        cancelled = 0 if entry is None else entry.value.get("cancelled", 0)
+        is_cancelled = bool(cancelled) and replace(job, cancelled=cancelled).is_cancelled
+        return is_cancelled or self.outbox.is_paused(job, CURRENT.get())
 
     def _prefetch(self) -> None:
         prefetch(self.outbox.rows.ledger.rows_of_claim(self.ref))
@@ -451,11 +458,16 @@ async def recover_job(
         entry, job = found
         if job.stopped or (job.stage, job.tried) != (record.stage, record.tried):
             return None  # its outcome was stored, and only a thread was left
+        may_have_called = record.outside and not record.is_cleanup
         if record.runner:  # It is alive, so the attempt does not count as a crash.
             if record.outside:
-                rows.replace(ref, entry, job.interrupted())
+                rows.replace(ref, entry, replace(job.interrupted(), settled=not may_have_called))
             return None
-        after = job.crashed(record.blamed, app.engine.clock(), draw, _has_failure_handler(app, job))
+        must_park = may_have_called and _parks_in_flight(app, job)
+        has_callback = _has_failure_handler(app, job) and not must_park
+        now = app.engine.clock()
+        after = job.crashed(record.blamed, now, draw, has_callback, settled=not may_have_called)
+        after = _explained(after, must_park)
         rows.replace(ref, entry, after)
         return job, after
 
@@ -476,6 +488,20 @@ def _outside_body(method: Body, attempt: Attempt) -> Body:
 def _has_failure_handler(app: App, job: Job) -> bool:
     """Return whether a handler wants to be told that a job has failed."""
     return FAILED in job.callbacks or find_handler(app, job, job.handler + FAILED) is not None
+
+
+def _parks_in_flight(app: App, job: Job) -> bool:
+    """Return whether a job is a step whose failure aborts its run.
+
+    While its call may still take effect, the run waits for an operator instead. A refund that
+    overtakes its charge finds nothing to refund.
+    """
+    owner = run_of(app, job) if job.stage == CALL else None
+    return bool(owner and owner.step and owner.step.name not in owner.workflow.handled)
+
+
+def _explained(job: Job, must_park: bool) -> Job:
+    return replace(job, error=f"{job.error}; {IN_FLIGHT}") if must_park and job.is_dead else job
 
 
 def _logged(outbox: OutboxSelection, job: Job, message: str) -> str:

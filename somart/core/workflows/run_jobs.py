@@ -92,9 +92,14 @@ class RunJobs:
             job = replace(outbox.decode_job(entry.value), **fields)
             CURRENT.get().write(self._outbox, key, outbox.job_entry(key, job))
 
-    def withdraw(self, rows: Iterable[Item]) -> None:
-        """Let the calls among some jobs start no further attempt."""
-        self.update(filter(_is_call, rows), cancelled=outbox.WITHDRAWN, stopped=False)
+    def withdraw(self, rows: Iterable[Item], by_operator: bool) -> None:
+        """Let the calls among some jobs end as soon as none of their attempts is in flight.
+
+        An operator who aborts a parked call vouches that the provider has finished with it.
+        """
+        for row in filter(_is_call, rows):
+            vouched = {"settled": True} if by_operator and row[1].value["stopped"] else {}
+            self.update([row], cancelled=outbox.WITHDRAWN, stopped=False, **vouched)
 
     def revive(self, rows: Iterable[Item]) -> None:
         """Retry at once the code after a call that has failed, so that it sees an abort."""

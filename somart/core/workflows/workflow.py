@@ -337,7 +337,8 @@ class Workflow:
             # The run is adopted. A node of the program's last version would ignore the mark, or
             # delete the withdrawn job.
             raise rejected(503, "an old node may continue this run: retry once they have stopped")
-        if cause is not None and cause.handler == BY_HAND:
+        by_operator = cause is not None and cause.handler == BY_HAND
+        if cause is not None and by_operator:
             self._note_failure(run, f"aborted by {cause.by}")
         else:
             self._note_failure(run, f"cancelled by {cause.handler if cause else 'the program'}")
@@ -345,7 +346,7 @@ class Workflow:
             return 0
         if parts := self._notes(run).parts:  # this transaction has also begun the step
             self._begin_parts(run, parts)
-        self.jobs.withdraw(jobs := self._jobs_at(run, step))
+        self.jobs.withdraw(jobs := self._jobs_at(run, step), by_operator)
         self.jobs.revive(jobs)
         return self._fan_out(run).withdraw(self._stored_call(step)) if step.kind == w.ALL else 0
 

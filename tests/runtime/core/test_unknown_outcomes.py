@@ -63,6 +63,38 @@ def test_the_failure_covers_every_attempt(tmp_path, capsys):
     assert f"{len(HISTORIES)} passed" in capsys.readouterr().out
 
 
+LOST_THEN_OK = 'failure("reset"), { status: 200 }'
+LATER = '{ status: 403, headers: { "Retry-After": "0" } }'
+ATTEMPTS = [  # the handler's body, the results of a stub, and the number of requests
+    (POST, "{ status: 409 }", 1),
+    (POST, "{ status: 429 }, { status: 409 }", 2),
+    (POST, 'failure("reset"), { status: 409 }', 3),
+    (POST, "{ status: 503 }, { status: 409 }", 3),
+    (f"return {{ ...{POST}, retry: false }}", LATER, 1),
+    (f'if {POST}.status == 0 {{ fail(500, "") }}\nresponse(409, "")', LOST_THEN_OK, 2),
+    (POST, "{ status: 403 }", 1),
+    (POST, LATER, 3),
+    (POST, '{ status: 409, headers: { "Retry-After": "0.5" } }', 3),
+    ('http_post("https://pay.example/c", {})', LATER, 3),
+    ('http_post("https://pay.example/c", {})', 'failure("reset"), { status: 409 }', 3),
+    (POST, '{ body: "[1,", headers: { "Content-Type": "application/json" } }', 1),
+    (GET, '{ body: "[1,", headers: { "Content-Type": "application/json" } }', 3),
+]
+
+
+@pytest.mark.slow
+def test_the_exchange_decides_whether_a_status_is_final(tmp_path, capsys):
+    cell, tests = SHOP, ""
+    for number, (body, stub, count) in enumerate(ATTEMPTS):
+        cell += HANDLERS.replace("BODY", body).replace("JOB", f"job{number}")
+        tests += f"""test "{number}" {{
+            stub("* *", {stub})  job{number}_start()  advance_clock(1min)
+            assert len(calls("* *")) == {count} && unknown.has("job{number}")
+        }}\n"""
+    assert run(tmp_path, "test", f"{cell}}}\n{tests}") == 0
+    assert f"{len(ATTEMPTS)} passed" in capsys.readouterr().out
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("condition", "evidence"),
@@ -84,7 +116,7 @@ def test_the_search_tries_both_outcomes(tmp_path, capsys, condition, evidence):
 
 
 def rejected(job, retry=True):
-    return job.attempted(is_rejected=True).failed({"error": "no", "retry": retry}, 0, 0, True)
+    return job.attempted(True, True).failed({"error": "no", "retry": retry}, 0, 0, True)
 
 
 @pytest.mark.parametrize(

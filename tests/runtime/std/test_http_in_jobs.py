@@ -137,8 +137,11 @@ def test_the_last_failing_response_sets_the_delay(call):
         ("Tue, 03 Mar 2026 10:00:07 GMT", 7000),
         ("Tuesday, 03-Mar-26 10:00:07 GMT", 7000),
         ("Tue Mar  3 10:00:07 2026", 7000),
-        ("Tue, 03 Mar 2026 09:00:00 GMT", 0),
-        *((bad, 0) for bad in ["", "-1", "1.5", "²", "9" * 5000, "Tue, 33 Mar 2026 10:00:07 GMT"]),
+        ("Tue, 03 Mar 2026 09:00:00 GMT", 1),
+        ("4.0", 4000),
+        ("0.25", 250),
+        ("0", 1),
+        *((bad, 0) for bad in ["", "-1", "nan", "²", "9" * 5000, "Tue, 33 Mar 2026 10:00:07 GMT"]),
     ],
     ids=lambda value: str(value)[:32],
 )

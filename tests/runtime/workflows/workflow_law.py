@@ -13,6 +13,7 @@ import trio
 
 from somart.core.backends.backup_file import BackupReader
 from somart.core.base import limits
+from somart.core.context.job_context import ATTEMPT
 from somart.sim.simulated_app import StandaloneProcess
 from somart.standalone.restore import restore
 from tests.runtime.migrations.migration_programs import errors_of
@@ -47,7 +48,8 @@ class RecordingProvider(Provider):
     async def request(self, method, url, options):
         run, label, n, key = options["json"].values()
         self.sent[key, (run, label, n)] = None
-        if (run, label.split()[0]) in self.aborted:
+        # After a kill, the call is in flight, so its attempts go on despite an abort.
+        if (run, label.split()[0]) in self.aborted and not ATTEMPT.get().effects.is_repeat:
             # One attempt may have been claimed before the abort. Its failure invites another.
             self.late[key] += 1
             if self.late[key] == 1:

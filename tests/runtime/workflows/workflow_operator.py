@@ -9,7 +9,9 @@ import trio
 
 from somart.core.context.call_context import BY_HAND, SYSTEM, call_scope
 from somart.core.errors import SomaError
+from somart.core.jobs.job_admin import list_jobs, retry_jobs
 from somart.core.jobs.transactions import resolved, transact
+from somart.core.txn.outbox.job_failures import IN_FLIGHT
 from tests.runtime.workflows.supervised_nodes import despite_outages
 from tests.runtime.workflows.workflow_programs import ENDS, KEEP_SECONDS
 
@@ -78,9 +80,18 @@ class Operator:
             if reports != before:
                 before, since = reports, now
             assert now < since + STALL_SECONDS, f"runs are stuck on {self._versions}: {reports}"
+            if now > since + STALL_SECONDS / 2:
+                await self._nodes.run_on(0, self._retry_calls_in_flight)
             yield reports
             with trio.move_on_after(1):
                 await self._nodes.committed.wait()
+
+    async def _retry_calls_in_flight(self, app):
+        """Retry the steps that are parked because a kill has left their outcome open."""
+        for call in (await despite_outages(list_jobs, app))["calls"]:
+            if call["state"] == "stopped" and IN_FLIGHT in call["error"]:
+                await despite_outages(partial(retry_jobs, mark=call["key"]), app)
+                self._events["calls in flight retried"] += 1
 
     def _record(self, run, report, now):
         if report.state == "new":

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 
 from ...base.url_credentials import redacted
+from ...context.external_effects import OUTCOME_UNKNOWN, ExternalEffects
 from ...context.job_context import ATTEMPT, names_error
 from ...errors import SomaError
 from ...values import Value, text
@@ -23,9 +24,15 @@ LOST_ACCESS = (
     " or with `hand_over`, or restore the access and retry the run"
 )
 
+IN_FLIGHT = (
+    "the call may still take effect, so its run is parked: retry the run to learn the outcome, or"
+    " abort it once the provider has finished"
+)
+
 _RESPONSE = frozenset({"status", "headers", "url", "body"})
 _RETRYABLE = (408, 425, 429)
 """Retryable statuses below 500: timeout, too early, too many (RFC 9110, RFC 8470, RFC 6585)."""
+_CONFLICT = 409
 _UNAUTHORIZED = (401, 403, 407)
 """With these a provider objects to its caller, so that all further requests will fail too."""
 _CLIENT_ERROR = re.compile(r"(?i)https?://.*?: (?:status code (\d{3})$)?")
@@ -60,8 +67,8 @@ def error_of(
 ) -> Mapping[str, Value] | None:
     """Return the failure that an `[outside]` handler's result represents, or None.
 
-    A failure is a Map that `is_error`, or a response with a retryable status. Any other
-    status of 400 or above is a permanent failure, whichever builtin has reported it.
+    A failure is a Map that `is_error`, or a status of 400 or above, whichever builtin has reported
+    it. Such a status is permanent unless it `_invites_retry`.
     """
     if type(outcome) is not dict:
         return None
@@ -80,8 +87,42 @@ def error_of(
         return None
     if type(status) is not int or status < 400:
         return why if why is outcome else None
-    is_retryable = status in _RETRYABLE or status >= 500
-    return {"status": status, "retry": is_retryable or "retry_in" in why, **why}
+    return {"status": status, "retry": _invites_retry(status, why), **why}
+
+
+def _invites_retry(status: int, why: Mapping[str, Value]) -> bool:
+    if status in _RETRYABLE or status >= 500 or "retry_in" in why:
+        return True
+    if not _is_from_request(why):  # the program's own `response(409, …)` is its decision
+        return False
+    if is_in_progress(status):
+        return True
+    if type(headers := why.get("headers")) is dict:
+        return "retry-after" in headers
+    attempt = ATTEMPT.get()  # `http_get` and `http_post` return no headers
+    return attempt is not None and attempt.retry_after > 0
+
+
+def is_in_progress(status: int) -> bool:
+    """Return whether a status may mean that the provider is working on an earlier attempt.
+
+    Stripe and the IETF's draft of `Idempotency-Key` respond with 409 while a key is in use.
+    """
+    attempt = ATTEMPT.get()
+    return status == _CONFLICT and attempt is not None and attempt.effects.is_repeat
+
+
+def is_settled(before: Job, effects: ExternalEffects, why: Mapping[str, Value]) -> bool:
+    """Return whether the provider has finished with all attempts, after one has failed.
+
+    Only a final rejection speaks for earlier attempts too. A rate limit, an outage and a refused
+    credential come before the provider looks at the idempotency key.
+    """
+    stated = why.get(OUTCOME_UNKNOWN)
+    if stated is True or (effects.is_in_flight and stated is not False):
+        return False
+    is_final = why.get("retry") is False and why.get("status") not in _UNAUTHORIZED
+    return is_final or not before.is_in_flight
 
 
 def outside_result(result: Value, is_error: Callable[[Failure], bool] = names_error) -> Value:

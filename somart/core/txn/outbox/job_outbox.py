@@ -59,7 +59,8 @@ CALL, ANSWER, FAILURE = "call", "answer", "failure"
 CANCELLED, CANCELLED_LATE = 1, 2
 """How a job was cancelled: before it was known to have started, or while it was running."""
 WITHDRAWN = 3
-"""Its run is aborting. An attempt in progress ends by itself, since `undo` may need its result."""
+"""Its run is aborting. An attempt in progress ends by itself, since `undo` may need its result.
+The attempts go on while the job `is_in_flight`, or its effect could arrive after the `undo`."""
 
 UNNUMBERED = -1
 """The `sequence` of an ordered job until its transaction commits."""
@@ -68,7 +69,7 @@ _FORMAT, _TENANT_FORMAT = 1, 2
 """A job within a tenant has the second, so that version 0.8 leaves it to other nodes."""
 _OPTIONAL = frozenset(
     {"unique", "fair", "params", "callbacks", "crashes", "delay", "attempts", "caller", "audience"}
-    | {"rejected", "sequence", "endpoint_failed", "has_secrets"}
+    | {"rejected", "sequence", "endpoint_failed", "has_secrets", "settled"}
 )
 """The fields that version 0.1 lacks. It ignores them, and rows omit them if they are empty."""
 _LISTS = frozenset({"args", "policy", "params", "callbacks", "audience"})
@@ -116,6 +117,7 @@ class Job:
       its place. Version 0.4 drops it.
     * `endpoint_failed`: whether its last attempt failed at an untrusted URL. Version 0.6 drops it.
     * `has_secrets`: whether its enqueuer has used an encrypted slot. Version 0.8 drops it.
+    * `settled`: whether the provider has finished with all attempts so far. Version 0.8 drops it.
     """
 
     cell: str
@@ -146,6 +148,7 @@ class Job:
     sequence: int = 0
     endpoint_failed: bool = False
     has_secrets: bool = False
+    settled: bool = False
 
     @property
     def owner(self) -> JobAudience | None:
@@ -182,7 +185,8 @@ class Job:
     @property
     def is_cancelled(self) -> bool:
         """Whether its handler must not run again. Its callbacks are not affected by `cancel`."""
-        return self.stage == CALL and bool(self.cancelled)
+        is_deferred = self.cancelled == WITHDRAWN and self.is_in_flight
+        return self.stage == CALL and bool(self.cancelled) and not is_deferred
 
     @property
     def is_dead(self) -> bool:
@@ -192,7 +196,7 @@ class Job:
     @property
     def is_limited(self) -> bool:
         """Whether its next attempt counts towards a concurrency limit or a rate limit."""
-        return self.stage == CALL and not self.cancelled and self.policy.counted
+        return self.stage == CALL and not self.is_cancelled and self.policy.counted
 
     @property
     def is_ordered(self) -> bool:
@@ -225,28 +229,39 @@ class Job:
         return bool(self.tried or self.error) or self.cancelled == CANCELLED_LATE
 
     @property
+    def has_unknown_outcome(self) -> bool:
+        """Whether an attempt has ended that is not known to have had no effect."""
+        return self.has_begun and not self.rejected
+
+    @property
+    def is_in_flight(self) -> bool:
+        """Whether an attempt that has ended here may still take effect at the provider."""
+        return self.stage == CALL and self.has_unknown_outcome and not self.settled
+
+    @property
     def is_suspect(self) -> bool:
         """Whether it must run apart from other such jobs, so that a crash can be blamed on it."""
         return self.crashes >= 2 or (self.crashes > 0 and self._is_last_attempt)
 
     @property
     def _is_last_attempt(self) -> bool:
-        return 0 < self.policy.tries <= self.tried + 1
+        is_bounded = self.policy.tries > 0 or self.cancelled == WITHDRAWN
+        return is_bounded and (self.policy.tries or DEFAULT.tries) <= self.tried + 1
 
     def with_result(self, result: Value) -> Job:
         """Return the job advanced to the ANSWER stage, with its `[outside]` handler's result."""
         job = replace(self, stage=ANSWER, attempts=self.tried + 1, told=storable(result))
         return replace(job, tried=0, crashes=0, error="")
 
-    def attempted(self, is_rejected: bool, endpoint_failed: bool = False) -> Job:
+    def attempted(self, is_rejected: bool, settled: bool, endpoint_failed: bool = False) -> Job:
         """Return the job with what is known about the effect of an attempt that has just failed."""
         is_first = not (self.tried or self.error)
         rejected = is_rejected and (is_first or self.rejected)
-        return replace(self, rejected=rejected, endpoint_failed=endpoint_failed)
+        return replace(self, rejected=rejected, settled=settled, endpoint_failed=endpoint_failed)
 
     def interrupted(self) -> Job:
         """Return the job after an attempt that does not count, and whose outcome is lost."""
-        return replace(self, error="the attempt was interrupted", rejected=False)
+        return replace(self, error="the attempt was interrupted", rejected=False, settled=False)
 
     def failed(
         self,
@@ -287,13 +302,15 @@ class Job:
         job = replace(self, tried=self.tried - 1, rejected=self.rejected or not self.has_begun)
         return job._given_up(why, now, has_callback=True)
 
-    def crashed(self, blamed: bool, now: int, draw: float, has_callback: bool) -> Job:
+    def crashed(
+        self, blamed: bool, now: int, draw: float, has_callback: bool, settled: bool = False
+    ) -> Job:
         """Return the job after an attempt that ended with its node.
 
         The attempt counts, but only a job that is `blamed` for the crash is given up. One with
         `tries forever` is then left to an operator, as the program expects no failure of it.
         """
-        job, crashes = self.attempted(is_rejected=False), self.crashes + 1
+        job, crashes = self.attempted(False, settled), self.crashes + 1
         is_final = self._is_last_attempt or crashes >= limits.JOB_CRASHES
         if blamed and is_final and not self.is_cancelled:
             why = {"error": _CRASHED, "crashed": True}
@@ -313,7 +330,7 @@ class Job:
 
     def parked(self, reason: str) -> Job:
         """Return the job as a dead letter after an attempt that has run none of its code."""
-        job = self.attempted(is_rejected=True)
+        job = self.attempted(is_rejected=True, settled=not self.is_in_flight)
         return replace(job, tried=self.tried + 1, crashes=0, sequence=0, error=reason, stopped=True)
 
     def stuck(self, error: str) -> Job:
