@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
@@ -14,14 +15,16 @@ from ..core.base import limits
 from ..core.base.error_tracking import guard_sentry_events
 from ..core.base.name_lookups import untrusted_addresses
 from ..core.base.url_credentials import redacted, without_userinfo
-from ..core.context.external_effects import SAFE_METHODS, begin_effect, end_request, rule_out_effect
+from ..core.context.external_effects import SAFE_METHODS, begin_effect, rule_out_effect
 from ..core.context.job_context import ATTEMPT
 from ..core.std.web.client_sockets import reason
 from ..core.txn.transaction import CURRENT, waiting
+from ..core.values.json_codec import InvalidJSON
+from ..core.values.media_types import essence, is_json
 from ..core.values.value_types import Value
-from .attempts import default_timeout_ms, note_endpoint, note_status
+from .attempts import NO_RESPONSE, default_timeout_ms, note_endpoint, note_exchange, note_status
 from .connection_limits import connection_limits
-from .decoding import Decompressor, media_type
+from .decoding import Decompressor
 from .file_bodies import FileSink
 from .multipart import Part
 from .pool import client, port_of, ready, untrusted_client
@@ -45,6 +48,8 @@ _HEADERS_FOR_ANY_ORIGIN = frozenset(
     }
 )
 """Headers that are forwarded on a cross-origin redirect. Any other may be a credential."""
+_ACKNOWLEDGEMENT = re.compile(rb"[\w\s.!]*")
+"""Receivers of webhooks often respond with a word such as `OK`, and call it JSON."""
 
 
 class Reach(Enum):
@@ -101,6 +106,24 @@ class ClientResponse:
         why = f"the request was not delivered, but redirected with status {self.status}"
         # Some servers redirect after they have acted, so a retry could repeat the effect.
         return {"error": f"{redacted(self.url)}: {why}", "retry": False}
+
+    def must_be_json(self, method: str) -> bool:
+        """Return whether it is a failure if the body is not valid JSON.
+
+        As a string, such a body would pass for a Map without fields.
+        """
+        if self.status >= 300 or self.body.truncated or not self.body.data.strip():
+            return False
+        is_word = method not in SAFE_METHODS and _ACKNOWLEDGEMENT.fullmatch(self.body.data)
+        return is_json(self.headers.get("content-type", "")) and not is_word
+
+    def json_failure(self, method: str, error: InvalidJSON) -> dict[str, Value]:
+        """Return the fields that report a body that `must_be_json` and is not."""
+        why = f"the response with status {self.status} is not valid JSON: {error}"
+        failure: dict[str, Value] = {"error": f"{redacted(self.url)}: {why}"}
+        if method not in SAFE_METHODS:  # the server has acted, so a retry could repeat the effect
+            failure["retry"] = False
+        return failure
 
 
 class Cause(Enum):
@@ -216,6 +239,8 @@ async def _follow_redirects(request: ClientRequest, timer: trio.CancelScope) -> 
         if not _keeps_credentials(url, outgoing.url):
             for name in set(outgoing.headers) - _HEADERS_FOR_ANY_ORIGIN:
                 del outgoing.headers[name]
+        elif "cookie" in response.request.headers:  # httpx sends only those of its jar again
+            outgoing.headers["Cookie"] = response.request.headers["cookie"]
     raise HTTPFailure(Cause.REDIRECTS, f"more than {request.redirects} redirects")
 
 
@@ -237,7 +262,8 @@ def _is_undelivered(response: httpx.Response, request: ClientRequest) -> bool:
     if ATTEMPT.get() is not None:
         return True
     # Forms commonly use 302 for 303, and a caller that follows no redirects reads the status.
-    return response.status_code == 301 and request.redirects > 0
+    is_form = response.status_code == 302 and response.request.method == "POST"
+    return request.redirects > 0 and not is_form
 
 
 async def _exchange(sender: httpx.AsyncClient, request: httpx.Request) -> httpx.Response:
@@ -254,7 +280,10 @@ async def _exchange(sender: httpx.AsyncClient, request: httpx.Request) -> httpx.
     except (httpx.ConnectError, httpx.ConnectTimeout, NotPublic):
         rule_out_effect()
         raise
-    end_request(request.method, response.status_code)
+    except BaseException:
+        note_exchange(request.method, NO_RESPONSE)
+        raise
+    note_exchange(request.method, response.status_code)
     return response
 
 
@@ -309,7 +338,7 @@ def _keeps_credentials(before: httpx.URL, after: httpx.URL) -> bool:
 
 
 def _sink_for(response: httpx.Response, request: ClientRequest) -> BodySink:
-    stream, kind = request.stream, media_type(response.headers.get("content-type", ""))
+    stream, kind = request.stream, essence(response.headers.get("content-type", ""))
     if stream is not None and response.is_success and stream.accepts(kind):
         return stream
     if request.as_file and response.is_success:

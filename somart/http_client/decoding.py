@@ -5,8 +5,10 @@ from __future__ import annotations
 import codecs
 import zlib
 from collections.abc import Iterator
+from email.message import Message
 
 from ..core.base.text_decoding import TextDecodingError, codec_of, guess_encoding
+from ..core.values.media_types import essence, is_json
 
 ACCEPTED_ENCODINGS = "gzip, deflate"
 
@@ -98,22 +100,20 @@ class _Layer:
         return zlib.MAX_WBITS if has_zlib_header else -zlib.MAX_WBITS  # some servers omit it
 
 
-def media_type(content_type: str) -> str:
-    return content_type.partition(";")[0].strip().lower()
-
-
 def body_text(data: bytes, content_type: str, truncated: bool = False) -> str | None:
-    """Return a body as text, or None if it is binary. A `truncated` body may end mid-character.
+    """Return a body as a string, or None if it is binary. A `truncated` one may end mid-character.
 
-    As in browsers, a byte that is not valid in the charset of a text spoils only itself.
+    As in browsers, a byte that is not valid in the charset of a textual type spoils only itself.
     """
-    declared = content_type.lower().partition("charset=")[2].partition(";")[0].strip(" \"'")
-    kind = media_type(content_type)
-    is_text = kind.startswith("text/") or kind.endswith(("json", "xml"))
+    header = Message()
+    header["Content-Type"] = content_type
+    media = essence(content_type)
+    is_text = media.startswith("text/") or media.endswith(("json", "xml", "javascript"))
     try:
-        codec = codec_of(data, declared)
+        codec = codec_of(data, header.get_content_charset(""))
     except TextDecodingError:  # no charset, or an unknown one
-        codec = codec_of(data, guess_encoding(data.splitlines(True))) if is_text else "utf-8-sig"
+        is_utf8 = is_json(media) or not is_text
+        codec = codec_of(data, "utf-8" if is_utf8 else guess_encoding(data.splitlines(True)))
     decoder = codecs.getincrementaldecoder(codec)("replace" if is_text else "strict")
     try:
         return decoder.decode(data, not truncated)

@@ -8,7 +8,8 @@ from urllib.parse import parse_qs
 from ..core.base.url_credentials import without_userinfo
 from ..core.values import Value, text
 from ..core.values.json_codec import parse_if_json, to_json
-from .decoding import body_text, media_type
+from ..core.values.media_types import essence
+from .decoding import body_text
 
 if TYPE_CHECKING:
     import httpx
@@ -66,11 +67,11 @@ def describe_request(request: httpx.Request) -> tuple[str, dict[str, Value]]:
     url, data = without_userinfo(str(request.url)), request.read()
     kind = request.headers.get("content-type", "")
     body: Any = body_text(data, kind)
-    if media_type(kind).endswith("x-www-form-urlencoded"):
+    if essence(kind).endswith("x-www-form-urlencoded"):
         body = _fields(data)
     elif body is None:
         body = data
-    elif media_type(kind).endswith("json"):
+    elif essence(kind).endswith("json"):
         body = parse_if_json(body)
     return f"{request.method} {url}", {
         "method": request.method,

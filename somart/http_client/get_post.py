@@ -10,11 +10,11 @@ from ..core.txn.outcomes.error_values import returned_error
 from ..core.txn.outcomes.failed_requests import failed_request
 from ..core.txn.transaction import check_final
 from ..core.validation.codecs import current_codecs
-from ..core.values.json_codec import json_or_text, parse_if_json
+from ..core.values.json_codec import InvalidJSON, json_or_text, parse_if_json, parse_json
 from ..core.values.string_format import excerpt
 from ..core.values.value_types import Value
 from .attempts import note_body
-from .client import Cause, ClientRequest, HTTPFailure, send
+from .client import Cause, ClientRequest, ClientResponse, HTTPFailure, send
 from .decoding import body_text
 
 _MESSAGES = {
@@ -39,9 +39,7 @@ async def http_get(*args: Value) -> Value:
         raise type_error("http_get(url)")
     options = args[1] if len(args) > 1 else None
     timeout_ms, max_bytes = _option(options, "timeout"), _option(options, "max_bytes")
-    body = await _fetch(args[0], None, timeout_ms, max_bytes)
-    is_json = type(body) is str and body.startswith(("{", "["))
-    return note_body(parse_if_json(body)) if is_json else body
+    return await _fetch(args[0], None, timeout_ms, max_bytes)
 
 
 async def http_post(*args: Value) -> Value:
@@ -49,8 +47,7 @@ async def http_post(*args: Value) -> Value:
     check_final("http_post")
     if len(args) < 2 or type(args[0]) is not str:
         raise type_error("http_post(url, body)")
-    body = await _fetch(args[0], json_or_text(current_codecs().to_wire(args[1])).encode())
-    return note_body(parse_if_json(body)) if type(body) is str else body
+    return await _fetch(args[0], json_or_text(current_codecs().to_wire(args[1])).encode())
 
 
 def _option(options: Value, name: str) -> int | None:
@@ -64,7 +61,7 @@ def _option(options: Value, name: str) -> int | None:
 async def _fetch(
     url: str, body: bytes | None, timeout_ms: int | None = None, max_bytes: int | None = None
 ) -> Value:
-    """Send a GET, or a POST if there is a body. Return the text of the response, or the error."""
+    """Send a GET, or a POST if there is a body. Return the body of the response, or the error."""
     # These builtins have no way to retry, so they leave no idle connection for a server to close.
     headers = [(b"Connection", b"close")]
     if body is not None:
@@ -90,9 +87,20 @@ async def _fetch(
     if response.status >= 400:
         shown = response.url if response.redirected else request.url
         return _failure({"error": f"{redacted(shown)}: status code {response.status}"})
+    try:
+        return note_body(_content(response, request.method))
+    except InvalidJSON as invalid:
+        return _failure(response.json_failure(request.method, invalid))
+
+
+def _content(response: ClientResponse, method: str) -> Value:
+    """Return the body. These builtins parse JSON whatever its type. Raises InvalidJSON."""
     data = bytes(response.body.data)
-    text = body_text(data, response.headers.get("content-type", ""), response.body.truncated)
-    return data.decode("utf-8", "replace") if text is None else text
+    string = body_text(data, response.headers.get("content-type", ""), response.body.truncated)
+    if string is None:
+        string = data.decode("utf-8", "replace")
+    value = parse_json(string) if response.must_be_json(method) else parse_if_json(string)
+    return value if method == "POST" or type(value) in (dict, list) else string
 
 
 def _failure(error: dict[str, Value]) -> dict[str, Value]:

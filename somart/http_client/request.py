@@ -24,7 +24,8 @@ from ..core.validation.codecs import current_codecs
 from ..core.values.argument_checks import is_function
 from ..core.values.byte_strings import TYPE as BINARY
 from ..core.values.file_references import is_file_value
-from ..core.values.json_codec import parse_if_json, to_json
+from ..core.values.form_fields import form_fields
+from ..core.values.json_codec import InvalidJSON, parse_if_json, parse_json, to_json
 from ..core.values.media_types import is_json
 from ..core.values.string_format import text
 from ..core.values.value_types import Value
@@ -74,7 +75,12 @@ async def http_request(*args: Value) -> Value:
         return {**head, "body": body.file(response.url, response.headers)}
     if body.path is not None:
         return {**head, "body": None, "file": body.path, "bytes": body.size}
-    content = body_of(bytes(body.data), response.headers.get("content-type", ""))
+    content_type = response.headers.get("content-type", "")
+    try:
+        content = body_of(bytes(body.data), content_type, response.must_be_json(request.method))
+    except InvalidJSON as invalid:
+        failure_fields = response.json_failure(request.method, invalid)
+        return failed_request(returned_error({"status": 0, **failure_fields}))
     if response.is_undelivered:
         return failed_request({**head, **content, **response.delivery_failure()})
     if response.status >= 400:
@@ -83,12 +89,13 @@ async def http_request(*args: Value) -> Value:
     return {**head, **content}
 
 
-def body_of(data: bytes, content_type: str) -> dict[str, Value]:
-    """Return the `body` by its type: the value of JSON, or text. Binary data is in `base64`."""
+def body_of(data: bytes, content_type: str, must_be_json: bool = False) -> dict[str, Value]:
+    """Return the `body`: the value of JSON, a string, or else `base64`. Raises InvalidJSON."""
     content = body_text(data, content_type)
     if content is None:
         return {"body": None, "base64": b64encode(data).decode("ascii")}
-    return {"body": parse_if_json(content) if is_json(content_type) else content}
+    parse = parse_json if must_be_json else parse_if_json
+    return {"body": parse(content) if is_json(content_type) else content}
 
 
 # --- building the request -------------------------------------------------------------------------
@@ -185,17 +192,15 @@ def _fields(given: Mapping[str, Any]) -> dict[str, list[str]]:
 
 
 def _pairs(given: Mapping[str, Any], name: str) -> list[tuple[str, str]]:
-    """Return the Map option `name` as pairs of strings. A List value repeats its key."""
+    """Return the Map option `name` as pairs of strings, with brackets for nested values."""
     entries = current_codecs().to_wire(given.get(name))
     if entries is None:
         return []
     if type(entries) is not dict:
         raise type_error(f"{CALL}: `{name}` is a Map")
-    pairs = []
-    for key, values in entries.items():
-        items = values if type(values) is list else [values]
-        pairs += [(key, text(item)) for item in items if item is not None]
-    return pairs
+    if name == "headers":  # their names have no brackets, and some take a Map as JSON
+        entries = {k: text(v) if type(v) is dict else v for k, v in entries.items()}
+    return [(key, text(item)) for key, item in form_fields(entries)]
 
 
 def _flag(given: Mapping[str, Any], name: str) -> bool:

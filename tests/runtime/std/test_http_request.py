@@ -14,12 +14,14 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from threading import Thread
 from typing import Any
+from urllib.parse import unquote
 
 import pytest
 import trio
 
 from somart import SomaError, std
-from somart.http_client.request import body_of
+from somart.http_client import client
+from somart.http_client.doubles import mock_client
 
 
 class Peer(BaseHTTPRequestHandler):
@@ -57,6 +59,8 @@ class Peer(BaseHTTPRequestHandler):
             self.reply(201, json.dumps(seen).encode(), Content_Type="application/json")
         elif path == "/moved":
             self.reply(303, Location="/seen", Set_Cookie="a=b")
+        elif path == "/found":
+            self.reply(302, Location="/seen")
         elif path == "/kept":
             self.reply(307, Location="/seen")
         elif path == "/circle":
@@ -127,6 +131,29 @@ def test_forms_and_strings(peer: str) -> None:
     seen = ask("PUT", f"{peer}/seen", {"body": "<a/>", "headers": {"content-type": "text/xml"}})
     assert seen["body"]["body"] == "<a/>"
     assert seen["body"]["headers"]["content-type"] == "text/xml"
+
+
+@pytest.mark.slow
+def test_nested_forms_and_queries_have_brackets(peer: str) -> None:
+    fields = {"meta": {"id": 7}, "items": [{"n": 1}], "tags": ["a", "b"]}
+    seen = ask("POST", f"{peer}/seen", {"form": fields, "query": fields})["body"]
+    assert unquote(seen["body"]) == "meta[id]=7&items[0][n]=1&tags=a&tags=b"
+    assert seen["path"] == f"/seen?{seen['body']}"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("method", ["PUT", "PATCH", "DELETE"])
+def test_a_302_turns_no_write_into_a_get(peer: str, method: str) -> None:
+    reply = ask(method, f"{peer}/found")
+    assert reply["status"] == 302
+    assert "not delivered" in reply["error"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("path", ["found", "moved", "kept"])
+def test_a_redirect_within_the_origin_keeps_the_cookie(peer: str, path: str) -> None:
+    seen = ask("POST", f"{peer}/{path}", {"headers": {"Cookie": "sid=1"}})["body"]
+    assert seen["headers"]["cookie"] == "sid=1"
 
 
 def parsed(seen: dict[str, Any]) -> Message:
@@ -290,7 +317,10 @@ def test_concurrent_requests(peer: str) -> None:
     [
         (b'{"b": 1}', "application/problem+json; charset=utf-8", {"b": 1}),
         (b"\xef\xbb\xbf[1]", "application/json", [1]),
-        (b"{oops", "application/json", "{oops"),
+        (b"", "application/json", ""),
+        (rb'["\ud83c", "\ud83c\udf89"]', "application/json", ["\ufffd", "🎉"]),
+        (b'["Z\xfcrich"]', "application/json", ["Z\ufffdrich"]),
+        (b"\x92", 'text/plain; note="charset=koi8-r"; charset="ISO-8859-1"', "’"),
         ("Grüße".encode("cp1252"), "text/html", "Grüße"),
         ("Grüße".encode("utf-16"), "text/html; charset=utf-16", "Grüße"),
         ("Zürich ".encode() + b"\xc3.", "text/html; charset=utf-8", "Zürich \ufffd."),
@@ -303,11 +333,39 @@ def test_concurrent_requests(peer: str) -> None:
     ],
 )
 def test_bodies_are_decoded_by_content_type(data: bytes, content_type: str, body: Any) -> None:
-    assert body_of(data, content_type) == {"body": body}
+    assert received(data, content_type)["body"] == body
+
+
+def received(data: bytes, content_type: str, call: Any = None, status: int = 200) -> Any:
+    """Return the result of a builtin, by default a GET, whose response has this body."""
+    response = status, {"content-type": content_type}, data
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(client, "_stub_for", lambda _: mock_client(response))
+        return trio.run(call or partial(std.http_request, "GET"), "https://api.example/")
 
 
 def test_bytes_are_base64() -> None:
-    assert body_of(b"\xff\x00", "image/png") == {"body": None, "base64": "/wA="}
+    reply = received(b"\xff\x00", "image/png")
+    assert (reply["body"], reply["base64"]) == (None, "/wA=")
+
+
+@pytest.mark.parametrize(
+    "data", [b'{"items": [1', b'{"n": NaN}', b'<b>Warning</b>{"n": 1}', b"[" * 200 + b"]" * 200]
+)
+def test_unreadable_json_is_an_error(data: bytes) -> None:
+    assert received(data, "application/json")["status"] == 0
+    for call in (None, std.http_get, lambda url: std.http_post(url, {})):
+        assert "is not valid JSON" in received(data, "application/json", call)["error"]
+    assert received(data, "application/json", status=500)["body"] == data.decode()
+
+
+def test_only_a_request_with_an_effect_may_be_acknowledged_with_a_word() -> None:
+    assert received(b"OK", "application/json", partial(std.http_request, "POST"))["body"] == "OK"
+    assert received(b"OK", "application/json")["status"] == 0
+
+
+def test_http_get_parses_json_after_white_space() -> None:
+    assert received(b'\n{"n": 1}', "application/json", std.http_get) == {"n": 1}
 
 
 def certificate(folder: Path) -> ssl.SSLContext:
