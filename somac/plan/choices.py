@@ -14,6 +14,7 @@ from somart.core.model.index_spec import CASE_CHANGES
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
+from ..resolve.annotations.routes import is_redraw_handler
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import literal_string
 from .code import Code
@@ -57,6 +58,8 @@ def is_listed(code: Code, body: Body, node: n.Node) -> bool:
         return True
     var = code.variable(body, node) if isinstance(node, n.Name) else None
     if var is None or var.origin != "param" or var.writes != 1 or not body.name.startswith("_"):
+        return False
+    if body.handler is not None and is_redraw_handler(code.program, body.handler):
         return False
     position = body.params.index(var.name)
     return all(

@@ -313,6 +313,8 @@ class _Judge:
         assumptions = [*ASSUMPTIONS]
         if slot := self._revocable_slot:
             needs.append(f"no run parks because its user has lost access to its row in `{slot}`")
+        if self._workflow and self._workflow.calls_outside:
+            needs.append("an operator resolves a run that parks after calls without a response")
         fixes = []
         for kind, (assumption, fix) in _UNSENDABLE.items():
             blocked = (x for x in states if (why := self._blocked(x)) and why.unsendable == kind)

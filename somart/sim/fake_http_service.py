@@ -19,6 +19,7 @@ import trio
 
 from ..core import std
 from ..core.context.access_checks import assigned
+from ..core.context.external_effects import SAFE_METHODS, begin_effect, end_request, note_in_flight
 from ..core.errors import SomaError
 from ..core.executor.python import handler_call
 from ..core.executor.python.function_loader import call_function
@@ -57,18 +58,19 @@ class FakeHttpService:
     async def request(self, url: Value = "", body: Value = None, *_: Value) -> dict[str, Value]:
         """Simulate `http_get` and `http_post`."""
         key = body.get("key") if type(body) is dict else None
-        why = await self._handle(RecordedRequest(text(url), body), key)
+        method = "GET" if body is None else "POST"
+        why = await self._exchange(method, RecordedRequest(text(url), body), key)
         if why:
             return {"error": f"{text(url)}: {why}"}
         return body if type(body) is dict else {"body": body}
 
-    async def any_request(self, _method: Value, url: Value, options: Value = None) -> Value:
+    async def any_request(self, method: Value, url: Value, options: Value = None) -> Value:
         """Simulate `http_request`."""
         given = options if type(options) is dict else {}
         body = next((given[name] for name in ("json", "form", "body") if name in given), None)
         headers = {name.lower(): value for name, value in (given.get("headers") or {}).items()}
         key = headers.get("idempotency-key") or (body.get("key") if type(body) is dict else None)
-        why = await self._handle(RecordedRequest(text(url), body), key)
+        why = await self._exchange(text(method).upper(), RecordedRequest(text(url), body), key)
         if why == _REJECTED:
             return {"status": 503, "headers": {}, "url": text(url), "body": ""}
         if why:
@@ -76,6 +78,19 @@ class FakeHttpService:
         if not given.keys().isdisjoint(STREAM_OPTIONS):
             body = []
         return {"status": 200, "headers": {}, "url": text(url), "body": body}
+
+    async def _exchange(self, method: str, request: RecordedRequest, key: Value) -> str:
+        """Call `_handle`, and tell the running job what the real client would."""
+        status = 0
+        begin_effect()
+        try:
+            why = await self._handle(request, key)
+            status = {"": 200, _REJECTED: 503}.get(why, 0)
+            return why
+        finally:
+            end_request(method, status)
+            if not status and method not in SAFE_METHODS:
+                note_in_flight()
 
     async def _handle(self, request: RecordedRequest, key: Value) -> str:
         """Execute or fail a request at random. Return the error message, or "" on success."""

@@ -10,6 +10,7 @@ from ...frontend.base.spelling import nearest
 from ...frontend.catalogue.annotations import describe_targets, meanings_of
 from ...frontend.catalogue.builtins import BUILTINS
 from ...frontend.catalogue.synonyms import BUILTIN_SYNONYMS
+from ...frontend.linking.import_paths import UI_LIBRARY
 from ...frontend.syntax.foreign_syntax import library_hint
 from ...reference.entries import entries
 from ...reference.lookup import (
@@ -31,6 +32,9 @@ def explain_word(query: str) -> int:
     """Print what the documentation says about a word, and return the exit code."""
     if _DIAGNOSTIC.fullmatch(query):
         return _explain_diagnostic(query)
+    if query == UI_LIBRARY.stem:
+        print_stdout(UI_LIBRARY.read_text("utf-8").rstrip())
+        return 0
     word = bare_word(query)
     word = BUILTIN_SYNONYMS.get(word, word)
     if word in entries():

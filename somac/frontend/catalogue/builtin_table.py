@@ -390,7 +390,7 @@ error_code(field: Map) -> String?
 with_error(form: Map, message: String, field: as Map?) -> Map
     -     --C-- --- late
 hidden_fields(form: Map?) -> Any
-    -     ----- --- late escapes
+    -     ----- --- RANDOM late escapes
 display(value: Any, zone: PlainString? = "UTC", words: Map?) -> Any
     -     ----- --- late passes-files
 

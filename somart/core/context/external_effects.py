@@ -17,10 +17,17 @@ SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 
 
 class ExternalEffects:
-    """The number of an attempt's operations that are not known to have had no effect."""
+    """What an attempt has done outside the program.
+
+    * `possible`: the number of its operations that are not known to have had no effect.
+    * `is_in_flight`: the other side may still be working on one of them.
+    * `is_repeat`: the outcome of an earlier attempt is unknown.
+    """
 
     def __init__(self) -> None:
         self.possible = 0
+        self.is_in_flight = False
+        self.is_repeat = False
 
     @contextmanager
     def tracking(self) -> Iterator[None]:
@@ -56,6 +63,12 @@ def rule_out_effect() -> None:
     """Note that an operation that has begun is known to have changed nothing."""
     if (effects := _EFFECTS.get()) is not None:
         effects.possible -= 1
+
+
+def note_in_flight() -> None:
+    """Note that nobody waits for the end of an operation, which may take effect later."""
+    if (effects := _EFFECTS.get()) is not None:
+        effects.is_in_flight = True
 
 
 def end_request(method: str, status: int) -> None:

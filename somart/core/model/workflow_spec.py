@@ -104,6 +104,7 @@ class WorkflowSpec(NamedTuple):
 
     The `retried` steps repeat a handler that rejects the call. It `bypasses` policies or not, and
     keeps an ended run for `keep` ms. The `cleanups` are the steps that compensate in an `else`.
+    The `handled` steps have an `else` that does not abort the run.
 
     `secret` names an encrypted slot or a secret setting whose values its runs may store. If the
     compiler therefore `encrypts` them, its slots have a property that the source lacks.
@@ -124,6 +125,7 @@ class WorkflowSpec(NamedTuple):
     awaited: tuple[str, ...] = ()
     retried: tuple[str, ...] = ()
     cleanups: tuple[str, ...] = ()
+    handled: tuple[str, ...] = ()
     bypasses: bool = False
     keep: int = 0
     conditions: str = ""

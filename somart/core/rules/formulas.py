@@ -58,8 +58,8 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
         (date.fromisoformat(day) - _EPOCH.date()).days if parse_date(day) else 0
     ),
     "epoch_us": lambda time: (
-        (datetime.fromisoformat(time.upper()) - _EPOCH) // timedelta(microseconds=1)
-        if parse_datetime(time)
+        (datetime.fromisoformat(moment) - _EPOCH) // timedelta(microseconds=1)
+        if (moment := parse_datetime(time))
         else 0
     ),
     "has_places": lambda amount, places: amount * 10**places % 1 == 0,

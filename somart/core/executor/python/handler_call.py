@@ -13,7 +13,7 @@ import trio
 from ...base import limits
 from ...base.exception_summary import stand_in
 from ...base.log_escaping import printable
-from ...context.external_effects import begin_effect, end_call, rule_out_effect
+from ...context.external_effects import begin_effect, end_call, note_in_flight, rule_out_effect
 from ...errors import invalid_value, type_error
 from ...model.program_spec import HandlerInfo
 from ...txn.transaction import check_final
@@ -94,7 +94,12 @@ async def call_python(
         return outcome
 
     begin_effect()
-    outcome = await observe_async(target, request)
+    outcome: Outcome = {}
+    try:
+        outcome = await observe_async(target, request)
+    finally:
+        if not pure and (not outcome or _FAILED in outcome):  # a client library's timeout, perhaps
+            note_in_flight()
     if pure or _REJECTED in outcome:
         rule_out_effect()
     else:

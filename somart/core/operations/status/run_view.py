@@ -28,9 +28,10 @@ async def describe_run(
     """Return the description of an entity as a run. `row` is empty if the run has ended."""
     step = next((step for step in workflow.steps if step.name == entity["state"]), None)
     jobs = [*(await failing_jobs(app, workflow, entity["id"])).values()] if step else []
-    is_aborting = bool(
-        row.get(ABORTING) or (step and (step.in_undo or step.name in workflow.cleanups))
-    )
+    compensates = bool(step and (step.in_undo or step.name in workflow.cleanups))
+    is_aborting = compensates or bool(row.get(ABORTING))
+    # A cancelled run that is parked at such a call compensates only on an operator's word.
+    awaits_abort = not compensates and any(job.is_dead and job.is_in_flight for job in jobs)
     is_parked = any(is_retryable(app, job) for job in jobs)
     is_encrypted = getattr(cell, cell.soma_slots[workflow.runs].attribute).rules.encrypted
     is_hidden = is_encrypted or bool(workflow.secret)
@@ -43,7 +44,7 @@ async def describe_run(
     actions = []
     if is_parked:
         actions.append("retry")
-    if step and not is_aborting:
+    if awaits_abort or (step and not is_aborting):
         actions.append("abort")
     run = {
         "parked": is_parked,
