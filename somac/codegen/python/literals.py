@@ -31,17 +31,7 @@ def escaped_text(text: str) -> str:
 
 
 def _escaped(char: str) -> str:
-    if char == "\\":
-        return "\\\\"
-    if char.isprintable():
-        return char
-    named = {"\n": "\\n", "\t": "\\t", "\r": "\\r"}.get(char)
-    if named is not None:
-        return named
-    code = ord(char)
-    if code < 0x100:
-        return f"\\x{code:02x}"
-    return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
+    return char if char.isprintable() and char != "\\" else char.encode("unicode_escape").decode()
 
 
 def float_literal(value: float) -> str:

@@ -2,27 +2,15 @@
 
 from __future__ import annotations
 
-import re
 from abc import abstractmethod
 from decimal import Decimal
+from json.encoder import encode_basestring
 from typing import Any
 
 from ..base.secret_text import without_settings
 from .byte_strings import base64_of
 
 _EXCERPT_CHARS = 80
-
-_SPECIAL_CHARACTERS = re.compile(r'[\x00-\x1f"\\]')
-
-_ESCAPES = {chr(c): f"\\u{c:04x}" for c in range(0x20)} | {
-    '"': '\\"',
-    "\\": "\\\\",
-    "\n": "\\n",
-    "\r": "\\r",
-    "\t": "\\t",
-    "\b": "\\b",
-    "\f": "\\f",
-}
 
 
 class Printable:
@@ -75,9 +63,7 @@ def _nested(v: Any) -> str:
 
 def quote(s: str) -> str:
     """Return a String as it prints inside a List or Map: quoted, with JSON escapes."""
-    if _SPECIAL_CHARACTERS.search(s) is None:
-        return f'"{s}"'
-    return f'"{_SPECIAL_CHARACTERS.sub(lambda m: _ESCAPES[m.group()], s)}"'
+    return encode_basestring(s)
 
 
 def excerpt(v: Any) -> str:

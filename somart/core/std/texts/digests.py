@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import hmac as _hmac
 from base64 import b64encode, urlsafe_b64encode
-from binascii import Error, a2b_base64
 from collections.abc import Callable
 
 from ...errors import invalid_value, type_error
@@ -60,14 +59,13 @@ def base64_encode(*args: Value) -> str:
 
 def base64_decode(encoded: Value, *_: Value) -> str:
     """Decode standard or URL-safe Base64, with or without padding, to a String."""
-    text = _bytes(encoded, "base64_decode(text)").translate(bytes.maketrans(b"-_", b"+/"))
-    text = b"".join(text.split()).rstrip(b"=")
+    data = bytes_of(_bytes(encoded, "base64_decode(text)").decode("ascii", "replace"))
+    if data is None:
+        raise invalid_value("base64_decode(text): this is not base64")
     try:
-        return a2b_base64(text + b"=" * (-len(text) % 4), strict_mode=True).decode("utf-8")
+        return data.decode()
     except UnicodeDecodeError:
         raise invalid_value("base64_decode(text): what it encodes is no text in UTF-8") from None
-    except Error:
-        raise invalid_value("base64_decode(text): this is not base64") from None
 
 
 def _hash(algorithm: str, args: tuple[Value, ...]) -> str:
