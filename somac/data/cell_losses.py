@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any
@@ -34,7 +35,9 @@ def losses(cell: Any, value: Value) -> Iterator[str]:
 
 def _is_rounded(written: str, number: float) -> bool:
     """Return whether a number has other significant digits than its text, in any notation."""
-    digits = re.sub(r"[eE].*|\D", "", written).strip("0")
+    if len(written) <= sys.float_info.dig and "e" not in written.lower():
+        return False
+    digits = re.sub(r"[eE].*|[^0-9]", "", written).strip("0")
     if not digits:
         return False
     forms = (Decimal(text) for text in (repr(number), f"{number:.{len(digits) - 1}e}"))

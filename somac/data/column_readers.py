@@ -7,6 +7,7 @@ from datetime import UTC
 from zoneinfo import ZoneInfo
 
 from somart.core.errors import SomaError
+from somart.core.std.csv.column_formats import ColumnFormats
 
 from .import_options import ImportOptions
 from .import_sources import SourceTable
@@ -49,10 +50,14 @@ class ColumnReaders:
             self._warn(f"{qualified} loses {loss}")
 
         own_formats = [pattern for subject, pattern in self._formats if is_in([subject])]
+        formats = table.formats if name in table.titles else None
+        if formats is None and (decimal := options.csv.get("decimal")):
+            formats = ColumnFormats(tuple, "", str(decimal))
         return CellReader(
             table.separator,
-            str(options.csv.get("decimal") or "") or None,
+            formats,
             self._zone or (UTC if column and column.type in ("Date", "DateTime") else None),
+            position=table.titles.index(name) if name in table.titles else 0,
             column=column,
             trims=options.trim or table.is_padded,
             has_json=is_in(options.json_columns),

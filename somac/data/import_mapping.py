@@ -11,7 +11,7 @@ from typing import Any
 from somart.core.errors import SomaError
 from somart.core.model.stored_types import parse_type
 from somart.core.protocols.id_ranges import ids_in
-from somart.core.std.csv.csv_typed_rows import folded_name
+from somart.core.std.csv.csv_sheet import folded_name, renamed_columns
 from somart.core.storage.value_codec import decode
 from somart.core.validation.codecs import Codecs
 from somart.core.validation.declared_types import ANYTHING, MapType, RecordType, Type, is_string
@@ -58,6 +58,15 @@ def is_export_name(table: str, target: Target) -> bool:
     return folded_name(table.replace(".", "")) == folded_name(target.name.replace(".", ""))
 
 
+def column_names(target: Target, options: ImportOptions, codecs: Codecs) -> set[str]:
+    """Return the folded names of the columns that fill the fields of a slot's records."""
+    row = codecs.of(parse_type(target.type).row.text).base if target.type else None
+    if not isinstance(row, RecordType):
+        return set()
+    renamed = (given.partition("=")[2] for given in options.fields)
+    return {*map(folded_name, (*row.fields, *row.by_wire_name, *renamed, "id", "key"))}
+
+
 class RowMapping:
     """How rows with some columns become writes. Raises MissingColumn.
 
@@ -99,8 +108,23 @@ class RowMapping:
         self._fields = self._field_columns()
         if is_export or not target.type:
             self.unused = set()
+        self._reject_renamed(table, options.accepted_losses)
         self._steps = [(name, x, self._convert(kind, x)) for name, x, kind in self._fields]
         self._is_complete = all(column for _, column, _ in self._fields)
+
+    def _reject_renamed(self, table: SourceTable, accepted: Sequence[str]) -> None:
+        """Raise SomaError if a column of CSV that nothing reads may be meant for a field."""
+        missing = [name for name, column, _ in self._fields if not column]
+        unknown = [
+            name
+            for name in table.titles
+            if name in self.unused and {name, f"{table.name}.{name}", "*"}.isdisjoint(accepted)
+        ]
+        if unknown and missing:
+            raise SomaError(
+                f"{table.name}: {renamed_columns(unknown, missing)}: pass"
+                f" --field 'FIELD={unknown[0]}', or drop it with --accept-loss '{unknown[0]}'"
+            )
 
     def _has_export_form(self, table: SourceTable, columns: list[str]) -> bool:
         if not columns or columns[0] not in EXPORT_KEYS:

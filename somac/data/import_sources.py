@@ -2,23 +2,27 @@
 
 from __future__ import annotations
 
-import io
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing
-from itertools import chain, islice
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import replace
+from functools import partial
+from itertools import islice
 from pathlib import Path
+from shutil import copyfileobj
+from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
 import apsw
 
 from somart.core.base import limits
-from somart.core.base.text_decoding import TextDecodingError, codec_of, guess_encoding
+from somart.core.base.text_decoding import TextDecodingError
 from somart.core.errors import SomaError
+from somart.core.std.csv.column_formats import ColumnFormats
 from somart.core.std.csv.csv_format import csv_options
-from somart.core.std.csv.csv_reader import DECLARED_SEPARATOR, NOT_TEXT, CSVOptions
-from somart.core.std.csv.csv_records import CSVError, Record, detect_separator, records
+from somart.core.std.csv.csv_records import CSVError, Record
+from somart.core.std.csv.csv_sheet import CSVOptions, Sheet, csv_codec
 from somart.core.std.csv.csv_writer import unescape_formula
 from somart.core.std.texts.strings import WHITE_SPACE
 
@@ -38,7 +42,8 @@ _CONTROLS = dict(zip("bfnrtv", "\b\f\n\r\t\v", strict=True))
 class SourceTable(NamedTuple):
     """A file or table. `label` precedes the number of a row, and only CSV has a `separator`.
 
-    CSV `is_padded` if its header has spaces around each name after the first.
+    CSV `is_padded` if its header has spaces around each name after the first. Its `titles` are the
+    names in its header, and `formats` infers the notations of those columns.
     """
 
     name: str
@@ -46,6 +51,8 @@ class SourceTable(NamedTuple):
     separator: str = ""
     is_padded: bool = False
     catalog: Table | None = None
+    titles: tuple[str, ...] = ()
+    formats: ColumnFormats | None = None
 
 
 SourceRow = tuple[SourceTable, int, dict[str, Any] | str | ValueError]
@@ -60,8 +67,13 @@ def is_whole_database(options: ImportOptions) -> bool:
     return not options.query and is_file
 
 
-def read_source(options: ImportOptions, warn: Callable[[str], None]) -> Iterator[SourceRow]:
-    """Yield the rows of files or of a query. Raises SomaError or OSError."""
+def read_source(
+    options: ImportOptions, warn: Callable[[str], None], names_of: Callable[[str], Container[str]]
+) -> Iterator[SourceRow]:
+    """Yield the rows of files or of a query. Raises SomaError or OSError.
+
+    `names_of` returns the folded names by which the header of a table is recognized.
+    """
     if is_postgres(options.source):
         yield from _postgres_rows(options)
         return
@@ -70,43 +82,83 @@ def read_source(options: ImportOptions, warn: Callable[[str], None]) -> Iterator
     if not files:
         raise SomaError(f"the directory '{source}' has no *.csv file")
     for path in files:
-        try:
-            with path.open("rb") as file:
-                yield from _file_rows(path, file, options, csv, warn)
-        except (CSVError, TextDecodingError, UnicodeError, apsw.Error) as error:
-            raise SomaError(f"{path}: {error}") from None
+        with _naming(path), ExitStack() as stack:
+            form = options.form or _FORMS.get(path.suffix.lower(), "csv")
+            if not options.form and is_sqlite(path):
+                form = "sqlite"
+            if form == "sqlite":
+                yield from _sqlite_rows(path, options.query)
+                continue
+            if options.query:
+                raise SomaError("--query needs an SQLite file or a PostgreSQL URL")
+            file = path if path.is_file() else _spooled(path, stack)
+            open_lines = partial(_lines, file, _codec(file, csv.encoding, warn))
+            table = SourceTable(path.stem, f"{path.name} line")
+            if form == "csv":
+                yield from _csv_rows(path, table, open_lines, options, csv, names_of(path.stem))
+            else:
+                yield from _line_rows(
+                    form, table, islice(enumerate(open_lines(), 1), csv.skip, None), options
+                )
 
 
-def _file_rows(
+@contextmanager
+def _naming(path: Path) -> Iterator[None]:
+    """Turn the errors that make a whole file unreadable into a SomaError with its name."""
+    try:
+        yield
+    except (CSVError, TextDecodingError, UnicodeError, apsw.Error) as error:
+        raise SomaError(f"{path}: {error}") from None
+
+
+def _spooled(pipe: Path, stack: ExitStack) -> Path:
+    """Copy a pipe to a file, since finding its encoding and its formats takes further passes."""
+    copy = Path(stack.enter_context(TemporaryDirectory(prefix="soma-import-")), pipe.name)
+    with pipe.open("rb") as source, copy.open("wb") as target:
+        copyfileobj(source, target)
+    return copy
+
+
+def _csv_rows(
     path: Path,
-    file: io.BufferedReader,
+    table: SourceTable,
+    open_lines: Callable[[], Iterator[str]],
     options: ImportOptions,
     csv: CSVOptions,
-    warn: Callable[[str], None],
+    expected: Container[str],
 ) -> Iterator[SourceRow]:
-    form = options.form or ("sqlite" if is_sqlite(path) else _FORMS.get(path.suffix.lower(), "csv"))
-    if form == "sqlite":
-        return _sqlite_rows(path, options.query)
-    if options.query:
-        raise SomaError("--query needs an SQLite file or a PostgreSQL URL")
-    table = SourceTable(path.stem, f"{path.name} line")
-    lines = _lines(file, _codec(file, csv.encoding, warn))
-    numbered = islice(enumerate(lines, 1), csv.skip, None)
+    if options.header:
+        csv = replace(csv, header=options.header.split(","))
+    sheet = Sheet(open_lines, csv, expected, trims=False)
+
+    def reread() -> Iterator[list[str]]:
+        with _naming(path):  # the error is not one of the row that has caused this pass
+            yield from sheet.reread()
+
+    formats = ColumnFormats(reread, sheet.separator, csv.decimal, len(sheet.header.fields) > 1)
+    table = table._replace(separator=sheet.separator, formats=formats)
+    found = map(_with_nulls, sheet.records) if sheet.quotes_all else sheet.records
+    return _named(table, None if sheet.is_empty else sheet.header, found, options)
+
+
+def _with_nulls(record: Record) -> Record:
+    """Make the empty cells NULL if all are quoted, since the quotes then do not mark Strings."""
+    if len(record.quoted) < len(record.fields):
+        return record
+    return record._replace(quoted=[at for at in record.quoted if record.fields[at]])
+
+
+def _line_rows(
+    form: str, table: SourceTable, lines: Iterator[tuple[int, str]], options: ImportOptions
+) -> Iterator[SourceRow]:
+    """Return the rows of a format that has one on each line."""
     if form == "jsonl":
-        return _json_lines(table, numbered)
-    if form == "copy":
-        return _named(
-            table, (_copy_record(*one) for one in numbered if one[1].strip() != "\\."), options
-        )
-    if form != "csv":
+        return _json_lines(table, lines)
+    if form != "copy":
         raise SomaError(f"unknown format '{form}': use csv, copy, jsonl or sqlite")
-    first = next(lines, "")
-    declared = DECLARED_SEPARATOR.match(first)
-    rest = islice(lines if declared else chain([first], lines), csv.skip, None)
-    sample = list(islice(rest, 100))
-    separator = csv.separator or (declared[1] if declared else detect_separator("".join(sample)))
-    found = _csv_records(chain(sample, rest), separator, 1 + bool(declared) + csv.skip)
-    return _named(table._replace(separator=separator), found, options)
+    found = (_copy_record(number, line) for number, line in lines if line.strip() != "\\.")
+    header = Record(1, options.header.split(",")) if options.header else next(found, None)
+    return _named(table, header, found, options)
 
 
 def _json_lines(table: SourceTable, lines: Iterable[tuple[int, str]]) -> Iterator[SourceRow]:
@@ -119,48 +171,25 @@ def _json_lines(table: SourceTable, lines: Iterable[tuple[int, str]]) -> Iterato
         yield table, number, line
 
 
-def _codec(file: io.BufferedReader, encoding: str | None, warn: Callable[[str], None]) -> str:
+def _codec(file: Path, encoding: str | None, warn: Callable[[str], None]) -> str:
     """Return the codec of a file, as `from_csv` would choose it, and say if that is a guess."""
-    codec = codec_of(file.peek(), encoding)
-    if encoding is not None or codec != "utf-8":
-        return codec
-    if b"\0" in file.peek().partition(b"\n")[0]:  # later zero bytes are characters of Strings
-        raise TextDecodingError(NOT_TEXT, 1)
-    if not file.seekable():
-        return codec
-    with open(file.name, encoding="latin-1", newline="") as lines:  # splits at CR too
-        codec = guess_encoding(line.encode("latin-1") for line in lines)
-    if codec != "utf-8":
-        warn(f"{file.name} is not UTF-8, and is read as {codec}; name another with --encoding")
+    with file.open("rb") as data, file.open(encoding="latin-1", newline="") as lines:
+        # Unlike a binary file, this one is split at CR too.
+        codec = csv_codec(data.read(4096), (line.encode("latin-1") for line in lines), encoding)
+    if encoding is None and not codec.startswith("utf"):
+        warn(f"{file} is not UTF-8, and is read as {codec}; name another with --encoding")
     return codec
 
 
-def _lines(file: io.BufferedReader, codec: str) -> Iterator[str]:
+def _lines(file: Path, codec: str) -> Iterator[str]:
     """Yield the lines of a file with their ends. Raises TextDecodingError."""
-    with io.TextIOWrapper(file, codec, "surrogateescape", newline="") as lines:
+    with file.open(encoding=codec, errors="surrogateescape", newline="") as lines:
         for number, line in enumerate(lines, 1):
             if not line.isascii() and (bad := _ESCAPED_BYTE.search(line)):
                 reason = f"byte 0x{ord(bad[0]) & 0xFF:02X} is not valid {codec.upper()}"
                 hint = "repair it, or name the encoding with --encoding"
                 raise TextDecodingError(f"{reason}; {hint}", number)
             yield line
-
-
-def _csv_records(lines: Iterator[str], separator: str, line: int) -> Iterator[Record]:
-    """Split lines into records. The last of a chunk is read again, since it may continue."""
-    held: list[str] = []
-    while more := list(islice(lines, max(1000, len(held)))):
-        held += more
-        found: list[Record] = []
-        try:
-            found.extend(records("".join(held), separator, line, trims=False))
-        except CSVError:
-            if not found[1:] and sum(map(len, held)) > limits.IMPORT_RECORD_CHARS:
-                raise
-        if found:
-            yield from found[:-1]
-            held, line = held[found[-1].line - line :], found[-1].line
-    yield from records("".join(held), separator, line, trims=False)
 
 
 def _copy_record(number: int, line: str) -> Record:
@@ -171,10 +200,9 @@ def _copy_record(number: int, line: str) -> Record:
 
 
 def _named(
-    table: SourceTable, found: Iterator[Record], options: ImportOptions
+    table: SourceTable, header: Record | None, found: Iterator[Record], options: ImportOptions
 ) -> Iterator[SourceRow]:
     """Yield the cells of records by their columns. An empty one is NULL unless it is quoted."""
-    header = Record(1, options.header.split(",")) if options.header else next(found, None)
     if header is None:
         raise CSVError(1, "the file is empty")
     titles = _cells(header)
@@ -183,10 +211,13 @@ def _named(
     ]
     inner = [type(title) is Padded for title in titles[1:-1] or titles[1:] or titles]
     table = table._replace(is_padded=all(inner) and not options.header)
+    while given[1:] and not given[-1]:  # spreadsheets save empty columns that were formatted
+        given.pop()
     names = _distinct([name or f"column {n}" for n, name in enumerate(given, 1)], table)
+    table = table._replace(titles=(*given,))
     may_be_copy, is_first = table.separator == "\t" and not options.form, True
     for record in found:
-        line, fields, _ = record
+        line, fields, _, _ = record
         if may_be_copy and any(map(_COPY_ESCAPE.search, fields)):
             hint = "pass --format copy if PostgreSQL's COPY wrote the file, or else --format csv"
             raise CSVError(line, f"a backslash may begin an escape: {hint}")

@@ -38,6 +38,7 @@ from .import_mapping import (
     Cells,
     MissingColumn,
     RowMapping,
+    column_names,
     find_target,
     is_export_name,
 )
@@ -248,10 +249,14 @@ class Importer:
                 read_as_declared(database, self._target_of, types, renamed)
                 yield from self._database_rows(database)
         elif self._options.source:
-            yield from self._encoded(read_source(self._options, self._warn))
+            yield from self._encoded(read_source(self._options, self._warn, self._column_names))
         for target in self._targets:
             if (last := self._last_ids[target.name]) and (target.has_id_keys or target.records_ids):
                 self._send(ImportRequest("advance", target=target.name, after=last))
+
+    def _column_names(self, table: str) -> set[str]:
+        target = find_target(self._targets, self._options.into or table)
+        return column_names(target, self._options, self._codecs) if target else set()
 
     def _database_rows(self, database: Database) -> Iterator[Pending]:
         has_slots = False

@@ -15,7 +15,8 @@ from typing import Any
 from uuid import UUID
 
 from somart.core.model.stored_types import RECORD_MARK
-from somart.core.std.csv.csv_typed_rows import cell_value
+from somart.core.std.csv.column_formats import AMBIGUOUS, ColumnFormats
+from somart.core.std.csv.csv_typed_rows import cell_rewrite, cell_value
 from somart.core.std.csv.csv_writer import unescape_formula
 from somart.core.std.texts.strings import WHITE_SPACE
 from somart.core.std.times.time_parser import read_time_with_format
@@ -91,13 +92,15 @@ def _ignore(_remark: str) -> None:
 class CellReader:
     """Reads the cells of one column. Only CSV has a `separator`, and only a table a `column`.
 
-    `lose` is told what a conversion drops, and `warn` how an ambiguous cell is read. A `zone` of
-    `datetime.UTC` is assumed, whereas any other was named by the user.
+    `formats` knows the column by its `position`. `lose` is told what a conversion drops, and `warn`
+    how an ambiguous cell is read. A `zone` of `datetime.UTC` is assumed, whereas any other was
+    named by the user.
     """
 
     separator: str = ""
-    decimal: str | None = None
+    formats: ColumnFormats | None = None
     zone: tzinfo | None = None
+    position: int = 0
     is_export: bool = False
     column: Column | None = None
     trims: bool = False
@@ -109,6 +112,10 @@ class CellReader:
     def converter(self, kind: t.Type) -> Callable[[Any], Value]:
         """Return `read` for one type, with shortcuts for the commonest cells."""
         read, exact, is_free = self.read, kind.base.exact, kind.exact is not None
+        # One pass over the file serves all the columns that are known by then.
+        cell_rewrite(kind, self.formats, self.position)
+        if self.formats is not None and _is_time(kind.base):
+            self.formats.date_column(self.position)
 
         def string(cell: Any) -> Value:
             if type(cell) is not str or cell[:1] == "'":
@@ -141,7 +148,7 @@ class CellReader:
                 return self._text(kind, cell)
             return self._checked(cell, self._parse(kind, cell))
         if cell is None and self.separator and not kind.optional:
-            return cell_value(kind, "", None, False)
+            return cell_value(kind, "")
         if type(cell) in (int, float) and _is_time(base):
             if not self._unix_unit:
                 hint = "for a Unix time, pass --date-format unix, unix_ms or unix_us"
@@ -212,7 +219,7 @@ class CellReader:
         if _is_time(base) and cell:
             return self._time(kind, cell)
         if isinstance(base, t.ListType) and cell[:1] + cell[-1:] == "{}":
-            items = replace(self, separator="", decimal=None)
+            items = replace(self, separator="", formats=None)
             return kind.convert([items.read(base.item, x) for x in _array_items(cell)], t.WITHIN)
         if isinstance(base, t.ListType | t.MapType | t.RecordType) and cell:
             return self._json(kind, cell)
@@ -230,14 +237,17 @@ class CellReader:
                 return kind.read(cell)
             if kind.optional and cell[:1] != "'":
                 self.lose(f"the difference between '{cell}' and NULL")
-        is_int = isinstance(base, t.IntType)
-        is_ambiguous = self.separator == ";" or (is_int and self.separator not in ("", ","))
-        return cell_value(kind, cell, self.decimal, is_ambiguous)
+        rewrite = cell_rewrite(kind, self.formats, self.position)
+        try:
+            return cell_value(kind, cell, rewrite)
+        except TypeMismatch as error:
+            raise _with_option(error, "--decimal . or --decimal ,") from None
 
     def _time(self, kind: t.Type, cell: str) -> Value:
-        if (moment := self._moment(self.plain(cell))) is None:
+        plain = self.plain(cell)
+        if (moment := self._moment(plain) or self._inferred_moment(plain)) is None:
             with suppress(TypeMismatch):
-                return kind.read(cell) if self.column else cell_value(kind, cell, None, False)
+                return kind.read(cell) if self.column else cell_value(kind, plain)
             units = " unix, unix_ms or unix_us" if _UNIX_TIME.fullmatch(cell) else ""
             formats = " or ".join(self.date_formats) or f"ISO 8601 (or pass --date-format{units})"
             raise mismatch(f"a {kind.base.name} as {formats}", cell)
@@ -264,6 +274,14 @@ class CellReader:
         except (ValueError, OverflowError):
             return None
 
+    def _inferred_moment(self, cell: str) -> datetime | None:
+        if self.formats is None or self.date_formats or not self.separator:
+            return None
+        try:
+            return self.formats.date_column(self.position).moment(cell)
+        except TypeMismatch as error:
+            raise _with_option(error, "--date-format") from None
+
     def _unix_time(self, cell: str) -> datetime:
         if self._unix_unit not in self.date_formats:
             self.warn(f"numbers are read as with --date-format {self._unix_unit}")
@@ -283,6 +301,14 @@ class CellReader:
         elif moment.utcoffset() != moment.replace(fold=1).utcoffset():
             self.warn(f"a time that occurs twice in {self.zone} is read as the first")
         return moment
+
+
+def _with_option(error: TypeMismatch, option: str) -> TypeMismatch:
+    """Add the option that settles an ambiguous cell to its error."""
+    problem = error.problems[0]
+    if problem.reason is AMBIGUOUS:
+        return TypeMismatch(problem._replace(wanted=f"{problem.wanted} Or pass {option}"))
+    return error
 
 
 def _is_time(base: t.Type) -> bool:

@@ -106,7 +106,8 @@ _BUILTINS = {
     **dict.fromkeys(("any", "all"), _Builtin((1,), _steps("filter", "exists"))),
     **dict.fromkeys(("map", "pluck"), _Builtin((1,), _steps("map"))),
     **dict.fromkeys(("sum_by", "avg_by", "min_by", "max_by"), _Builtin((1,), _steps("fold"))),
-    **dict.fromkeys(ROW_STREAMS, _Builtin((0, 1), _steps("search"))),  # for the order of an index
+    "stream_csv": _Builtin((0, 1, 2), _steps("search")),  # for the order of an index
+    "stream_jsonl": _Builtin((0, 1), _steps("search")),
     "filter": _Builtin((1,), _steps("filter")),
     "filter_by": _Builtin((2, 3), _steps("filter")),
     "find": _Builtin((1,), _steps("filter", "take")),
@@ -267,8 +268,7 @@ class StageBuilder:
         ends = name not in (*PASSING, "filter", "filter_by", TEXT_SEARCH)
         stage = Stage(self._term.node, _METHODS[name], args, _BUILTINS[name].steps, ends)
         if name in ROW_STREAMS:
-            fields = self._types.declarations.fields(self._types.of(call.input).element) or ()
-            return stage._replace(options={"builtin": name, "fields": (*fields,)})
+            return self._download(stage, call)
         if name in TESTS:
             return self._test(stage, call)
         if name == TEXT_SEARCH:
@@ -356,6 +356,15 @@ class StageBuilder:
         # The bound of a query on a slot with a capacity leaves no room for a second attempt.
         is_small = slot_annotations(self._code.program, self._columns.source.slot[1]).has_capacity
         return Effect.READ_SLOT in reads and not is_small
+
+    def _download(self, stage: Stage, call: Call) -> Stage:
+        declarations, row = self._types.declarations, self._types.of(call.input).element
+        fields = tuple(declarations.fields(row) or ())
+        options: dict[str, object] = {"builtin": call.name, "fields": fields}
+        columns = declarations.csv_columns(row, self._term.body.handler)
+        if call.name == "stream_csv" and columns != fields:
+            options["columns"] = columns
+        return stage._replace(options=options)
 
     def _join(self, call: Call) -> Stage:
         (others, key), node = call.args, self._term.node

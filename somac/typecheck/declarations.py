@@ -246,6 +246,13 @@ class Declarations:
         """Return the fields of a Record or Shape, or None for any other type."""
         return self._fields[kind.name] if kind.kind == "Record" else kind.fields
 
+    def csv_columns(self, row: Type, route: n.Handler | None = None) -> tuple[str, ...]:
+        """Return the header of CSV without rows. The `Response<List<T>>` of a route overrides."""
+        if route is not None and route.response is not None:
+            declared = self.type(route.returns).element
+            row = declared if self.fields(declared) else row
+        return tuple(self.layouts.wire_name(row, name) for name in self.fields(row) or ())
+
     def paired_parts(self, value: Type, wanted: Type) -> Iterator[tuple[Type, Type]]:
         """Yield a value and its parts at any depth, each with what `wanted` declares for it."""
         pairs, seen = [(value, wanted)], set[tuple[str, str]]()  # records may be recursive

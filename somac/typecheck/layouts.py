@@ -33,6 +33,12 @@ class Layouts:
         options = self._options.get(owner, NO_OPTIONS)
         return options.names.get(name, name), name in options.omitted
 
+    def wire_name(self, kind: Type, name: str) -> str:
+        """Return the wire name of a field of a Record or a Shape."""
+        if kind.kind == "Record":
+            return self._options.get(kind.name, NO_OPTIONS).names.get(name, name)
+        return self.field(kind, name)[0]
+
     def of(self, kind: Type) -> Layout:
         """Return the layout of a type, or "" if its values are sent as they are."""
         if not self.renamed or kind.is_response:

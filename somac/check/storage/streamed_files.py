@@ -29,6 +29,8 @@ _LOADED = f"{limits.FILE_LOADED_BYTES >> 20} MiB"
 _PRINTING = builtins_marked("prints")
 _SORTS = builtins_marked("sorts")
 
+_CSV_READERS = ("from_csv", "csv_report")
+
 
 def check_streamed_files(context: CheckContext) -> Iterator[Diagnostic]:
     """Report each restriction that a streamed file can meet."""
@@ -133,10 +135,10 @@ def _implicit_reads(context: CheckContext, body: Body) -> Iterator[tuple[n.Node,
     for node in context.resolution.nodes(body):
         if isinstance(node, n.Call) and node.args and uses.holds_file(node.args[0]):
             is_plucked = CONTENT in map(literal_string, node.args[1:])
-            names = ("from_csv", "pluck", "select") if is_plucked else ("from_csv",)
+            names = (*_CSV_READERS, "pluck", "select") if is_plucked else _CSV_READERS
             if uses.is_builtin(body, node, *names):
                 yield node, node.args[0]
-        elif isinstance(node, n.Call) and node.args and uses.is_builtin(body, node, "from_csv"):
+        elif isinstance(node, n.Call) and node.args and uses.is_builtin(body, node, *_CSV_READERS):
             if _may_be_download(context, body, node.args[0]):
                 yield node, node.args[0]
         elif isinstance(node, n.Match) and uses.holds_file(node.subject):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager, chdir, contextmanager
 from dataclasses import replace
@@ -43,7 +42,6 @@ from .export import compiled_program
 Transport = Callable[[Command], Status]
 
 _SECONDS = 600.0
-_CSV_OPTION = re.compile(r'\{ (decimal): (".") \}|map\("(encoding)", ("[\w-]+")\)')
 
 
 def run_import(
@@ -85,7 +83,7 @@ def _run(node: NodeEndpoint, options: ImportOptions, program: str | None, key: P
             with progress(partial(_progress, importer, bulk)):
                 importer.run()
     except (SomaError, OSError, ValueError) as error:
-        print_error(_shown(reason_of(error)))
+        print_error(printable(reason_of(error)))
         if importer and importer.discarded and not program:
             print_stderr("only the rehearsal's jobs, runs and states are already discarded")
         if importer and importer.counts["stored"] and not program:
@@ -167,12 +165,7 @@ def _opened(project: Path, node: NodeEndpoint, key: Path | None) -> Iterator[Tra
 
 
 def report(line: str) -> None:
-    print_stderr(_shown(line))
-
-
-def _shown(message: str) -> str:
-    """Make a message safe for a terminal, and spell the options of `from_csv` as this command's."""
-    return printable(_CSV_OPTION.sub(r"--\1\3 \2\4", message))
+    print_stderr(printable(line))
 
 
 def send_request(call: Transport, request: ImportRequest) -> ImportResponse:

@@ -48,7 +48,7 @@ from ..syntax.negation import bind_tightly
 from ..syntax.regex_patterns import with_literal_pattern
 
 _Invocation: TypeAlias = n.Call | n.Method | n.Later | n.Emit
-_READS_TYPE = ("from_json", "from_csv", "read_csv")
+_READS_TYPE = ("from_json", "from_csv", "read_csv", "csv_report")
 _READS_STATE = builtins_with(Effect.READ_STATE)
 _VALUE_TYPES = frozenset((*PRIMITIVES, "List", "Map"))
 

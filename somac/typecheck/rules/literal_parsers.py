@@ -213,6 +213,14 @@ def _csv_options(name: str, options: Any) -> None:
         _readable_time_format(name, pattern)
 
 
+def _csv_dialect(name: str, options: Any) -> None:
+    from somart.core.std.csv.csv_format import csv_dialect
+
+    if type(options) is dict:
+        options = {key: None if _is_computed(value) else value for key, value in options.items()}
+    csv_dialect(name, options)
+
+
 def _is_computed(option: Any) -> bool:
     return option is COMPUTED or (type(option) is dict and COMPUTED in option.values())
 
@@ -226,6 +234,7 @@ PARSERS: dict[str, dict[int, Parser]] = {
     **{name: {0: _time, 1: _zone} for name in ("date", "datetime", "date_parts")},
     **{name: {0: _time, 2: _zone} for name in ("add_days", "add_months")},
     **{name: {1: _csv_options, 2: _csv_options} for name in ("from_csv", "read_csv")},
+    "csv_report": {2: _csv_options},
     **{name: {1: _call("", _HERE), 2: _call("", 0, _HERE)} for name in ("pad_start", "pad_end")},
     "regex_replace": {1: _call("", _HERE, "")},
     "days_between": {0: _time, 1: _time, 2: _zone},
@@ -238,7 +247,8 @@ PARSERS: dict[str, dict[int, Parser]] = {
     "from_json": {0: _json},
     "format_number": {1: _places, 2: _number_options},
     "hmac": {2: _call("", "", _HERE), 3: _call("", "", None, _HERE)},
-    "to_csv": {1: _call([], _HERE)},
+    "to_csv": {1: _csv_dialect},
+    "stream_csv": {2: _csv_dialect},
     "read_file": {1: _file_encoding},
     "filter_by": {2: _call([], "", _HERE, 0)},
     "http_get": {1: _request_options},

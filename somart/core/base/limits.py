@@ -905,7 +905,7 @@ RECOVERY_CALL_GAP_MS = 500
 
 IMPORT_BATCH_BYTES = 512 * 1024
 IMPORT_RECORD_CHARS = 16 * 1024 * 1024
-"""The size of one request of `soma import`, and the longest CSV record that it reads."""
+"""The size of one request of `soma import`, and the longest field of CSV."""
 
 EXPORT_FIELDS = 100
 """The most undeclared fields that `soma export` gives a column each. With more, a value is JSON."""

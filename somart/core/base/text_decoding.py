@@ -89,7 +89,7 @@ def codec_name(encoding: str) -> str:
 
 
 def guess_encoding(lines: Iterable[bytes]) -> str:
-    """Return the likeliest encoding of a text that names none."""
+    """Return the likeliest encoding of a file or a body that names none."""
     sample = b""
     for line in lines:
         if not line.isascii():  # the others are the same in every candidate, and dilute the sample

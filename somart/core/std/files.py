@@ -125,7 +125,8 @@ def write_file(*args: Value) -> Value:
 
 def read_csv(*args: Value) -> Value:
     """Return the rows of a file: `read_csv(path, options)`. Malformed CSV raises SomaError."""
-    from .csv.csv_reader import BinaryData, decode_csv, read_rows
+    from .csv.csv_reader import decode_csv, read_rows
+    from .csv.csv_sheet import BinaryData
 
     path = confined(args[0] if args else None, "read_csv(path)")
     options = csv_options("read_csv", args[1:])
@@ -134,7 +135,7 @@ def read_csv(*args: Value) -> Value:
     except (OSError, ValueError) as error:
         return _failure(error)
     try:
-        return read_rows(decode_csv(data, options.encoding), options)
+        return read_rows(decode_csv(data, options.encoding)[0], options)
     except BinaryData as error:
         return _failure(error)
     except (CSVError, TextDecodingError) as error:
@@ -149,8 +150,8 @@ def typed_read_csv(path: Value, row: str, *rest: Value) -> list[Value]:
     options, row_type = csv_options("read_csv", rest), current_codecs().with_decimals.of(row)
     file = confined(path, "read_csv(path, Row)")
     try:
-        content = decode_csv(file.read_bytes(), options.encoding)
-        return read_typed_rows(content, options, row_type)
+        content, _ = decode_csv(file.read_bytes(), options.encoding)
+        return read_typed_rows("read_csv", content, options, row_type)
     except (CSVError, TextDecodingError) as error:
         raise type_error(f"read_csv: {path}, {error}") from None
     except (OSError, ValueError) as error:
@@ -159,13 +160,13 @@ def typed_read_csv(path: Value, row: str, *rest: Value) -> list[Value]:
 
 def write_csv(*args: Value) -> Value:
     """Write rows under a header of all their columns. No rows give an empty file."""
-    from .csv.csv_writer import write_rows
+    from .csv.csv_writer import Dialect, write_rows
 
     has_rows = len(args) > 1 and type(args[1]) is list
     path = confined(args[0] if has_rows else None, "write_csv(path, list_of_maps)")
     check_final("write_csv")
     begin_effect()
-    return _write(path, write_rows("write_csv", args[1]))
+    return _write(path, write_rows("write_csv", args[1], Dialect()))
 
 
 def read_files(*args: Value) -> list[Value]:

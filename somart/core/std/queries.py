@@ -55,7 +55,7 @@ from ..values.number_coercion import as_int
 from ..values.value_types import Lambda, Value
 from .containers import lists, row_queries
 from .numbers.numeric import add_up
-from .row_streams import streamed_response
+from .row_streams import Download, streamed_response
 
 Condition = q.Condition[Value]
 
@@ -146,14 +146,19 @@ class LazyQuery:
         return Loop(stream, limits.QUERY_PROBE_KEYS if stops else limits.ROWS_PER_PAGE)
 
     def response(
-        self, filename: Value = None, *, builtin: str, fields: tuple[str, ...] = ()
+        self,
+        filename: Value = None,
+        options: Value = None,
+        *,
+        builtin: str,
+        fields: tuple[str, ...] = (),
+        columns: tuple[str, ...] = (),
     ) -> Value:
         """Return a response that reads the items as it is sent."""
         stages = tuple(map(waiting_for_files, self._stages)) if has_files() else self._stages
         rows = LazyQuery(self._source, self._part, stages, policies=self._policies)
-        return streamed_response(
-            builtin, rows._then(FinalStage(Step("search")))._stream, filename, fields
-        )
+        download = Download(builtin, filename, options, fields, columns or fields)
+        return streamed_response(rows._then(FinalStage(Step("search")))._stream, download)
 
     async def _stream(self, pause: Pause | None = None) -> Stream:
         if not self._part:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..context.call_context import CallerIdentity, call_scope
 from ..errors import FAILURES, SomaError, as_soma_error, type_error
@@ -22,41 +22,59 @@ from ..values.json_codec import json_bytes
 from ..values.response_marker import STATUS
 from ..values.row_source import Convert, RowSource
 from ..values.value_types import Lambda, Value
+from .csv.csv_format import csv_dialect
 from .streamed_files import attachment
+
+if TYPE_CHECKING:
+    from .csv.csv_writer import Dialect
 
 OpenStream = Callable[[Pause], Awaitable[Stream]]
 
 _MEDIA_TYPES = {"stream_csv": "text/csv; charset=utf-8", "stream_jsonl": "application/x-ndjson"}
 
 
-def stream_csv(rows: Value, filename: Value = None, *_: Value) -> dict[str, Value]:
+class Download(NamedTuple):
+    """The arguments of the builtin `name`, and what the compiler knows about its rows."""
+
+    name: str
+    filename: Value = None
+    options: Value = None
+    fields: tuple[str, ...] = ()
+    """The fields of the rows' type."""
+    columns: tuple[str, ...] = ()
+    """The header of a CSV file without rows."""
+
+
+def stream_csv(
+    rows: Value,
+    filename: Value = None,
+    options: Value = None,
+    *_: Value,
+    columns: tuple[str, ...] = (),
+) -> dict[str, Value]:
     """Build a response that sends a List as CSV."""
-    return _of_list("stream_csv", rows, filename)
+    return _of_list(rows, Download("stream_csv", filename, options, columns=columns))
 
 
 def stream_jsonl(rows: Value, filename: Value = None, *_: Value) -> dict[str, Value]:
     """Build a response that sends a List as JSON Lines."""
-    return _of_list("stream_jsonl", rows, filename)
+    return _of_list(rows, Download("stream_jsonl", filename))
 
 
-def _of_list(name: str, rows: Value, filename: Value) -> dict[str, Value]:
-    stream = Stream(list_argument(name, rows))
+def _of_list(rows: Value, download: Download) -> dict[str, Value]:
+    stream = Stream(list_argument(download.name, rows))
 
     async def open_stream(_pause: Pause) -> Stream:
         return stream
 
-    return streamed_response(name, open_stream, filename)
+    return streamed_response(open_stream, download)
 
 
-def streamed_response(
-    name: str, open_stream: OpenStream, filename: Value, fields: tuple[str, ...] = ()
-) -> dict[str, Value]:
-    """Return the result of the builtin `name`. The rows are read with the current rights.
-
-    `fields` are those of the rows' type, if that is known.
-    """
-    app = CURRENT.get().app
-    body = RowSource(partial(_RowReader, app, current_caller(), name, open_stream, fields))
+def streamed_response(open_stream: OpenStream, download: Download) -> dict[str, Value]:
+    """Return the result of a builtin. The rows are read with the current rights."""
+    app, name, filename = CURRENT.get().app, download.name, download.filename
+    dialect = csv_dialect(name, download.options) if name == "stream_csv" else None
+    body = RowSource(partial(_RowReader, app, current_caller(), open_stream, download, dialect))
     response = {STATUS: 200, "_body": Lambda("", body), "_content_type": _MEDIA_TYPES[name]}
     if filename is not None:
         if type(filename) is not str:
@@ -72,13 +90,14 @@ class _RowReader:
         self,
         app: Any,
         caller: CallerIdentity,
-        name: str,
         open_stream: OpenStream,
-        fields: tuple[str, ...],
+        download: Download,
+        dialect: Dialect | None,
         conversions: tuple[Convert, ...],
     ) -> None:
-        self._app, self._caller, self._name = app, caller, name
-        self._open, self._fields, self._conversions = open_stream, fields, conversions
+        self._app, self._caller, self._name = app, caller, download.name
+        self._open, self._conversions = open_stream, conversions
+        self._download, self._dialect = download, dialect
         self._transaction = Transaction(app)
         self._transaction.batches = app.engine.has_remote_tables
         self._stream: Stream | None = None
@@ -115,7 +134,7 @@ class _RowReader:
         if self._stream is None:
             self._stream = await self._open(self._end_page)
             if header := self._header():
-                self._header_fields = frozenset(self._fields)
+                self._header_fields = frozenset(self._download.fields)
                 return header
         while page := await self._stream.read():
             page = [*map(self._known_part, page)]
@@ -125,7 +144,7 @@ class _RowReader:
                 page = [await fetched(self._with_contents, row) for row in page]
             if chunk := self._encoded(page):
                 return chunk
-        return b""
+        return self._encoded([], self._download.columns)
 
     async def _end_page(self, is_last: bool = False) -> None:
         """Raise SomaError if rows that were sent are hidden now, since the rest is then missing."""
@@ -137,10 +156,10 @@ class _RowReader:
 
     def _header(self) -> bytes:
         """Return the first line of a CSV file, if the rows' type determines it."""
-        if self._name == "stream_csv" and self._fields:
+        if self._dialect is not None and self._download.fields:
             with suppress(SomaError):  # the route declares another type, which the rows will show
-                sample = self._encoded(self._converted([dict.fromkeys(self._fields, "")]))
-                return b"".join(sample.splitlines(keepends=True)[:-1])
+                [sample] = self._converted([dict.fromkeys(self._download.fields, "")])
+                return self._encoded([], tuple(sample))
         return b""
 
     def _known_part(self, row: Value) -> Value:
@@ -159,12 +178,14 @@ class _RowReader:
         """Convert a row, and read the files that remain in it. Raises `NotFetched`."""
         return with_contents(self._converted([row])[0])
 
-    def _encoded(self, page: Items) -> bytes:
-        if self._name == "stream_csv":
-            from .csv.csv_writer import write_rows
+    def _encoded(self, page: Items, columns: tuple[str, ...] = ()) -> bytes:
+        """Encode rows. If CSV has no header yet and the rows give none, it gets the `columns`."""
+        if self._dialect is None:
+            return b"".join([json_bytes(row) + b"\n" for row in current_codecs().to_wire(page)])
+        from .csv.csv_writer import write_rows
 
-            return write_rows(self._name, page, header=self._columns).encode("utf-8", "replace")
-        return b"".join([json_bytes(row) + b"\n" for row in current_codecs().to_wire(page)])
+        lines = write_rows(self._name, page, self._dialect, self._columns, columns)
+        return lines.encode("utf-8", "replace")
 
     async def _renew(self) -> None:
         """Wait until what was read is durable, and forget it along with the policies' verdicts."""

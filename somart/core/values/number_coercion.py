@@ -47,7 +47,7 @@ def not_a_number(where: str, v: Value) -> SomaError:
     """Return the error for a value that had to be a number. `where` names builtin and location."""
     hint = ""
     if type(v) is str and is_formatted_number(v):
-        hint = '; for CSV, name the decimal sign: map("decimal", ",") or map("decimal", ".")'
+        hint = '; for CSV, name the decimal sign: { decimal: "," } or { decimal: "." }'
     return invalid_value(f"{where}: {excerpt(v)} is not a number{hint}")
 
 

@@ -63,6 +63,7 @@ def fields(shop, *names):
         (CLEAN.replace("id,full_name", "pk,who"), {"fields": ["id=pk", "full_name=who"]}),
         ("sep=;\n" + CLEAN.replace(",", ";").replace(".", ","), {"csv": {"decimal": ","}}),
         ("Users\n\n" + CLEAN, {"csv": {"skip": 1}}),
+        *((title + CLEAN, {}) for title in ("Users\n", "Users,,\n", "Exported,today\nby,Ann\n")),
         (CLEAN.partition("\n")[2], {"header": "id,full_name,credit"}),
         (
             '{"id": 1, "full_name": "Zoë", "credit": 9.50}\n\n'
@@ -87,8 +88,7 @@ def test_an_assumed_code_page_is_named(shop):
 @pytest.mark.parametrize(
     ("content", "cause"),
     [
-        ("Users\n" + CLEAN, "line 2: 3 fields, but the header has 1.*--skip"),
-        ("Users,,\n" + CLEAN, 'no column has the name "id".*--skip'),
+        (CLEAN.replace("Zoë", "Zoë,A"), "line 2: 4 fields, but the header has 3.*--skip"),
         (CLEAN.partition("\n")[2], "--header"),
         (CLEAN.replace("credit", "id"), "2 columns have the name 'id'"),
         (CLEAN.replace("Bob", '"Bob'), "line 3: the quote"),
@@ -142,7 +142,7 @@ def test_deferred_rules_are_validated_afterwards(tmp_path):
 
 def test_states_are_set_without_effects_and_ids_continue(shop):
     content = "id,full_name,credit,status,other\n4,Ann,1,open,\n5,Bob,1,closed,\n6,Cy,1,lost,"
-    assert shop.load_text(content, state="status") == (2, 0, 1)
+    assert shop.load_text(content, state="status", accepted_losses=["other"]) == (2, 0, 1)
     assert "no field for the column 'other'" in shop.lines[0]
     assert [shop("status", n) for n in (4, 5, 6)] == ["open", "closed", "new"]
     assert (shop("log"), shop("add", "Cy")) == ([], 7)
@@ -157,6 +157,7 @@ def test_an_import_resumes_after_a_lost_response(shop, slot, monkeypatch):
     content = "id,full_name,credit,value\n" + "".join(
         f'{n},"a\n\n{n}",1,{n % 3}\n' for n in range(900)
     )
+    options = {"into": slot, "accepted_losses": ["value"]}
     command, calls = shop.command, []
 
     def failing(sent):
@@ -167,8 +168,8 @@ def test_an_import_resumes_after_a_lost_response(shop, slot, monkeypatch):
 
     shop.command = failing
     with pytest.raises(SomaError, match="no response"):
-        shop.load_text(content, into=slot)
-    stored, unchanged, _ = shop.load_text(content, into=slot, existing="keep")
+        shop.load_text(content, **options)
+    stored, unchanged, _ = shop.load_text(content, existing="keep", **options)
     assert 0 < stored == 900 - unchanged < 900
     if slot == "visits":
         assert shop("log") == [0, 1, 2] * 300

@@ -96,7 +96,7 @@ def test_csv_round_trips(cells: list[tuple[str, str]], separator: str) -> None:
 
 
 def test_a_byte_order_mark_is_stripped() -> None:
-    assert decode_csv("\ufeffa".encode()) == "a"
+    assert decode_csv("\ufeffa".encode()) == ("a", "UTF-8")
 
 
 @pytest.mark.parametrize(
@@ -109,7 +109,6 @@ def test_a_byte_order_mark_is_stripped() -> None:
         ("name,phone,phone\nAnn,1,2", 'line 1: 2 columns have the name "phone"'),
         ("a,b,,\n1,2,3,4", "column 4 has data but no name"),
         ("Statement\ndate;amount\n2030;5", "title rows"),
-        ("Statement;\ndate;amount\n2030;5", "title rows"),
         ("Statement, May\ndate;amount\n2030;1,50", "title rows"),
         ("," * 10_000 + "a\n" + "1\n" * 600, "fields are missing"),
         ("n\nZoë\n".encode() + b"Zo\xeb", "line 3: byte 0xEB is not valid UTF-8"),
@@ -152,9 +151,14 @@ def test_a_code_page_is_recognized(codec, name, plain_rows):
         ("note\na;b\nc", [{"note": "a;b"}, {"note": "c"}]),
         ('a, b\n " x " , 5" disk ,', [{"a": " x ", "b": '5" disk'}]),
         ("a;b;\n1;2;", [{"a": 1, "b": 2}]),
+        ("Statement;\ndate;amount\n2030;5", [{"date": 2030, "amount": 5}]),
+        ("Statement\n\ndate;amount\n2030;5", [{"date": 2030, "amount": 5}]),
+        ('a,b\n"x,""y"" " ,"\n"', [{"a": 'x,"y" ', "b": "\n"}]),
+        ("a\n" + "x" * 200_000, [{"a": "x" * 200_000}]),
         (",a,b\n0,1,2", [{"": 0, "a": 1, "b": 2}]),
         ('a\tb\n\t"x"', [{"a": "", "b": "x"}]),
     ],
+    ids=lambda v: ascii(v)[:30],
 )
 def test_fields_are_split_correctly(content, rows):
     assert std.from_csv(content) == rows

@@ -54,10 +54,9 @@ def test_csv(encode, text):
 
 @encodings
 @pytest.mark.parametrize("separator", ",;")
-@pytest.mark.parametrize("title", ["Customers\n", "Customers,\n"])
+@pytest.mark.parametrize("title", ["Customers\n\n", "Customers,\n"])
 def test_csv_with_a_title_row(encode, separator, title):
-    with pytest.raises(SomaError, match=r"^read_csv: a.csv, line \d: .*title rows"):
-        std.read_csv(write("a.csv", encode((title + CSV).replace(",", separator))))
+    assert std.read_csv(write("a.csv", encode((title + CSV).replace(",", separator)))) == ROWS
 
 
 @encodings

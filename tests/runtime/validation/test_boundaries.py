@@ -161,13 +161,12 @@ def test_typed_csv():
         "status": "open",
     }
     for ambiguous in (
-        "count;x\n2.000;a\n",
-        "unit_price;x\n1.250;a\n",
+        "count;status\n2.000;open\n",
+        "unit_price;count\n1.250;1\n",
         "count\n2.000\n",
-        "unit_price;x\n1,5;a\n",
     ):
         assert "line 2: column" in (error := read(ambiguous)["error"])
-        assert '{ decimal: "," }' in error
+        assert "can mean" in error
     error = read("count,status\nx,open\n1,Nonsense\n")["error"]
     assert 'line 2: column "count"' in error
     assert 'line 3: column "status"' in error

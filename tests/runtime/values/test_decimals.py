@@ -93,7 +93,7 @@ CSV = """cell type Row { zip: String, count: Int, price: Decimal, note: String? 
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
-        (["price,zip,x,count\n1.50,007,y,3"], "zip,count,price,note\n007,3,1.50,"),
+        (["price,zip,x,count,note\n1.50,007,y,3,"], "zip,count,price,note\n007,3,1.50,"),
         (["zip;count;price\n1;1.000;1.250,50", ","], "1,1000,1250.50,"),
         (
             ['zip,count,price\n"a\nb",1,1\nc,2.5,1'],

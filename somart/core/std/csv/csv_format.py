@@ -1,4 +1,4 @@
-"""The builtins `from_csv` and `to_csv`, and the options of all CSV builtins.
+"""The builtins `from_csv`, `csv_report` and `to_csv`, and the options of all CSV builtins.
 
 The readers and the writer are imported on first use, because they compile many patterns.
 """
@@ -19,7 +19,8 @@ from ...values.value_types import Value
 from .csv_records import SEPARATORS, CSVError
 
 if TYPE_CHECKING:
-    from .csv_reader import CSVOptions
+    from .csv_sheet import CSVOptions
+    from .csv_writer import Dialect
 
 _MONTH_CODES = "%m", "%b", "%B", "%j"
 _SEPARATED_BY = 'cells are separated by ",", ";", "|" or a tab'
@@ -40,7 +41,8 @@ def _is_names(v: Value) -> bool:
     return type(v) is list and all(type(name) is str for name in v)
 
 
-_OPTIONS: dict[str, tuple[Callable[[Value], bool], str]] = {
+_Rules = dict[str, tuple[Callable[[Value], bool], str]]
+_OPTIONS: _Rules = {
     "separator": (lambda v: v in tuple(SEPARATORS), _SEPARATED_BY),
     "encoding": (_is_encoding, 'encoding is a name such as "windows-1250" or "shift_jis"'),
     "decimal": (lambda v: v in (".", ","), 'decimal is "." or ","'),
@@ -60,6 +62,11 @@ _OPTIONS: dict[str, tuple[Callable[[Value], bool], str]] = {
         "header is false or a List of different column names",
     ),
 }
+_WRITING_OPTIONS: _Rules = {
+    "separator": _OPTIONS["separator"],
+    "decimal": _OPTIONS["decimal"],
+    "excel": (lambda v: type(v) in (bool, str), 'excel is true or a language such as "de-CH"'),
+}
 
 
 def from_csv(*args: Value) -> list[Value]:
@@ -68,29 +75,30 @@ def from_csv(*args: Value) -> list[Value]:
 
     options = csv_options("from_csv", args[1:])
     try:
-        return read_rows(_content(args[0], options.encoding), options)
+        return read_rows(_content("from_csv", args[0], options)[0], options)
     except (CSVError, TextDecodingError) as error:
         raise invalid_value(f"from_csv: {error}") from None
 
 
-def _content(source: Value, encoding: str | None) -> str:
+def _content(name: str, source: Value, options: CSVOptions) -> tuple[str, str]:
+    """Return the content of a source, and the encoding in which it was read."""
     from .csv_reader import decode_csv
 
     if type(source) is dict and type(source.get("base64")) is str:
         try:
             source = b64decode(source["base64"].encode())
         except binascii.Error:
-            raise invalid_value("from_csv: the file's `base64` is not valid base64") from None
+            raise invalid_value(f"{name}: the file's `base64` is not valid base64") from None
     elif type(source) is dict and type(source.get("text")) is str:
         source = source["text"].encode()  # UTF-16 without a byte-order mark can be valid UTF-8
     elif type(source) is dict and type(content := loaded(source.get("content"))) is bytes:
         source = content  # of a `File`
     if type(source) is bytes:
-        return decode_csv(source, encoding)
+        return decode_csv(source, options.encoding)
     if type(source) is not str:
         wanted = "takes a String, Bytes, or a file of a form"
-        raise invalid_value(f"from_csv(text, options) {wanted}, got {excerpt(source)}")
-    return source
+        raise invalid_value(f"{name}(text, options) {wanted}, got {excerpt(source)}")
+    return source, "UTF-8"
 
 
 def typed_from_csv(source: Value, row: str, *rest: Value) -> list[Value]:
@@ -100,38 +108,78 @@ def typed_from_csv(source: Value, row: str, *rest: Value) -> list[Value]:
     options, codecs = csv_options("from_csv", rest), current_codecs().with_decimals
     row_type = codecs.of(row)
     try:
-        return read_typed_rows(_content(source, options.encoding), options, row_type)
+        content, _ = _content("from_csv", source, options)
+        return read_typed_rows("from_csv", content, options, row_type)
     except (CSVError, TextDecodingError) as error:
         raise invalid_value(f"from_csv: {error}") from None
 
 
-def to_csv(*args: Value) -> str:
-    """Format rows as CSV, with all their columns: `to_csv(rows, separator)`."""
+def csv_report(*_: Value) -> Value:
+    """Reject a call without a row type. The compiler lowers any other to `typed_csv_report`."""
+    raise type_error("csv_report(source, Row, options): the second argument must be a record type")
+
+
+def typed_csv_report(source: Value, row: str, *rest: Value) -> dict[str, Value]:
+    """Evaluate `csv_report(source, Row, options)`. A file that cannot be read gives an `error`."""
+    from .csv_typed_rows import report_rows
+
+    options, row_type = csv_options("csv_report", rest), current_codecs().with_decimals.of(row)
+    encoding = options.encoding or "UTF-8"
+    try:
+        content, encoding = _content("csv_report", source, options)
+        return {
+            "rows": report_rows(content, options, row_type),
+            "encoding": encoding,
+            "error": None,
+        }
+    except (CSVError, TextDecodingError) as error:
+        return {"rows": [], "encoding": encoding, "error": f"The file cannot be read at {error}."}
+
+
+def to_csv(*args: Value, columns: Sequence[str] = ()) -> str:
+    """Format rows as CSV: `to_csv(rows, options)`. Without rows, the header has the `columns`."""
     from .csv_writer import write_rows
 
     if type(args[0]) is not list:
         raise type_error("to_csv(rows, separator) takes a List of Maps")
-    separator = args[1] if len(args) > 1 and args[1] is not None else ","
-    if separator not in tuple(SEPARATORS):
-        raise type_error(f"to_csv(rows, separator): {_SEPARATED_BY}")
-    return write_rows("to_csv", args[0], separator)
+    dialect = csv_dialect("to_csv", args[1] if len(args) > 1 else None)
+    return write_rows("to_csv", args[0], dialect, columns=columns)
+
+
+def csv_dialect(name: str, given: Value) -> Dialect:
+    """Read the options for writing: a Map, or a separator."""
+    from .csv_writer import Dialect, excel_dialect
+
+    if type(given) is not dict and given not in (None, *SEPARATORS):
+        raise type_error(f"{name}: {_SEPARATED_BY}")
+    options = _checked(name, given, _WRITING_OPTIONS)
+    excel = options.pop("excel", False)
+    if options.get("decimal") == ",":
+        options.setdefault("separator", ";")
+    dialect = Dialect() if excel is False else excel_dialect("en" if excel is True else excel)
+    return dialect._replace(**options)
 
 
 def csv_options(name: str, rest: Sequence[Value]) -> CSVOptions:
     """Read the optional last argument of a builtin: a Map of options, or a separator."""
-    from .csv_reader import CSVOptions
+    from .csv_sheet import CSVOptions
 
-    given = rest[0] if rest else None
-    options = given if type(given) is dict else {"separator": given}
-    checked = {}
-    for key, value in options.items():
-        if key not in _OPTIONS:
-            raise type_error(f"{name}: unknown option {excerpt(key)}; use {', '.join(_OPTIONS)}")
-        if value is not None:
-            is_valid, rule = _OPTIONS[key]
-            if not is_valid(value):
-                raise invalid_value(f"{name}: {rule}, got {excerpt(value)}")
-            checked[key] = value
+    checked = _checked(name, rest[0] if rest else None, _OPTIONS)
     if type(checked.get("strings")) is list:
         checked["strings"] = frozenset(checked["strings"])
     return CSVOptions(**checked)
+
+
+def _checked(name: str, given: Value, rules: _Rules) -> dict[str, Value]:
+    """Return the options that are not `()`. Raises SomaError for one that is not valid."""
+    options = given if type(given) is dict else {"separator": given}
+    checked = {}
+    for key, value in options.items():
+        if key not in rules:
+            raise type_error(f"{name}: unknown option {excerpt(key)}; use {', '.join(rules)}")
+        if value is not None:
+            is_valid, rule = rules[key]
+            if not is_valid(value):
+                raise invalid_value(f"{name}: {rule}, got {excerpt(value)}")
+            checked[key] = value
+    return checked

@@ -1,17 +1,15 @@
-"""Split CSV text into records (RFC 4180) and detect its separator.
-
-Python's `csv` module does not report whether a field was quoted, which decides whether its
-surrounding spaces are data.
-"""
+"""Split CSV into records with Python's `csv` module, and detect its separator."""
 
 from __future__ import annotations
 
+import csv
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from functools import lru_cache
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
+from ...base import limits
 from ...base.lazy_pattern import lazy_pattern
 from ..texts.strings import WHITE_SPACE
 
@@ -20,11 +18,10 @@ SEPARATORS = ",;\t|"
 _SAMPLE_RECORDS = 50
 _SAMPLE_CHARS = 64 * 1024
 _QUOTED_FIELD = lazy_pattern(rf'(?<![^{SEPARATORS}\r\n]) *+"[^"]*+(?>""[^"]*+)*+"')
-_UNQUOTED_LINE = lazy_pattern(r'([^"\r\n]*+)(?:\r\n?|\n|\Z)')
 
 
 class CSVError(ValueError):
-    """The text is not well-formed CSV."""
+    """The file is not well-formed CSV, or its columns are not the expected ones."""
 
     def __init__(self, line: int, reason: str) -> None:
         super().__init__(f"line {line}: {reason}")
@@ -36,60 +33,83 @@ class Record(NamedTuple):
     fields: list[str]
     quoted: Sequence[int] = ()
     """The positions of the fields that were in quotes."""
+    row: int = 0
+    """The number that a spreadsheet shows, for which a cell with line breaks is in one row."""
 
 
-def records(content: str, separator: str, line: int = 1, trims: bool = True) -> Iterator[Record]:
-    """Yield the records, without those that consist of spaces and separators only. It `trims` the
-    fields that are not quoted. `line` is the number of the first line. Raises CSVError."""
-    position = 0
-    while position < len(content):
-        plain = _UNQUOTED_LINE.match(content, position)
-        if plain is None:
-            record, end = _quoted_record(content, position, separator, line, trims)
-            yield record
-            line += _line_ends(content, position, end)
-            position = end
+def records(
+    lines: Iterable[str], separator: str, line: int = 1, row: int = 1, trims: bool = True
+) -> Iterator[Record]:
+    """Yield the records, without those that consist of spaces and separators only.
+
+    It `trims` the fields that are not quoted. `line` and `row` are the numbers of the first record.
+    Raises CSVError.
+    """
+    # The limit is global, so it is never lowered. It bounds what an unclosed quote can consume.
+    csv.field_size_limit(max(csv.field_size_limit(), limits.IMPORT_RECORD_CHARS))
+    consumed: list[str] = []
+
+    def recorded_lines() -> Iterator[str]:
+        for text in lines:
+            consumed.append(text)
+            yield text
+
+    blank = WHITE_SPACE + separator
+    try:
+        for fields in csv.reader(recorded_lines(), delimiter=separator, skipinitialspace=True):
+            source = "".join(consumed)
+            if '"' in source or not trims:
+                quoted = _restore_spaces(fields, source, separator, line, trims)
+                if quoted or source.strip(blank):
+                    yield Record(line, fields, quoted, row)
+            elif source.strip(blank):
+                yield Record(line, [field.strip(WHITE_SPACE) for field in fields], (), row)
+            line += len(consumed)
+            row += 1
+            consumed.clear()
+    except csv.Error as error:
+        raise CSVError(line, f"{error}; a quote may not be closed") from None
+
+
+def bare_rows(lines: Iterable[str], separator: str) -> Iterator[list[str]]:
+    """Yield the fields of every row, for a quick look. `records` reports what is malformed."""
+    with suppress(csv.Error):
+        yield from csv.reader(lines, delimiter=separator, skipinitialspace=True)
+
+
+def _restore_spaces(
+    fields: list[str], source: str, separator: str, line: int, trims: bool
+) -> list[int]:
+    """Return the positions of the quoted fields, and correct the spaces around all fields.
+
+    Quotes decide whether spaces are data, and whether an empty field is NULL. `csv` does not report
+    them, and its strict mode would reject a space after one. Raises CSVError for a stray quote.
+    """
+    pieces = source.rstrip("\r\n").split(separator)
+    quoted: list[int] = []
+    if '"' not in source:
+        fields[:] = pieces
+        return quoted
+    start = 0
+    for position, field in enumerate(fields):
+        written = pieces[start]
+        start += 1
+        if '"' not in written or written.lstrip(" \t")[0] != '"':
+            fields[position] = written.strip(WHITE_SPACE) if trims else written
             continue
-        if plain[1].strip(WHITE_SPACE + separator):
-            fields = plain[1].split(separator)
-            yield Record(line, [field.strip(WHITE_SPACE) for field in fields] if trims else fields)
-        line += 1
-        position = plain.end()
-
-
-def _quoted_record(
-    content: str, start: int, separator: str, line: int, trims: bool
-) -> tuple[Record, int]:
-    """Return the record at `start`, and the position after its line end."""
-    pattern, fields, in_quotes, position = _field_pattern(separator), list[str](), [], start
-    while found := pattern.match(content, position):
-        quoted, bare, more = found.groups()
-        if quoted is not None:
-            in_quotes.append(len(fields))
-            fields.append(quoted.replace('""', '"'))
-        else:
-            fields.append(bare.strip(WHITE_SPACE) if trims else content[position : found.end(2)])
-        position = found.end()
-        if more is None:
-            return Record(line, fields, in_quotes), position
-    raise CSVError(
-        line + _line_ends(content, start, position),
-        f"the quote that opens field {len(fields) + 1} is not closed before a separator or a line "
-        'end; a quote inside a quoted field is written ""',
-    )
-
-
-@lru_cache(maxsize=8)
-def _field_pattern(separator: str) -> re.Pattern[str]:
-    escaped = re.escape(separator)
-    spaces = "[" + " \t".replace(separator, "") + "]*+"
-    field = rf'(?:"([^"]*+(?>""[^"]*+)*+)"{spaces}|(?!")([^{escaped}\r\n]*+))'
-    return re.compile(rf"{spaces}{field}(?:({escaped})|\r\n?|\n|\Z)")
-
-
-def _line_ends(content: str, start: int, end: int) -> int:
-    count = content.count
-    return count("\n", start, end) + count("\r", start, end) - count("\r\n", start, end)
+        if inner := field.count(separator):
+            written = separator.join(pieces[start - 1 : start + inner])
+            start += inner
+        bare = written.strip(" \t")
+        fields[position] = content = field[: len(bare) - 2 - field.count('"')]
+        if bare != '"' + content.replace('"', '""') + '"':
+            raise CSVError(
+                line,
+                f"the quote that opens field {position + 1} is not closed before a separator or a "
+                'line end; a quote inside a quoted field is written ""',
+            )
+        quoted.append(position)
+    return quoted
 
 
 def detect_separator(content: str) -> str:
@@ -97,6 +117,8 @@ def detect_separator(content: str) -> str:
 
     Commas also occur in amounts and names, so they lose against a separator that is in every line.
     """
+    if not any(separator in content for separator in SEPARATORS[1:]):
+        return ","
     sample = _QUOTED_FIELD.sub("x", content.lstrip(WHITE_SPACE)[:_SAMPLE_CHARS])
     lines = [line for line in re.split("[\r\n]+", sample) if line.strip(WHITE_SPACE + SEPARATORS)]
     widths = {s: [line.count(s) + 1 for line in lines[:_SAMPLE_RECORDS]] for s in SEPARATORS}

@@ -1,11 +1,12 @@
-"""The rows of `from_csv(file, Row)`: matches columns to fields, and reads cells by their codecs."""
+"""The rows of `from_csv(file, Row)` and `csv_report`, whose columns fill the fields of a type."""
 
 from __future__ import annotations
 
 import re
-from contextlib import suppress
+from collections.abc import Callable, Iterator
 from dataclasses import replace
-from datetime import datetime, tzinfo
+from datetime import datetime, time, tzinfo
+from functools import partial
 from typing import NamedTuple
 
 from ...errors import invalid_value
@@ -19,6 +20,7 @@ from ...validation.declared_types import (
     Type,
     is_string,
 )
+from ...validation.form_messages import error_for
 from ...validation.mismatch import TypeMismatch, mismatch
 from ...values.dates import datetime_text
 from ...values.json_codec import keeping_digits
@@ -26,54 +28,113 @@ from ...values.string_format import excerpt
 from ...values.value_types import Value
 from ..times.dates import time_zone
 from ..times.time_parser import read_time_with_format
-from .csv_reader import TITLE_HINT, CSVOptions, plain_amount, read_records
+from .cell_readings import TRUTH_WORDS
+from .column_formats import ColumnFormats, DateColumn, Doubt, doubt
+from .csv_reader import read_records, surplus_problem
 from .csv_records import CSVError, Record
+from .csv_sheet import CSVOptions, folded_name, renamed_columns
 from .csv_writer import unescape_formula
 
 MAX_ERRORS = 20
 """The most invalid cells that one error lists."""
 
+Rewrite = Callable[[str], str]
+"""Turns a cell into the notation that the codec of its type reads. Raises TypeMismatch."""
+
 _NUMBERS = IntType | FloatType | DecimalType
-_THOUSANDS = re.compile(r"[+-]?[1-9][0-9]{0,2}\.[0-9]{3}")
-_FRACTION = re.compile(r"[+-]?[0-9]*+\.[0-9]++")
-_PLAIN_NUMBER = re.compile(r"[+-]?[0-9]*+\.?[0-9]*+")
-_SQL_TIME = re.compile(r"(\S++) ([0-9:.]++)(?:(Z|[+-]\d\d:\d\d)|([+-]\d\d))")
-_TIME_TYPES = "Date", "DateTime"
-_SQL_TRUTH = {"t": "true", "f": "false"}
-_NOT_IN_NAMES = re.compile(r"[\s_-]")
+_SHORT_INT = 19
+_ISO_DATE = r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
+_STARTS_AS_ISO = re.compile(_ISO_DATE)
+_CANONICAL = {
+    "Date": _STARTS_AS_ISO,
+    "DateTime": re.compile(rf"{_ISO_DATE}T..:..:[0-9.]++(?:Z|[+-]..:..)"),
+}
 
 
 class _Column(NamedTuple):
-    name: str
+    field: str
     kind: Type
     position: int | None
+    rewrite: Rewrite
+    read: Callable[[str], Value]
+    has_default: bool
+    """Whether an empty cell stands for the default, rather than for `()` or `""`."""
+
+
+class _InvalidCell(NamedTuple):
+    column: _Column
+    cell: str
+    error: TypeMismatch
+
+
+class _TypedTable:
+    """The records of a file, and the column of each field of a row type. Raises CSVError."""
+
+    def __init__(self, name: str, content: str, options: CSVOptions, row_type: Type) -> None:
+        assert isinstance(row_type, RecordType)
+        self._type = row_type
+        if not options.header:
+            options = replace(options, header=list(row_type.by_wire_name))
+        expected = {*map(folded_name, {*row_type.fields, *row_type.by_wire_name})}
+        sheet, self._records = read_records(content, options, expected)
+        self.header = sheet.header
+        formats = ColumnFormats(
+            lambda: (record.fields for record in self._records),
+            sheet.separator,
+            options.decimal,
+            has_separators=len(self.header.fields) > 1,
+        )
+        patterns = _date_formats(row_type, options)
+        zone = None if options.timezone is None else time_zone(name, options.timezone)
+        self._columns = []
+        for field, position in _positions(self.header, row_type).items():
+            kind = row_type.fields[field]
+            if position is not None and field in patterns:
+                column = formats.date_column(position)
+                rewrite: Rewrite = partial(_iso_time, kind.base.name, column, patterns[field], zone)
+            else:
+                rewrite = str if position is None else cell_rewrite(kind, formats, position)
+            has_default = not (kind.optional or is_string(kind) or row_type.needs(field))
+            read = _reader(kind, rewrite)
+            self._columns.append(_Column(field, kind, position, rewrite, read, has_default))
+
+    def rows(self) -> Iterator[tuple[Record, dict[str, Value] | None, list[_InvalidCell]]]:
+        """Yield each record with its valid fields, or with None if it has too many cells."""
+        width, defaults = len(self.header.fields), self._type.defaults
+        for record in self._records:
+            cells = record.fields
+            if len(cells) > width:
+                yield record, None, []
+                continue
+            row, invalid = {}, []
+            for column in self._columns:
+                field, _, position, _, read, has_default = column
+                if position is not None and (cells[position] or not has_default):
+                    try:
+                        row[field] = read(cells[position])
+                    except TypeMismatch as error:
+                        invalid.append(_InvalidCell(column, cells[position], error))
+                elif not self._type.partial:
+                    row[field] = defaults.get(field)
+            yield record, row, invalid
 
 
 @keeping_digits()
-def read_typed_rows(content: str, options: CSVOptions, row_type: Type) -> list[Value]:
-    """Return rows with exactly the declared fields; other columns are ignored. Raises CSVError."""
-    assert isinstance(row_type, RecordType)
-    if not options.header:
-        options = replace(options, header=list(map(row_type.wire_name, row_type.fields)))
-    header, records, separator = read_records(content, options)
-    columns = _columns(header or Record(1, []), row_type)
-    ambiguous = _with_ambiguous_points(columns, records, separator)
-    formats = _date_formats(row_type, options)
-    zone = None if options.timezone is None else time_zone("from_csv", options.timezone)
-    rows, errors = [], list[tuple[int, str]]()
-    for line, cells, _ in records:
-        row = {}
-        for name, kind, position in columns:
-            try:
-                if position is not None and not _is_omitted(row_type, name, cells[position]):
-                    cell = cells[position]
-                    if cell and name in formats:
-                        cell = _iso_time(kind, cell, formats[name], zone)
-                    row[name] = cell_value(kind, cell, options.decimal, name in ambiguous)
-                elif not row_type.partial:
-                    row[name] = row_type.defaults.get(name)
-            except TypeMismatch as error:
-                errors.append((line, f"column {excerpt(name)}: {error}"))
+def read_typed_rows(name: str, content: str, options: CSVOptions, row_type: Type) -> list[Value]:
+    """Return rows with exactly the declared fields, for the builtin `name`. Raises CSVError."""
+    table = _TypedTable(name, content, options, row_type)
+    rows: list[Value] = []
+    errors: list[tuple[int, str]] = []
+    doubted: set[str] = set()
+    for record, row, invalid in table.rows():
+        if row is None:
+            errors.append((record.line, surplus_problem(record, table.header)))
+        for column, _, error in invalid:
+            if isinstance(error.problems[0], Doubt):
+                if column.field in doubted:  # the remedy is the same for the whole column
+                    continue
+                doubted.add(column.field)
+            errors.append((record.line, f"column {excerpt(column.field)}: {error}"))
         rows.append(row)
         if len(errors) > MAX_ERRORS:
             break
@@ -81,61 +142,67 @@ def read_typed_rows(content: str, options: CSVOptions, row_type: Type) -> list[V
         others = "".join(f"; line {line}: {what}" for line, what in errors[1:MAX_ERRORS])
         more = "; …" if len(errors) > MAX_ERRORS else ""
         raise CSVError(errors[0][0], errors[0][1] + others + more)
-    return list(rows)
+    return rows
 
 
-def _columns(header: Record, row_type: RecordType) -> list[_Column]:
+@keeping_digits()
+def report_rows(content: str, options: CSVOptions, row_type: Type) -> list[Value]:
+    """Return `{ row, value, errors }` for each row, in the words of forms. Raises CSVError."""
+    table = _TypedTable("csv_report", content, options, row_type)
+    report: list[Value] = []
+    for record, row, invalid in table.rows():
+        errors = [_form_message(table.header, *cell) for cell in invalid]
+        if row is None:
+            errors.append("This row has more cells than there are columns.")
+        report.append({"row": record.row, "value": None if errors else row, "errors": errors})
+    return report
+
+
+def _form_message(header: Record, column: _Column, cell: str, error: TypeMismatch) -> str:
+    assert column.position is not None
+    title = header.fields[column.position]
+    if isinstance(error.problems[0], Doubt):
+        return f"{title}: {error}"
+    try:
+        cell = cell and column.rewrite(cell)
+    except TypeMismatch:
+        cell = "?"  # no number or date, whatever the codec would make of the cell
+    return f"{title}: {error_for(column.kind, [cell]).message}"
+
+
+def _positions(header: Record, row_type: RecordType) -> dict[str, int | None]:
     """Find each field's column: by its exact name, or else ignoring case, spaces, `_` and `-`."""
     names = [unescape_formula(name) for name in header.fields]
+    if names == list(row_type.by_wire_name):
+        return {field: position for position, field in enumerate(row_type.fields)}
     others = {
         at: folded_name(name) for at, name in enumerate(names) if name not in row_type.by_wire_name
     }
-    columns, problems = [], []
-    for field, kind in row_type.fields.items():
-        wire = row_type.wire_name(field)
+    positions, problems, missing = {}, [], []
+    for wire, field in row_type.by_wire_name.items():
         found = [at for at, name in enumerate(names) if name == wire]
-        folded = folded_name(wire), folded_name(field)
-        found = found or [at for at, name in others.items() if name in folded]
+        if not found:
+            folded = folded_name(wire), folded_name(field)
+            found = [at for at, name in others.items() if name in folded]
         if found[1:] or (not found and row_type.needs(field)):
             count = f"{len(found)} columns have" if found else "no column has"
             problems.append(f"{count} the name {excerpt(wire)}")
-        columns.append(_Column(field, kind, found[0] if found else None))
+        if not found:
+            missing.append(wire)
+        positions[field] = found[0] if found else None
     if problems:
-        is_title = problems[1:] and all(column.position is None for column in columns)
-        hint = f"; {TITLE_HINT}" if is_title else ""
-        raise CSVError(header.line, f"{'; '.join(problems)}; found {excerpt(names)}{hint}")
-    return columns
-
-
-def folded_name(name: str) -> str:
-    """Return a column's name without its case, spaces, `_` and `-`."""
-    return _NOT_IN_NAMES.sub("", name).casefold()
-
-
-def _with_ambiguous_points(columns: list[_Column], rows: list[Record], separator: str) -> set[str]:
-    """Return the fields in which `2.000` may mean 2000, because commas may be decimal signs."""
-    if not rows or (separator == "," and rows[0].fields[1:]):
-        return set()
-    numeric = [one for one in columns if isinstance(one.kind.base, _NUMBERS)]
-    cells = (row.fields[at] for row in rows for _, _, at in numeric if at is not None)
-    has_points = separator != ";" or any(
-        _FRACTION.fullmatch(cell) and not _THOUSANDS.fullmatch(cell) for cell in cells
-    )
-    return {name for name, kind, _ in numeric if isinstance(kind.base, IntType) or not has_points}
-
-
-def _is_omitted(row_type: RecordType, name: str, cell: str) -> bool:
-    """Return whether an empty cell stands for the default, rather than for `()` or `""`."""
-    kind = row_type.fields[name]
-    return not (cell or kind.optional or is_string(kind) or row_type.needs(name))
+        raise CSVError(header.line, f"{'; '.join(problems)}; found {excerpt(names)}")
+    used = set(positions.values())
+    unknown = [names[at] for at in others if names[at] and at not in used]
+    if unknown and missing and not row_type.options.ignores_unknown:
+        raise CSVError(header.line, f"{renamed_columns(unknown, missing)}; rename or delete it")
+    return positions
 
 
 def _date_formats(row_type: RecordType, options: CSVOptions) -> dict[str, str | None]:
-    """Return the format of each date or time that the options apply to. None is ISO 8601."""
+    """Return the format of each date or time. With None, it is inferred."""
     given = options.date_format
-    times = [name for name, kind in row_type.fields.items() if kind.base.name in _TIME_TYPES]
-    if given is None and options.timezone is None:
-        return {}
+    times = [name for name, kind in row_type.fields.items() if kind.base.name in _CANONICAL]
     if not isinstance(given, dict):
         return dict.fromkeys(times, given)
     if unknown := [name for name in given if name not in times]:
@@ -143,68 +210,69 @@ def _date_formats(row_type: RecordType, options: CSVOptions) -> dict[str, str | 
     return {name: given.get(name) for name in times}
 
 
-def _iso_time(kind: Type, cell: str, date_format: str | None, zone: tzinfo | None) -> str:
+def _iso_time(
+    type_name: str, column: DateColumn, pattern: str | None, zone: tzinfo | None, cell: str
+) -> str:
     """Rewrite a date or time as ISO 8601, with an offset. Raises TypeMismatch."""
-    name, text = kind.base.name, unescape_formula(cell)
-    if name == "Date" and date_format is None:
-        return cell
+    text = unescape_formula(cell)
+    moment = _formatted_moment(type_name, text, pattern) if pattern else None
+    if moment is None:
+        if _CANONICAL[type_name].fullmatch(text) or (moment := column.moment(text)) is None:
+            return text
+        if type_name == "Date" and (moment.time() != time() or moment.utcoffset()):
+            return text  # its type rejects it, since the time of day would be lost
+    if type_name == "Date":
+        return moment.date().isoformat()
     try:
-        moment = read_time_with_format(text, date_format) if date_format else _iso_moment(text)
-        if name == "Date":
-            return moment.date().isoformat()
         if moment.tzinfo is not None:
             return datetime_text(moment)
         if zone is not None:
             return datetime_text(instant_of(moment, zone))
-    except (ValueError, OverflowError):
-        if date_format is None:
-            return cell  # its type reports it
-        with suppress(TypeMismatch):
-            cell_value(kind, cell, None, is_ambiguous=False)
-            return cell
-        raise mismatch(f"a {name} as {excerpt(date_format)}", cell) from None
-    raise mismatch("a DateTime with its offset (or pass a timezone)", cell)
+    except OverflowError:
+        return text
+    remedy = "Write a DateTime with its offset, as in 2024-12-31 15:30 +01:00"
+    raise doubt(cell, "has no time zone, and the import has no `timezone`", remedy)
 
 
-def _iso_moment(text: str) -> datetime:
-    """Read a time without an offset. Raises ValueError for any other, which needs no rewriting."""
-    if (moment := datetime.fromisoformat(text)).tzinfo is not None:
-        raise ValueError(text)
-    return moment
-
-
-def cell_value(kind: Type, cell: str, decimal_sign: str | None, is_ambiguous: bool) -> Value:
-    """Read a cell. If it `is_ambiguous`, `2.000` may mean 2000. Raises TypeMismatch."""
-    base = kind.base
-    if kind.optional and not cell:
-        return None
-    if isinstance(base, _NUMBERS) and cell != "null":
-        cell = _amount(kind, cell, decimal_sign, is_ambiguous)
-    elif isinstance(base, BoolType):
-        cell = _SQL_TRUTH.get(cell, cell)
-    elif type(base) is not Type:
-        time = _SQL_TIME.fullmatch(cell) if base.name == "DateTime" else None
-        cell = (
-            f"{time[1]}T{time[2]}{time[3] or time[4] + ':00'}" if time else unescape_formula(cell)
-        )
+def _formatted_moment(type_name: str, text: str, pattern: str) -> datetime | None:
+    """Read a time in the given format, or return None for ISO 8601. Raises TypeMismatch."""
     try:
-        return kind.read(cell)
+        return read_time_with_format(text, pattern)
+    except ValueError:
+        if _STARTS_AS_ISO.match(text):
+            return None
+        raise mismatch(f"a {type_name} as {excerpt(pattern)}", text) from None
+
+
+def cell_rewrite(kind: Type, formats: ColumnFormats | None, position: int) -> Rewrite:
+    """Return the rewrite for the cells of a column. Without `formats`, numbers must be plain."""
+    base = kind.base
+    if formats is not None and isinstance(base, _NUMBERS):
+        return formats.number_column(position, isinstance(base, IntType)).plain
+    if isinstance(base, BoolType):
+        return lambda cell: TRUTH_WORDS.get(cell.lower(), cell)
+    return str if type(base) is Type else unescape_formula
+
+
+def _reader(kind: Type, rewrite: Rewrite) -> Callable[[str], Value]:
+    """Return `cell_value` for one column, with shortcuts for the commonest cells."""
+
+    def integer(cell: str) -> Value:
+        is_plain = cell.isdigit() and cell.isascii() and len(cell) < _SHORT_INT
+        return int(cell) if is_plain else cell_value(kind, cell, rewrite)
+
+    if kind.exact is str and not kind.optional:
+        return unescape_formula
+    return integer if kind.exact is int else lambda cell: cell_value(kind, cell, rewrite)
+
+
+def cell_value(kind: Type, cell: str, rewrite: Rewrite = str) -> Value:
+    """Read a cell. Raises TypeMismatch."""
+    if not cell:
+        return None if kind.optional else kind.read(cell)
+    try:
+        return kind.read(rewrite(cell))
     except TypeMismatch:
         if kind.optional and cell == "null":  # as many programs write a missing value
             return None
         raise
-
-
-def _amount(kind: Type, cell: str, decimal_sign: str | None, is_ambiguous: bool) -> str:
-    if decimal_sign is None:
-        if is_ambiguous and _THOUSANDS.fullmatch(cell):
-            options = '{ decimal: "," } if points group thousands, or else { decimal: "." }'
-            raise mismatch(f"an unambiguous {kind.base.name} (pass {options})", cell)
-        if not _PLAIN_NUMBER.fullmatch(cell) and any(plain_amount(cell, sign) for sign in ".,"):
-            raise mismatch(
-                f'{kind.base.name} (or pass {{ decimal: "," }} or "." for amounts)', cell
-            )
-        return cell
-    if (amount := plain_amount(cell, decimal_sign)) is None:
-        raise mismatch(f"{kind.name} with the decimal sign {excerpt(decimal_sign)}", cell)
-    return amount

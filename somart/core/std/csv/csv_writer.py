@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from decimal import Decimal
+from typing import NamedTuple
 
 from ...errors import invalid_value
 from ...model.row_fields import fields_of
@@ -35,6 +37,46 @@ _CONVERTED = re.compile(
 )
 """A String that a spreadsheet would turn into a number, a date, a truth value or an error."""
 
+_COMMA_LOCALES = re.compile(
+    r"(?:af|az|be|bg|bs|ca|cs|da|de|el|es|et|eu|fi|fr|gl|hr|hu|id|is|it|ka|kk|lt|lv|mk|nb|nl|nn|no"
+    r"|pl|pt|ro|ru|sk|sl|sq|sr|sv|tr|uk|uz|vi|en-za)\b(?:-(\w+))?"
+)
+"""Where Excel has a decimal comma, and therefore separates cells by semicolons."""
+_POINT_REGIONS = {
+    **dict.fromkeys(("ch", "li"), ";"),
+    **dict.fromkeys(("419", "do", "gt", "hn", "mx", "ni", "pa", "pe", "pr", "sv", "us"), ","),
+}
+"""The separators of the regions in which those languages have a decimal point."""
+
+
+class Dialect(NamedTuple):
+    """How a file is written. `start` precedes its header."""
+
+    separator: str = ","
+    decimal: str = "."
+    line_end: str = "\n"
+    start: str = ""
+
+
+class _Number(str):
+    """The digits of a number, whose minus sign does not begin a formula."""
+
+    __slots__ = ()
+
+
+def excel_dialect(languages: str) -> Dialect:
+    """Return what Excel reads in a language, or in the first one of an `Accept-Language`.
+
+    Excel needs a byte-order mark to read UTF-8, and ignores it in a file with a `sep=` line.
+    """
+    locale = _COMMA_LOCALES.match(languages.strip().lower().replace("_", "-"))
+    dialect = Dialect(line_end="\r\n", start="\ufeff")
+    if locale is None:
+        return dialect
+    if locale[1] in _POINT_REGIONS:
+        return dialect._replace(separator=_POINT_REGIONS[locale[1]])
+    return dialect._replace(separator=";", decimal=",")
+
 
 def escape_text(field: str) -> str:
     """Put an apostrophe before a string that a spreadsheet would calculate or convert."""
@@ -55,11 +97,16 @@ def unescape_formula(field: str) -> str:
 
 
 def write_rows(
-    name: str, rows: Sequence[Value], separator: str = ",", header: dict[str, None] | None = None
+    name: str,
+    rows: Sequence[Value],
+    dialect: Dialect,
+    header: dict[str, None] | None = None,
+    columns: Iterable[str] = (),
 ) -> str:
-    """Return the CSV text of all columns, in order of first appearance. `name` is the builtin.
+    """Return the CSV of all columns, in order of first appearance. `name` is the builtin.
 
-    For a file in several parts, the first part fills `header`, and the others must fit it.
+    For a file in several parts, the first part fills `header`, and the others must fit it. Without
+    rows, the header has the `columns`.
     """
     codecs = current_codecs()
     maps = [_fields(name, n, row) for n, row in enumerate(rows, 1) if row is not None]
@@ -68,21 +115,31 @@ def write_rows(
     names = dict.fromkeys(column for row in maps for column in row)
     if header and (unknown := names.keys() - header):
         raise invalid_value(f"{name}: the first rows have no column {excerpt(min(unknown))}")
-    if not (names := header or names):
+    if not (names := header or names or dict.fromkeys(columns)):
         return ""
     if len(names) * len(maps) - sum(map(len, maps)) > MAX_EMPTY_CELLS:
         raise invalid_value(f"{name}: the rows lack more than {MAX_EMPTY_CELLS:,} fields")
     # Readers guess the separator from the first line, or from all lines if that one has none.
+    special = _special(dialect.separator if len(names) > 1 else SEPARATORS)
+    if dialect.decimal != ".":
+        maps = [{column: _with_comma(cell) for column, cell in row.items()} for row in maps]
     in_names = _special(SEPARATORS)
-    in_cells = _special(separator) if len(names) > 1 else in_names
-    lines = [] if header else [[_cell(column, in_names) for column in names]]
+    titles = [] if header else [_cell(column, in_names) for column in names]
+    first_line = dialect.start + _line(titles, dialect) if titles else ""
     if header is not None:
         header.update(names)
-    lines += [[_cell(row[n], in_cells) if n in row else "" for n in names] for row in maps]
-    for cells in lines:
-        if not any(cells):
-            cells[0] = '""'  # an empty line would be skipped
-    return "".join(f"{separator.join(cells)}\n" for cells in lines)
+    lines = ([_cell(row[n], special) if n in row else "" for n in names] for row in maps)
+    return first_line + "".join(_line(cells, dialect) for cells in lines)
+
+
+def _line(cells: list[str], dialect: Dialect) -> str:
+    if not any(cells):
+        cells[0] = '""'  # an empty line would be skipped
+    return dialect.separator.join(cells) + dialect.line_end
+
+
+def _with_comma(v: Value) -> Value:
+    return _Number(text(v).replace(".", ",")) if type(v) in (float, Decimal) else v
 
 
 def _fields(name: str, position: int, row: Value) -> dict[str, Value]:
