@@ -29,8 +29,6 @@ _LOADED = f"{limits.FILE_LOADED_BYTES >> 20} MiB"
 _PRINTING = builtins_marked("prints")
 _SORTS = builtins_marked("sorts")
 
-_CSV_READERS = ("from_csv", "csv_report")
-
 
 def check_streamed_files(context: CheckContext) -> Iterator[Diagnostic]:
     """Report each restriction that a streamed file can meet."""
@@ -132,13 +130,14 @@ def _printed_operands(context: CheckContext, body: Body, node: n.Node) -> list[n
 def _implicit_reads(context: CheckContext, body: Body) -> Iterator[tuple[n.Node, n.Node]]:
     """Yield the nodes that load a file without `.content`, each with that file."""
     uses = file_uses(context.program)
+    readers = ("from_csv", "csv_report")
     for node in context.resolution.nodes(body):
         if isinstance(node, n.Call) and node.args and uses.holds_file(node.args[0]):
             is_plucked = CONTENT in map(literal_string, node.args[1:])
-            names = (*_CSV_READERS, "pluck", "select") if is_plucked else _CSV_READERS
+            names = (*readers, "pluck", "select") if is_plucked else readers
             if uses.is_builtin(body, node, *names):
                 yield node, node.args[0]
-        elif isinstance(node, n.Call) and node.args and uses.is_builtin(body, node, *_CSV_READERS):
+        elif isinstance(node, n.Call) and node.args and uses.is_builtin(body, node, *readers):
             if _may_be_download(context, body, node.args[0]):
                 yield node, node.args[0]
         elif isinstance(node, n.Match) and uses.holds_file(node.subject):

@@ -81,7 +81,7 @@ FULL = {
     "collation_key": ("\u00c9",),
     "text_search": (ROWS, "1", "a", "b"),
     "normalize": ("\u00e9", "NFD"),
-    "stream_csv": ([], "a.csv"),
+    "stream_csv": ([], "a.csv", {"excel": 1}),
     "stream_jsonl": ([], "a.jsonl"),
     "to_csv": ([{"a": 1, "b": 2}], ";"),
     "sha256": ("a", "base64"),

@@ -40,6 +40,8 @@ RELEASED_CALLS = Path(__file__).with_name("released_calls.txt")
 DEPEND_ON_THE_VALUE = {
     # Another record, with the names of options as its fields, would work.
     *("format_number.record", "from_csv.record", "read_csv.record", "http_request.record"),
+    *("csv_report.record", "csv_report.file", "stream_csv.record", "stream_csv.file"),
+    *("to_csv.record", "to_csv.file"),
     *("format_number.file", "from_csv.file", "read_csv.file", "http_request.file"),
     *("send_request.record", "send_request.file"),
     *("word_count.records", "par_word_count.records"),  # records with a `content` work

@@ -151,6 +151,7 @@ def test_each_row_is_checked_or_claims_nothing(name):
         assert not builtin.runs_early or builtin.effects is Effect.CLOCK
     else:
         assert name in ARGUMENTS or name in (
+            "csv_report",
             "new_form",
             "bind_form",
         ), "add arguments for this builtin"

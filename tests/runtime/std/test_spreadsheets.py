@@ -24,7 +24,7 @@ cell type Customer {
     id: Int, name: String, since: Date, seen: DateTime, balance: Decimal, points: Int, active: Bool
 }
 cell type Sale { id: Int, day: Date?, price: Decimal? [gt(-99999999)], count: Int?, paid: Bool? }
-cell type Open [ignore_unknown] { id: Int, city: String? }
+cell type Open [ignore_unknown] { id: Int, city: String?, unit: String [min_length(1)] = "m" }
 cell type Part { sku: String [max_length(3)], price: Decimal [gt(0)], city: String? }
 cell Shop {
     memory { customers: Map<Int, Customer> [persistent]  sales: Map<Int, Sale> [persistent] }
@@ -149,7 +149,9 @@ def test_a_renamed_column_is_not_dropped(read):
     with pytest.raises(SomaError, match='"Cost" is unknown, and no column has the name "price"'):
         read("id,day,Cost,count,paid\n1,,5,,\n")
     assert read("id,day,price,count,paid,remark\n1,,5,,,x\n")[0]["price"] == 5
-    assert Service(PROGRAM)("read_open", "id,Town\n1,Brno") == [{"id": 1, "city": None}]
+    assert Service(PROGRAM)("read_open", "id,Town,unit\n1,Brno,") == [
+        {"id": 1, "city": None, "unit": "m"}
+    ]
 
 
 def test_quotes_around_every_cell_do_not_matter(read):

@@ -114,7 +114,7 @@ def typed_from_csv(source: Value, row: str, *rest: Value) -> list[Value]:
         raise invalid_value(f"from_csv: {error}") from None
 
 
-def csv_report(*_: Value) -> Value:
+def csv_report(_source: Value, _row: Value, *_: Value) -> Value:
     """Reject a call without a row type. The compiler lowers any other to `typed_csv_report`."""
     raise type_error("csv_report(source, Row, options): the second argument must be a record type")
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import csv
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -45,6 +44,8 @@ def records(
     It `trims` the fields that are not quoted. `line` and `row` are the numbers of the first record.
     Raises CSVError.
     """
+    import csv  # this module is loaded at every start
+
     # The limit is global, so it is never lowered. It bounds what an unclosed quote can consume.
     csv.field_size_limit(max(csv.field_size_limit(), limits.IMPORT_RECORD_CHARS))
     consumed: list[str] = []
@@ -73,6 +74,8 @@ def records(
 
 def bare_rows(lines: Iterable[str], separator: str) -> Iterator[list[str]]:
     """Yield the fields of every row, for a quick look. `records` reports what is malformed."""
+    import csv
+
     with suppress(csv.Error):
         yield from csv.reader(lines, delimiter=separator, skipinitialspace=True)
 

@@ -20,7 +20,7 @@ from ...validation.declared_types import (
     Type,
     is_string,
 )
-from ...validation.form_messages import error_for
+from ...validation.form_messages import error_for, unmet_constraint
 from ...validation.mismatch import TypeMismatch, mismatch
 from ...values.dates import datetime_text
 from ...values.json_codec import keeping_digits
@@ -94,7 +94,7 @@ class _TypedTable:
                 rewrite: Rewrite = partial(_iso_time, kind.base.name, column, patterns[field], zone)
             else:
                 rewrite = str if position is None else cell_rewrite(kind, formats, position)
-            has_default = not (kind.optional or is_string(kind) or row_type.needs(field))
+            has_default = not (kind.optional or row_type.needs(field) or _accepts_empty(kind))
             read = _reader(kind, rewrite)
             self._columns.append(_Column(field, kind, position, rewrite, read, has_default))
 
@@ -156,6 +156,10 @@ def report_rows(content: str, options: CSVOptions, row_type: Type) -> list[Value
             errors.append("This row has more cells than there are columns.")
         report.append({"row": record.row, "value": None if errors else row, "errors": errors})
     return report
+
+
+def _accepts_empty(kind: Type) -> bool:
+    return is_string(kind) and unmet_constraint(kind, "") is None
 
 
 def _form_message(header: Record, column: _Column, cell: str, error: TypeMismatch) -> str:
