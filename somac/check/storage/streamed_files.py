@@ -130,13 +130,14 @@ def _printed_operands(context: CheckContext, body: Body, node: n.Node) -> list[n
 def _implicit_reads(context: CheckContext, body: Body) -> Iterator[tuple[n.Node, n.Node]]:
     """Yield the nodes that load a file without `.content`, each with that file."""
     uses = file_uses(context.program)
+    readers = ("from_csv", "csv_report")
     for node in context.resolution.nodes(body):
         if isinstance(node, n.Call) and node.args and uses.holds_file(node.args[0]):
             is_plucked = CONTENT in map(literal_string, node.args[1:])
-            names = ("from_csv", "pluck", "select") if is_plucked else ("from_csv",)
+            names = (*readers, "pluck", "select") if is_plucked else readers
             if uses.is_builtin(body, node, *names):
                 yield node, node.args[0]
-        elif isinstance(node, n.Call) and node.args and uses.is_builtin(body, node, "from_csv"):
+        elif isinstance(node, n.Call) and node.args and uses.is_builtin(body, node, *readers):
             if _may_be_download(context, body, node.args[0]):
                 yield node, node.args[0]
         elif isinstance(node, n.Match) and uses.holds_file(node.subject):
