@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import reduce
+from itertools import takewhile
 from typing import Any
 
 from ..frontend import nodes as n
@@ -166,11 +167,12 @@ class LoweredButton:
         action = self._pages.ui("address", address, s.map_of(key)) if key else address
         controls = Controls(scope, self.name, address, key)
         drawn = controls.of(self._target.inputs, s.field(variable, "fields"))
+        question = (draw("text", text) for text in self._options.get("confirm", ()))
         form = draw(
             "form",
             s.field(variable, "errors") if self._record else items(()),
             s.call("hidden_fields", *([variable] if self._record else [])),
-            drawn,
+            items([*question, *drawn.items]),
             self._button.text if is_in_place or not self._is_saved() else s.text("Save"),
             action,
             n.Unit() if is_in_place else draw("place", scope.address(), self._anchor()),
@@ -191,8 +193,9 @@ class LoweredButton:
         """Add the route that shows the form alone. Return the annotation for its rejections."""
         scope = self._scope
         lines, form = self._form("_shown", is_in_place=False)
-        parts = items([*self._subject(), form])
-        lines.append(s.returning(self._pages.draw("page", self._button.text, parts)))
+        title, links = self._surroundings()
+        parts = items([*self._subject(), form, *links])
+        lines.append(s.returning(self._pages.draw("page", title, parts)))
         if self._record:
             lines.insert(0, s.let("_shown", s.binary(_FORM, "??", self._new_form())))
         body = self._with_way([scope.view()], lines)
@@ -207,15 +210,24 @@ class LoweredButton:
         self._add(scope.with_error_page(self._route("GET", [], body)))
         return redraw
 
+    def _surroundings(self) -> tuple[n.Expr, list[n.Expr]]:
+        """Return the heading above a form and the markup right below it, for its rejection."""
+        parts: Sequence[Any] = self._scope.page.body.statements
+        at = next((at for at, part in enumerate(parts) if part is self._button), None)
+        if at is None or not self._button.is_form:
+            return self._button.text, []
+        headings = [part.value for part in parts[:at] if isinstance(part, n.Heading)]
+        title = s.call("to_string", headings[-1]) if headings else self._button.text
+        below = takewhile(lambda part: isinstance(part, n.ExprStmt), parts[at + 1 :])
+        return title, [part.value for part in below]
+
     def _subject(self) -> list[n.Expr]:
         """Return what tells the user which row a form is about, unless its fields do."""
-        question = [self._pages.draw("text", text) for text in self._options.get("confirm", ())]
         if self._rows is None:
-            return [*question]
+            return []
         cells = Cells(self._scope, self._rows.row, self._rows.type)
         first = [x for x in walk(self._table().columns) if isinstance(x, n.Column)][:1]
-        named = [cells.shown([x]) for x in first if x.field not in self._target.inputs]
-        return [*named, *question]
+        return [cells.shown([x]) for x in first if x.field not in self._target.inputs]
 
     def _table(self) -> n.Table:
         tables = (node for node in walk(self._scope.page) if isinstance(node, n.Table))

@@ -24,7 +24,7 @@ from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.stored.runtime_types import runtime_type
 from ...typecheck.rules.orders import KEYED
 from ..analysis import type_inference as k
-from ..python.literals import string
+from ..python.literals import string, tuple_of
 from ..python.py_expr import (
     Form,
     PyExpr,
@@ -100,6 +100,11 @@ def builtin_call(
         return lowering.string_of(values[0])
     kind = lowering.kinds.builtin(lowering.routine, target, name, args)
     listed = ", ".join(v.text for v in values)
+    if name in ("to_csv", "stream_csv") and not lowering.types.has_invalid_operand(args):
+        route = lowering.routine.source.handler if name == "stream_csv" else None
+        row = lowering.types.of(args[0]).element
+        if columns := lowering.types.declarations.csv_columns(row, route):
+            listed += f", columns={tuple_of([*map(string, columns)])}"
     callee = lowering.std_function(std_name(target.builtin), args)
     callee = with_own_values(lowering.routines.program, lowering.routine.source, callee, name, args)
     return lowering.awaited(f"{callee}({listed})", target.builtin.convention == "async", kind)

@@ -334,7 +334,9 @@ bytes(text: String | Bytes, encoding: PlainString?) -> Bytes
 from_csv(source: maybe String | Bytes | Upload, row_or_options: maybe Type | Map | PlainString?,
          options: maybe Map | PlainString?) -> List
     -     --C-- --- late validates
-to_csv(rows: List<Map | String>, separator: maybe PlainString?) -> String
+csv_report(source: String | Bytes | Upload, row: Type, options: Map?) -> Map
+    -     ----- --- late validates
+to_csv(rows: List<Map | String>, options: maybe Map | PlainString?) -> String
     -     --C-- --- late sends serializes
 url_encode(value: maybe String | Number | Bool | Bytes | Variant | Map) -> String
     -     EIC-- --- late sends
@@ -367,7 +369,7 @@ trusted_html(text: String) -> Any
     -     --C-- --- late escapes
 external_url(address: String) -> String
     -     --C-- --- late
-stream_csv(rows: List<Map | String>, filename: String?) -> Response
+stream_csv(rows: List<Map | String>, filename: String?, options: Map?) -> Response
     -     ----- --- ENVIRONMENT late serializes
 stream_jsonl(rows: List, filename: String?) -> Response
     -     ----- --- ENVIRONMENT late serializes

@@ -534,6 +534,12 @@ def _decoded(call: Call) -> Type:
     return t.list_of(found)._replace(declared=True) if is_list else found
 
 
+def _csv_report(call: Call) -> Type:
+    errors = t.list_of(t.STRING)
+    row = t.shape({"row": t.INT, "value": _decoded(call).optional(), "errors": errors})
+    return t.shape({"rows": t.list_of(row), "encoding": t.STRING, "error": t.STRING.optional()})
+
+
 def _backfill_slot(call: Call) -> Type:
     context = call.context
     slot, operation = map(literal_string, call.args[:2])
@@ -775,6 +781,7 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     ),
     **dict.fromkeys(("add_days", "add_months"), _shifted),
     **dict.fromkeys(("from_csv", "read_csv", "from_json"), _decoded),
+    "csv_report": _csv_report,
     "is_type": _is_type,
     "concat": lambda call: t.STRING if call.type(0).kind == "String" else t.ANY,
     **dict.fromkeys(("take", "bottom"), _first_items),

@@ -107,7 +107,7 @@ from .conversions import (
     type_of,
 )
 from .conversions import print_ as print
-from .csv.csv_format import from_csv, to_csv, typed_from_csv
+from .csv.csv_format import csv_report, from_csv, to_csv, typed_csv_report, typed_from_csv
 from .environment import env
 from .files import (
     literal_path,

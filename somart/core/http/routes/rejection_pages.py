@@ -91,6 +91,8 @@ def error_page(message: str, submission: Submission, root: str, login: str = "")
         parts += ["<h2>What you entered</h2>", "<dl>"]
         parts += (f"<dt>{escaped(name)}</dt><dd>{_lines(value)}</dd>" for name, value in typed)
         parts.append("</dl>")
+    if not login:
+        parts.append(f'<a href="{escaped(root)}/">To the start page</a>')
     page = _PAGE.format(message=escaped(message), root=escaped(root), content="\n".join(parts))
     return Response(200, page.encode("utf-8", "replace"), HTML_TYPE, _HEADERS)
 

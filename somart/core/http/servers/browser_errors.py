@@ -98,6 +98,14 @@ class BrowserErrors:
         headers = default.headers + page.headers
         return replace(default, body=page.body, content_type=page.content_type, headers=headers)
 
+    def for_unknown_address(self, request: Request, default: Response) -> Response:
+        """Return a page in place of the 404 for an address that no route has."""
+        if default.status != 404 or self._routing.info_of(request) is not None:
+            return default
+        page = error_page("There is no such page.", Submission([], True), request.root)
+        headers = default.headers + page.headers
+        return replace(default, body=page.body, content_type=page.content_type, headers=headers)
+
     def _login_redirect(self, request: Request, default: Response) -> Response:
         # A browser reads `//host` and `/\host` as the address of another site.
         path = "/" + path_of(request).replace("\\", "%5C").lstrip("/")

@@ -76,6 +76,8 @@ class SiteErrors:
         if self.has_handler and is_for_program:
             trace_context.CURRENT.set(request.trace)
             response = await self.shape(request, error, response, shown)
+        elif is_for_program and self.pages.may_replace(request):
+            response = self.pages.for_unknown_address(request, response)
         return response
 
     async def shed(self, request: Request, sender: str, error: SomaError) -> Response:
