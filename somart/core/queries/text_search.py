@@ -25,11 +25,11 @@ def search_stages(query: Value, fields: Sequence[Value], column: str) -> tuple[S
     search = TextSearch(query)
     if search.is_blank:
         return ()
-    condition = None
-    if column:
+    condition, keys = None, None
+    if column and search.prefixes:  # the index has no symbols
         comparisons = map(q.Comparison, repeat(column), q.SEARCH_OPERATORS, _operands(search))
         condition = q.Junction("&&", (*comparisons, None))
-    keys = SearchKeys(search.is_exact) if column else None
+        keys = SearchKeys(search.is_exact)
     score = _of_fields(fields, search.score)
     return (
         FilterStage(_of_fields(fields, search.matches), condition, search=keys),
@@ -38,8 +38,8 @@ def search_stages(query: Value, fields: Sequence[Value], column: str) -> tuple[S
 
 
 def search_operand(query: Value, position: int) -> Value:
-    """Return an operand of a search for a read plan, or `()` if its query is blank."""
-    if not query or (search := TextSearch(query)).is_blank:
+    """Return an operand of a search for a read plan, or `()` if its query has no words."""
+    if not query or not (search := TextSearch(query)).prefixes:
         return None
     return _operands(search)[position]
 

@@ -17,8 +17,9 @@ from ..base import limits
 from ..base.lazy_pattern import lazy_pattern
 from ..errors import invalid_value
 from .markup import plain
+from .search_symbols import symbol_patterns
 from .string_format import excerpt
-from .text_folding import folded_words, is_unspaced
+from .text_folding import folded_with_symbols, folded_words, is_unspaced
 from .value_types import Value
 
 _JOINER = lazy_pattern("[-'\u2010\u2011\u2019]")
@@ -29,8 +30,6 @@ _LIST_SEPARATOR = lazy_pattern(
 )
 """Separates the terms of a query as a space does. The comma in `1,000` does not."""
 _BETWEEN_NUMBERS = lazy_pattern(r"(?<=\d )[^\s\d]{1,2} (?=\d)")
-_NO_WORD = "?"
-"""Stands for a query of symbols alone. No word begins with it."""
 _LONGEST_RANKED_FIELD = 1_000
 """Fields with more words than this rank alike."""
 
@@ -88,8 +87,7 @@ class TextSearch:
     """What a user has typed. Raises SomaError if that is no String or too long.
 
     Each row that matches has all `items` in the index, and an item for each of the `prefixes`.
-    Unless the search `is_blank`, there is at least one prefix. If it `is_exact`, each row with
-    those items matches.
+    A search without words has no prefix. If it `is_exact`, each row with those items matches.
     """
 
     def __init__(self, query: Value) -> None:
@@ -100,13 +98,15 @@ class TextSearch:
                 f"a search can have at most {limits.SEARCH_CHARACTERS} characters,"
                 f" but this one has {len(query)}"
             )
-        words = folded_words(query or "")
-        self.is_blank = not (query or "").strip()
-        if not (self.is_blank or words):
-            words = [_NO_WORD]
-        self._sequences = _sequences(query or "")
+        query = query or ""
+        words = folded_words(query)
+        is_plain = query.replace(" ", "").isalnum() if words else not query
+        self._symbols = [] if is_plain else symbol_patterns(query, bool(words))
+        self.is_blank = not (words or self._symbols)
+        self._sequences = _sequences(query)
         # The index has no positions, neither of words nor of the pairs in a longer run.
-        self.is_exact = not (self._sequences or any(is_unspaced(x) and len(x) > 2 for x in words))
+        needs_positions = self._sequences or any(is_unspaced(x) and len(x) > 2 for x in words)
+        self.is_exact = not (needs_positions or self._symbols)
         self.items: list[str] = []
         self.prefixes: list[str] = []
         self._patterns: list[str] = []
@@ -130,8 +130,12 @@ class TextSearch:
             self._patterns.append(f" {word} ")
 
     def matches(self, values: list[Value]) -> bool:
-        """Return whether the values of a row's fields together have all words and sequences."""
-        text = _spaced(values)
+        """Return whether the values of a row's fields have all words, sequences and symbols."""
+        if self._symbols:
+            text = _with_symbols(values)
+            if not all(symbol.search(text) for symbol in self._symbols):
+                return False
+        text = _spaced(values) if self._patterns else ""
         if not all(pattern in text for pattern in self._patterns):
             return False
         lines = _lines(values) if self._sequences else ""
@@ -142,7 +146,11 @@ class TextSearch:
 
         Words in earlier fields count most. In the first field with any of them, it then counts
         that they stand together as typed, that the last one is complete, and that it is short.
+        Symbols rank only without words.
         """
+        if not self._patterns:
+            texts = [_with_symbols([value]) for value in values]
+            return -sum([*map(bool, map(x.search, texts))].index(True) for x in self._symbols)
         texts = list(map(_spaced, values))
         positions = [
             next(position for position, text in enumerate(texts) if pattern in text)
@@ -196,11 +204,21 @@ def _sequences(query: str) -> list[str]:
     return sequences
 
 
-def _lines(values: list[Value]) -> str:
-    """Return lines of words for each String: as it is, and without what people may omit."""
+def _forms(values: list[Value]) -> set[str]:
+    """Return each String as it is, and without what people may omit."""
     forms: set[str] = set()
     for text in _texts(values):
         forms |= {text, _APOSTROPHE.sub("", text), _JOINER.sub("", text)}
+    return forms
+
+
+def _with_symbols(values: list[Value]) -> str:
+    return "\n".join(map(folded_with_symbols, _forms(values)))
+
+
+def _lines(values: list[Value]) -> str:
+    """Return a line of words for each form of each String."""
+    forms = _forms(values)
     lines = "\n".join(f" {' '.join(_with_joined_runs(folded_words(form)))} " for form in forms)
     return lines if lines.isascii() else f"{lines}\n{_BETWEEN_NUMBERS.sub(_without_unit, lines)}"
 

@@ -9,6 +9,7 @@ tables of Unicode 3.2, and later characters are left as they are. Any change her
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from unicodedata import ucd_3_2_0 as unicode
 
 from ..base.lazy_pattern import lazy_pattern
@@ -72,17 +73,30 @@ def _folded_character(character: str) -> str:
     return character
 
 
+def _folded_or_kept(character: str) -> str:
+    """Return what stands for a character in a word, or else its usual form."""
+    folded = _folded_character(character)
+    if folded != " " or character.isspace():
+        return folded
+    usual = unicode.normalize("NFKC", character)
+    return usual if len(usual) == 1 else character
+
+
 class _Foldings(dict[int, str]):
     """The table for `str.translate`, which is filled as characters occur."""
 
+    def __init__(self, fold: Callable[[str], str]) -> None:
+        self._fold = fold
+
     def __missing__(self, code_point: int) -> str:
-        folded = _folded_character(chr(code_point))
+        folded = self._fold(chr(code_point))
         if code_point < _CACHED_CODE_POINTS:
             self[code_point] = folded
         return folded
 
 
-_FOLDINGS = _Foldings()
+_FOLDINGS = _Foldings(_folded_character)
+_FOLDINGS_WITH_SYMBOLS = _Foldings(_folded_or_kept)
 
 
 def folded_words(text: str) -> list[str]:
@@ -91,6 +105,12 @@ def folded_words(text: str) -> list[str]:
         return text.translate(_FOLDINGS).split()
     folded = unicode.normalize("NFC", unicode.normalize("NFC", text).translate(_FOLDINGS))
     return _UNSPACED_RUN.sub(r" \1 ", folded).split()
+
+
+def folded_with_symbols(text: str) -> str:
+    """Return a string whose words are folded, and which still has all that is between them."""
+    folded = unicode.normalize("NFC", text).translate(_FOLDINGS_WITH_SYMBOLS)
+    return _UNSPACED_RUN.sub(r" \1 ", unicode.normalize("NFC", folded))
 
 
 def is_unspaced(word: str) -> bool:

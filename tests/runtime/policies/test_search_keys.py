@@ -87,7 +87,7 @@ cell A {{
 LONG = "x" * 300
 WORDS = ["contact", "contract", "cost", "ink", "03-04", "04-03", "東京都", "東京 京都"]
 CALLS = [("c", 0), ("the con", 7), ("rare the c", 1), ("03-04", 1), ("東京都", 0), ("x", 2)]
-CALLS += [(f"{LONG}a the", 0), (f"{LONG}b", 0), ("€", 0), ("the cont", 25)]
+CALLS += [(f"{LONG}a the", 0), (f"{LONG}b", 0), ("🎉", 1), ("c++", 0), ("the cont", 25)]
 ANN = Identity("ann", (), {})
 ROWS = 90
 EXPIRED = 4, 43
@@ -101,6 +101,8 @@ def notes():
         words += ["the", *rng.sample(WORDS, rng.randrange(1, 5))]
         if key % 13 == 4:
             words.append("rare")
+        if key % 7 == 1:
+            words.append("C++ 🎉")
         row = {"id": key * 37 % ROWS, "org": 1 if key % 5 else 2, "size": rng.randrange(12)}
         rows.append([key, row | {"title": " ".join(words)}])
     return rows

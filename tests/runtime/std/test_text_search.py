@@ -70,7 +70,25 @@ def titles(query, *texts):
         ("ABC-123型", "型番ABC-123"),
         ("1-2-3", "1丁目2番3号"),
         ("أحمد،محمد", "محمد أحمد"),
-        ("5 €", "5 euros"),
+        ("5 €", "5€"),
+        ("5€", "for 5 €"),
+        ("🎉", "Shipped🎉!"),
+        ("party🎉", "🎉 Party"),
+        ("🎉!", "🎉"),
+        ("\u2764\ufe0f", "I \u2764 tea"),
+        ("👍", "👍🏽"),
+        ("c++", "Learning C++17"),
+        ("C++入門", "新しい\uff23\uff0b\uff0bの入門"),
+        ("C#", "(C#)"),
+        ("100%", "100\u00a0% done"),
+        ("a+b", "a + b"),
+        ("#rel", "#Release"),
+        (".net", "ASP.NET"),
+        ("?", "why?"),
+        ("->", "a -> b"),
+        ("Hello, world!", "hello world"),
+        ("what?", "What now"),
+        ('"salt & pepper"', "salt and pepper"),
     ],
 )
 def test_a_text_is_found(query, text):
@@ -92,12 +110,21 @@ def test_a_text_is_found(query, text):
         ("3월4일", "4월3일"),
         ("1,200", "200 for 1"),
         ("XR-2040型", "2040型 XR"),
-        (",", "a, b"),
         ("2027/3/4", "2027年4月3日"),
         ("3/4", "3 à 4 été"),
         ("1\uff0c200", "200 for 1"),
         ("€", "5 euros"),
-        ("?", "why?"),
+        ("5 €", "5 euros"),
+        ("🎉", "🎂"),
+        ("party 🎉", "party"),
+        ("🇩🇪", "🇪🇸 🇩🇰"),
+        ("C++", "Coffee"),
+        ("C++", "C, and abc++"),
+        ("C#", "Plan C #1"),
+        ("100%", "100 of 1100%"),
+        ("$5", "5 for $6"),
+        (".NET", "Network"),
+        ("->", "a > b - c"),
         ("京東", "東京"),
         ("東京都", "東京 京都"),
         ("かき", "がき"),
@@ -126,6 +153,11 @@ def test_earlier_fields_and_closer_matches_come_first():
     assert std.text_search(ranked[::-1], "paper jam", "title", "body") == ranked
 
 
+def test_a_symbol_in_an_earlier_field_comes_first():
+    ranked = [{"title": "🎉", "body": None}, {"title": "Party", "body": "🎉"}]
+    assert std.text_search(ranked[::-1], "🎉", "title", "body") == ranked
+
+
 def test_bad_arguments_are_rejected_even_without_rows():
     for query, message in ("x" * 257, "at most 256 characters"), (7, "expects a String"):
         with pytest.raises(SomaError, match=message) as failure:
@@ -136,8 +168,8 @@ def test_bad_arguments_are_rejected_even_without_rows():
 
 
 def test_the_index_has_what_each_matching_row_is_looked_up_by():
-    rng, alphabet, matches = Random(0), "ab É東京タ -1", 0
-    for _ in range(3000):
+    rng, alphabet, matches = Random(0), "ab É東京タ -1+🎉", 0
+    for _ in range(4000):
         fields = ["".join(rng.choices(alphabet, k=rng.randrange(12))) for _ in range(2)]
         search = TextSearch("".join(rng.choices(alphabet, k=rng.randrange(1, 5))))
         items = indexed_words(*fields)
