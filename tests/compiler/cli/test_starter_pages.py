@@ -1,0 +1,391 @@
+"""Chromium uses the product starter. Its back/forward cache is on, and two nodes take turns."""
+
+import json
+import re
+from itertools import cycle
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import expect
+
+from tests.compiler.cli.starter_site import (
+    ADDRESS,
+    ANN,
+    BOB,
+    DESKTOP,
+    OLGA,
+    PASSWORD,
+    PHONE,
+    api,
+    control,
+    end_session,
+    field,
+    fill,
+    join,
+    new_org,
+    press,
+    search,
+    served_starter,
+    submit,
+)
+from tests.compiler.cli.starter_tour import LONG_TEXT, tour
+from tests.support.browser import needs_browser
+from tests.support.waiting import WAIT_SECONDS, wait_until
+
+pytestmark = [pytest.mark.slow, needs_browser, pytest.mark.timeout(600)]
+
+MARKUP = "<img src=x onerror=alert(1)>"
+LOW_BUTTONS = """() => [...document.querySelectorAll("button, .ui-button")]
+    .filter(button => button.offsetParent && button.offsetHeight < 44).map(x => x.textContent)"""
+
+
+@pytest.fixture(
+    scope="module", params=[pytest.param("embedded", marks=pytest.mark.soak), "postgres"]
+)
+def served(request, tmp_path_factory):
+    folder, url = tmp_path_factory.mktemp("starter"), None
+    if request.param == "postgres":
+        url = request.getfixturevalue("postgres_server").create_database()
+    expect.set_options(timeout=WAIT_SECONDS * 1000)
+    with served_starter(folder, url) as site:
+        yield site
+    expect.set_options(timeout=None)
+
+
+@pytest.fixture
+def site(served):
+    yield served
+    served.close_tabs()
+
+
+@pytest.fixture
+def ann(site):
+    return site.user(ANN)
+
+
+@pytest.fixture
+def bob(site):
+    return site.user(BOB)
+
+
+def expect_titles(page, *titles):
+    expect(page.locator("td:first-child")).to_have_text(list(titles))
+
+
+def expect_error(page, label, message):
+    expect(field(page, label)).to_have_accessible_description(re.compile(message))
+    expect(field(page, label)).to_be_focused()
+
+
+def stored(page, org):
+    return [(note["title"], note["body"]) for note in api(page, "GET", f"{org}/notes")["items"]]
+
+
+def start_note(page, org, title="Plan"):
+    page.goto(org)
+    press(page, "New note")
+    fill(page, {"Title": title, "Text": "An hour of work"})
+
+
+def test_every_page_is_accessible_and_fits_a_phone(site):
+    axe, titles = Axe(), set()
+    for (name, page), scheme in zip(tour(site), cycle(["light", "dark"])):
+        page.emulate_media(color_scheme=scheme)
+        page.set_viewport_size(PHONE)
+        assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["width"], name
+        assert page.evaluate(LOW_BUTTONS) == [], name
+        if scheme == "light":
+            page.set_viewport_size(DESKTOP)
+        found = axe.run(page)
+        assert found.violations_count == 0, (name, found.generate_report())
+        assert page.title().startswith(page.locator("h1").inner_text())
+        titles.add(page.title())
+    assert {"Notes · Acme", "Members · Acme", "Log in · Notebook"} <= titles
+
+
+# --- the user's place ---
+
+
+def test_a_list_keeps_its_place(ann):
+    org = new_org(ann, *(f"Note {number}" for number in range(51)), "Other")
+    ann.set_viewport_size(PHONE)
+    ann.goto(org)
+    search(ann, "note")
+    press(ann, "Next")
+    assert ann.evaluate("scrollY") == 0
+    press(ann, "Next")
+    ann.reload()
+    expect_titles(ann, "Note 0")
+    ann.go_back()
+    expect(ann.get_by_text("Page 2")).to_be_visible()
+    expect(ann.get_by_role("searchbox")).to_have_value("note")
+
+    press(ann, "Next")
+    press(ann, "Delete")
+    press(ann, "Delete")
+    expect(ann.locator(".ui-pager span")).to_have_text(["Total: 50", "Page 2"])
+    expect(ann.locator("tbody tr")).to_have_count(25)
+
+
+def test_the_focus_stays_near_a_saved_or_deleted_row(ann):
+    ann.goto(new_org(ann, "First", "Second", "Third", "Fourth"))
+    for opening, closing, focused in ("Edit", "Save", "Third"), ("Delete", "Delete", "Second"):
+        for button in control(ann, opening, "Third"), control(ann, closing):
+            with ann.expect_navigation():
+                button.press("Enter")
+        expect(ann.locator("tr:focus")).to_contain_text(focused)
+
+
+def test_a_long_text_has_room_and_keeps_its_indentation(ann):
+    ann.set_viewport_size(PHONE)
+    ann.goto(new_org(ann, ("Long", LONG_TEXT), *"abcdefgh"))
+    assert "\n    1. Freeze" in ann.locator(".ui-long").inner_text()
+    press(ann, "Edit", "Long")
+    editor = field(ann, "Text")
+    expect(editor).to_have_value(LONG_TEXT)
+    expect(editor).to_be_in_viewport(ratio=0.5)
+    assert editor.bounding_box()["height"] > PHONE["height"] / 2
+
+
+def test_a_search_finds_symbols_and_new_colleagues(ann, bob):
+    org = new_org(ann, "Coffee for 100", "C# basics", ("C++ basics", "100% done"), "Hello world")
+    ann.goto(org)
+    join(ann, org, bob)
+    api(bob, "POST", f"{org}/notes", title="Shipped 🎉")
+    matches = {"C++": "C++ basics", "C#": "C# basics", "100%": "C++ basics"}
+    for words, title in (matches | {"Hello, world!": "Hello world", "🎉": "Shipped 🎉"}).items():
+        search(ann, words)
+        expect_titles(ann, title)
+        expect(ann.locator(".ui-pager")).to_have_text("Total: 1")
+    expect(ann.locator("tbody tr")).to_contain_text(BOB)
+
+
+# --- the user's text ---
+
+
+def test_a_text_outlasts_its_session(ann):
+    org = new_org(ann)
+    start_note(ann, org)
+    end_session(ann)
+    press(ann, "Save")
+    with ann.context.expect_page() as opened:
+        control(ann, "Log in again in a new tab").click()
+    submit(opened.value, "Log in", {ADDRESS: ANN, "Password": PASSWORD})
+    press(ann, "Send again")
+    assert stored(ann, org) == [("Plan", "An hour of work")]
+
+    press(ann, "Account")
+    end_session(ann)
+    press(ann, "Log out")
+    expect(ann.get_by_text("Log in").first).to_be_visible()
+
+
+def test_leaving_a_draft_asks_first(ann):
+    page, questions = ann.context.new_page(), []
+    page.on("dialog", lambda dialog: (questions.append(dialog.type), dialog.dismiss()))
+    start_note(page, new_org(ann))
+    for leave in control(page, "Members").click, lambda: page.evaluate("location.reload()"):
+        with page.expect_event("dialog"):
+            leave()
+        expect(field(page, "Text")).to_have_value("An hour of work")
+    assert questions == ["beforeunload"] * 2
+
+
+def test_edits_merge_and_a_conflict_stores_what_is_sent_next(ann):
+    org = new_org(ann)
+    note = api(ann, "POST", f"{org}/notes", title="Plan", body="Original")
+    ann.goto(org)
+    press(ann, "Edit")
+    api(ann, "PATCH", f"/notes/{note['id']}", title="Plan B", body="Theirs")
+    submit(ann, "Save", {"Text": "Mine"})
+    expect_error(ann, "Text", "Theirs")
+    expect(field(ann, "Text")).to_have_value("Mine")
+    submit(ann, "Save", {"Text": "Original"})
+    assert stored(ann, org) == [("Plan B", "Original")]
+
+
+def test_a_save_whose_response_is_lost_takes_effect_once(site, ann):
+    def save_twice():
+        site.balancer.loses_next_post = True
+        with ann.expect_response(lambda response: response.status == 204):
+            control(ann, "Save").click(no_wait_after=True)
+        ann.clock.fast_forward("01:00")  # the form ignores a double click
+        press(ann, "Save")
+        expect_titles(ann, "Plan")
+
+    org = new_org(ann)
+    ann.clock.install()
+    start_note(ann, org)
+    save_twice()
+    press(ann, "Edit")
+    fill(ann, {"Text": "Two hours"})
+    save_twice()
+    assert stored(ann, org) == [("Plan", "Two hours")]
+
+
+def test_a_rejection_is_at_its_field(ann):
+    org = new_org(ann)
+    start_note(ann, org)
+    submit(ann, "Save", {"Text": "x" * 10_001})
+    expect_error(ann, "Text", "at most 10,?000 characters")
+    submit(ann, "Save", {"Title": "\u00a0 ", "Text": "Kept"})
+    expect_error(ann, "Title", "Enter a title")
+    expect(field(ann, "Text")).to_have_value("Kept")
+    ann.goto("/")
+    submit(ann, "Create", {"Name": "  "})
+    expect_error(ann, "Name", ".")
+    ann.goto(f"{org}/members")
+    press(ann, "Invite")
+    submit(ann, "Invite", {ADDRESS: ANN})
+    expect_error(ann, ADDRESS, "a member already")
+    ann.goto("/account")
+    press(ann, "Change password")
+    submit(ann, "Change password", {"Current password": "a guess", "New password": "password"})
+    expect_error(ann, "Current password", "is wrong")
+    submit(ann, "Change password", {"Current password": PASSWORD, "New password": "password"})
+    expect_error(ann, "New password", "too common")
+
+
+# --- access ---
+
+
+def test_back_shows_no_note_after_a_logout(ann):
+    ann.goto(new_org(ann, "Private"))
+    press(ann, "Account")
+    press(ann, "Log out")
+    ann.evaluate("history.go(-2)")
+    ann.wait_for_url(re.compile(r"/login\?back=.*orgs"))
+    expect(ann.locator("h1")).to_have_text("Log in")
+
+
+def test_a_form_is_not_sent_as_another_user(ann, bob):
+    org = new_org(ann)
+    join(ann, org, bob)
+    start_note(ann, org)
+    second_tab = ann.context.new_page()
+    second_tab.goto("/login")
+    submit(second_tab, "Log in", {ADDRESS: BOB, "Password": PASSWORD})
+    press(ann, "Save")
+    expect(ann.get_by_role("alert")).to_contain_text("another account")
+    expect(field(ann, "Text")).to_have_value("An hour of work")
+    assert stored(bob, org) == []
+
+
+def test_a_membership_ends_after_a_confirmation_and_its_user_is_told(ann, bob):
+    org = new_org(ann, "Private")
+    join(ann, org, bob)
+    bob.goto(f"{org}/members")
+    press(bob, "Leave")
+    expect(bob.get_by_text("You lose access to Acme.")).to_be_visible()
+    start_note(bob, org)
+    ann.goto(f"{org}/members")
+    press(ann, "Remove")
+    assert len(api(ann, "GET", org)["members"]) == 2
+    press(ann, "Remove")
+
+    press(bob, "Save")
+    expect(bob.locator("h1")).to_contain_text("You are not a member")
+    expect(bob.get_by_text("An hour of work")).to_be_visible()
+    bob.goto(org)
+    expect(bob.get_by_role("alert")).to_contain_text("You are not a member")
+
+
+def test_a_used_link_fails_before_the_password_is_typed(site):
+    page = site.visitor()
+    link = site.new_link(page, "dan@example.com")
+    page.goto(link)
+    submit(page, "Save", {"New password": "password"})
+    expect_error(page, "New password", "too common")
+    submit(page, "Save", {"New password": PASSWORD})
+    expect(page.locator("h1")).to_have_text("Your organisations")
+    page.goto(link)
+    expect(page.get_by_role("alert")).to_have_text("The link is used up or has expired.")
+    expect(field(page, "New password")).to_be_hidden()
+    assert not any(link.partition("token=")[2] in target for target in site.balancer.targets)
+
+
+# --- a team, from its first mail to its deletion ---
+
+CAT, EVE, EVA = (f"{name}@example.org" for name in ("cat", "eve", "eva"))
+
+
+def sign_up(site, page, email):
+    press(page, "Sign up, or reset your password")
+    submit(page, "Send me a link", {ADDRESS: email})
+    page.goto(site.password_link(page, email))
+    submit(page, "Save", {"New password": PASSWORD})
+
+
+def correct_a_note(olga):
+    olga.goto("/__soma/data#slot=Notes.notes")
+    olga.get_by_label("Search", exact=True).fill("onerror")
+    control(olga, "Search").click()
+    olga.get_by_text("1 row on this page").wait_for()
+    olga.get_by_role("link", name="Open row").click()
+    author = field(olga, "author").input_value()
+    for changes, outcome in (
+        ({"title": "Corrected", "author": ANN}, "a note keeps its author"),
+        ({"author": author}, f"{api(olga, 'GET', '/me')['id']} changed the row"),
+    ):
+        fill(olga, changes)
+        control(olga, "Save").click()
+        olga.get_by_text(outcome).wait_for()
+    assert f"{MARKUP} → Corrected" in olga.get_by_role("region", name="History").inner_text()
+
+
+def change_address_on_another_device(site, eve):
+    press(eve, "Account")
+    press(eve, "Change address")
+    submit(eve, "Change address", {ADDRESS: EVA, "Password": PASSWORD})
+    eva = site.visitor()
+    eva.goto(site.link(EVA, "Confirm"))
+    submit(eva, "Log in", {ADDRESS: EVE, "Password": "a guess"})
+    submit(eva, "Log in", {"Password": PASSWORD})
+    press(eva, "Confirm")
+    expect(eva.locator("dd")).to_have_text(EVA)
+    wait_until(lambda: site.mail(EVE, EVA), "the old address is told")
+    return eva
+
+
+def export_and_delete(owner):
+    press(owner, "Settings")
+    with owner.expect_download() as export:
+        control(owner, "Export notes").click()
+    assert json.loads(export.value.path().read_text())["title"] == "Corrected"
+    press(owner, "Delete organisation")
+    expect(owner.get_by_text("Tea Ltd and all its notes will be deleted")).to_be_visible()
+    press(owner, "Delete organisation")
+    expect(owner.locator("h1")).to_have_text("Your organisations")
+    assert "Tea Ltd" not in owner.content()
+
+
+def test_a_team_uses_the_product(site):
+    cat, eve = site.visitor(), site.visitor()
+    cat.goto("/")
+    sign_up(site, cat, CAT)
+    submit(cat, "Create", {"Name": "Tea Ltd"})
+    org = cat.url
+    start_note(cat, org, MARKUP)
+    press(cat, "Save")
+    press(cat, "Members")
+    press(cat, "Invite")
+    submit(cat, "Invite", {ADDRESS: EVE})
+
+    eve.goto(site.link(EVE, "You are invited"))
+    sign_up(site, eve, EVE)
+    press(eve, "Accept")
+    expect_titles(eve, MARKUP)
+    assert eve.request.post("/__soma/rows", data={"do": "slots"}).status == 403
+    correct_a_note(site.user(OLGA))
+    eva = change_address_on_another_device(site, eve)
+
+    cat.reload()
+    press(cat, "Make owner", EVA)
+    press(cat, "Make owner")
+    press(cat, "Account")
+    press(cat, "Delete account")
+    expect(cat.get_by_text("You lose your account")).to_be_visible()
+    submit(cat, "Delete account", {"Password": PASSWORD})
+    eva.goto(org)
+    expect(eva.locator("tbody tr")).to_contain_text("A former member")
+    export_and_delete(eva)
