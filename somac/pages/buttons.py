@@ -21,7 +21,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..resolve.annotations.access_control import PUBLIC, ROLE, SIGNED, USER
 from ..resolve.annotations.rate_limits import LIMITS_OF, argument_keys, has_rate_limits
-from ..resolve.annotations.routes import COMMIT_ON_ERROR, EFFECTS, MAX_BODY, REJECTED_TO, status_of
+from ..resolve.annotations.routes import EFFECTS, MAX_BODY, REJECTED_TO, status_of
 from ..workflows import syntax as s
 from .columns import Cells
 from .controls import Controls
@@ -238,7 +238,7 @@ class LoweredButton:
         lines.append(s.returning(s.call("redirect_after", _RESULT, redirect)))
         form = [n.Param(_FORM, form_of(self._record))] if self._record else []
         post = self._route("POST", form, self._with_way([s.do(scope.frame)], lines))
-        copied = annotations_of(self._target.handler, MAX_BODY, COMMIT_ON_ERROR, EFFECTS)
+        copied = annotations_of(self._target.handler, MAX_BODY, EFFECTS)
         post = annotated(post, [*copied, *self._target_limits(), redraw])
         self._add(replace(post, page_role=n.BUTTON_POST))
 

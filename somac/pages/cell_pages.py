@@ -52,7 +52,7 @@ class CellPages:
         self.output = output
         self.program = output.program
         self.cell = cell
-        self.types = DeclaredTypes(self.program, cell)
+        self.types = DeclaredTypes(self.program, self.program.cells_by_name[cell.name])
         self._library = library
         self.lookups = {lookup.field: lookup for lookup in sections(cell, n.Lookup)}
         self.tenant = ""

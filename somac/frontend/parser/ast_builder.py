@@ -38,6 +38,7 @@ class InvalidSyntax(Exception):
 
 Operand = tuple[n.Expr, int, int]  # with start and end offsets, including parentheses
 _PATTERN_ESCAPES = frozenset("dDsSwWbBpPAz.+*?^$|()[]-/")
+_TAKE_DOTTED_NAMES = ("first_login", "limits_of", "frame")
 _CONFLICT = 409  # the status of a `require` that names none
 _BLOCK_LIKE = re.compile(r"\{\s*\w*\s*\}")
 
@@ -186,7 +187,7 @@ class AstBuilder:
         name, *rest = tree.kids
         args = rest[0].kids if rest else ()
         for arg in args:
-            if arg.name == "qualified_slot" and word(name) not in ("first_login", "limits_of"):
+            if arg.name == "qualified_slot" and word(name) not in _TAKE_DOTTED_NAMES:
                 message = f"expected a name without a dot or a string, found '{word(arg)}'"
                 raise self.reject("E010", message, arg)
         names = tuple(self.plain_string(t) if t.name == "string" else word(t) for t in args)

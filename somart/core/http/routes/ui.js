@@ -194,7 +194,27 @@
     for (const input of all("[type=hidden]", form)) {
       if (names.includes(input.name) && values.get(input.name)) input.value = values.get(input.name);
     }
+    if (names.some(name => values.has(name))) checkFragment(form, values).catch(() => {});
   }
+
+  /** Show at once that a link is used up. If this fails, the form's own route still tells. */
+  async function checkFragment(form, values) {
+    const alert = document.querySelector("[data-check]");
+    if (!alert || form.querySelector(".ui-errors")) return;
+    const body = JSON.stringify(Object.fromEntries(values));
+    const headers = { "Content-Type": "application/json", Accept: "application/json" };
+    const response = await fetch(alert.dataset.check, { method: "POST", headers, body });
+    const isRejected = response.status >= 400 && response.status < 500 && ![422, 429].includes(response.status);
+    alert.textContent = isRejected ? (await response.json()).error : "";
+    alert.hidden = !isRejected;
+    form.hidden = isRejected;
+  }
+
+  // A redirect keeps the fragment, so a mailed link survives the login that it leads to.
+  on("submit", "form[method=post]", form => {
+    if (!location.hash || !new URLSearchParams(location.search).has("back")) return;
+    form.setAttribute("action", new URL(location.hash, new URL(form.getAttribute("action") ?? "", location.href)));
+  });
 
   // --- unsaved text, and double submissions ------------------------------------------------------
 
