@@ -813,7 +813,7 @@ class End(Node):
 
 
 class Page(Handler):
-    """`page name(org: Int) [GET "/parts"] { … }` (design/pages.md).
+    """`page name(org: Int) [GET "/parts"] { … }` (design/page-lowering.md).
 
     Only its blocks contain `Heading`, `Show`, `Table` and `Button`. Loading replaces it by ordinary
     handlers.

@@ -42,7 +42,7 @@ EXCEPTIONS = {
     "each has its own expansion, plan, generated code or part of the runtime": """
         codegen/runtime_vendoring.PARTS data_flow/each_sources._FILTERS
         data_flow/rule_aggregates._ROW_BY_ROW data_flow/rule_aggregates._TOTALS
-        data_flow/rule_reads._SELECTIONS expansion/form_records.(BIND_FORM,ERROR_CODE)
+        data_flow/rule_reads._SELECTIONS
         expansion/time_formats.TAKE_TIME_FORMAT linking/name_expansion._READS_TYPE
         lowering/cell_operations.context_call node/doubles.CONNECTIONS plan/stages._JOINS
         plan/amounts._builtin plan/substring_tests._TESTS uses/file_uses.partial_read""",
@@ -52,7 +52,7 @@ EXCEPTIONS = {
         rules/literal_parsers._ENCODERS storage/id_uses._FROM_THE_END storage/id_uses._NEW_ITEMS
         storage/streamed_files._implicit_reads traps/calls._MISREAD traps/calls.check_calls
         traps/misread_values._NEED_STRINGS typecheck/encoded_urls._RECODING
-        types/time_units._TAKE_COUNTS""",
+        traps/addresses._NUMERIC_URL types/time_units._TAKE_COUNTS""",
 }
 """The constants and functions that may have a list, by the reason."""
 

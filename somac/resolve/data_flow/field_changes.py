@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
+from ...frontend.catalogue.builtins import BUILTINS, Items
 from ...frontend.program import Program
 from ..annotations.slot_annotations import slot_annotations
 from ..code.bodies import Body
@@ -27,8 +28,6 @@ Path = tuple[str, ...]
 """The fields that lead to a part of a value. `_ITEM` stands for each item of a List."""
 
 _ITEM = "[]"
-_SUBLISTS = ("filter", "sort", "sort_by", "reverse", "take", "drop", "top", "bottom")
-_SINGLE_ITEMS = ("find", "first", "last", "min_by", "max_by")
 _MAX_CALLS = 4
 _MAX_PATH = 6
 
@@ -218,8 +217,9 @@ class _Tracer:
                 return [(node.base, path)] if isinstance(node, n.Update) else None
             case n.Merge(args=(base, spread)) if path:
                 return [(base if self._lacks(body, spread, path[0]) else spread, path)]
-            case n.Call(name, (items, *_)) if name in (*_SUBLISTS, *_SINGLE_ITEMS):
-                return [(items, path if name in _SUBLISTS else (_ITEM, *path))]
+            case n.Call(name, (items, *_)) if name in BUILTINS:
+                if (kept := BUILTINS[name].items) in (Items.SOME, Items.ONE):
+                    return [(items, path if kept is Items.SOME else (_ITEM, *path))]
         return None
 
     def _lacks(self, body: Body, spread: n.Node, field: str) -> bool:

@@ -241,6 +241,7 @@ PARSERS: dict[str, dict[int, Parser]] = {
     "format_time": {1: _zone, 2: _time_format},
     "parse_time": {1: _zone, 2: _readable_time_format},
     "new_form": {2: _zone},
+    "display": {1: _zone},
     "decimal": {0: _decimal, 1: _places, 2: lambda name, rounding: _places(name, 0, rounding)},
     "round": {1: _places},
     "to_int": {1: _base},

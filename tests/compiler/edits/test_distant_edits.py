@@ -47,7 +47,7 @@ SUMMARIZED = """
     _values batched_jobs client_handlers file_uses granted_statements has_links infer
     internal_handlers isolated_cells plans_of rights_of _served_bodies _responding_with_errors
     _bodies_of_requesting_jobs roles_handler note_url_values ValueOrigins._parameter
-    _commit_checks _Write.may_change
+    _commit_checks _Write.may_change _routes_by_redraw
 """
 """These have their results in `somac/codegen/reuse/summaries.py`."""
 

@@ -145,7 +145,16 @@ def test_no_builtin_silently_turns_a_lambda_into_text():
     warned = reported(trials)
     silent = {template.builtin for template, sample in trials if (template, sample) not in warned}
     calling = {*HIGHER_ORDER, *KEYED}
-    passing_on = {"display", "list", "push", "with", "delegate", "stub", "from_json"}
+    passing_on = {
+        "display",
+        "redirect_after",
+        "list",
+        "push",
+        "with",
+        "delegate",
+        "stub",
+        "from_json",
+    }
     taking_any_value = {"to_string", "to_int", "to_float", "to_json", "type_of", "print"}
     assert silent - calling == passing_on | taking_any_value
 
