@@ -42,7 +42,7 @@ EXCEPTIONS = {
     "each has its own expansion, plan, generated code or part of the runtime": """
         codegen/runtime_vendoring.PARTS data_flow/each_sources._FILTERS
         data_flow/rule_aggregates._ROW_BY_ROW data_flow/rule_aggregates._TOTALS
-        data_flow/rule_reads._SELECTIONS
+        data_flow/rule_reads._SELECTIONS expansion/form_records.(NEW_FORM,BIND_FORM)
         expansion/time_formats.TAKE_TIME_FORMAT linking/name_expansion._READS_TYPE
         lowering/cell_operations.context_call node/doubles.CONNECTIONS plan/stages._JOINS
         plan/amounts._builtin plan/substring_tests._TESTS uses/file_uses.partial_read""",
