@@ -135,7 +135,7 @@ def _csv_rows(
         with _naming(path):  # the error is not one of the row that has caused this pass
             yield from sheet.reread()
 
-    formats = ColumnFormats(reread, sheet.separator, csv.decimal, len(sheet.header.fields) > 1)
+    formats = ColumnFormats(reread, sheet.separator, csv.decimal)
     table = table._replace(separator=sheet.separator, formats=formats)
     found = map(_with_nulls, sheet.records) if sheet.quotes_all else sheet.records
     return _named(table, None if sheet.is_empty else sheet.header, found, options)

@@ -15,8 +15,8 @@ from ..core.txn.outbox.job_failures import is_in_progress
 from ..core.values.value_types import Value
 
 NO_RESPONSE = 0
-_UNANSWERED = (NO_RESPONSE, 502, 504)
-"""With 502 and 504, a gateway reports that it has no response either."""
+_UNANSWERED = (NO_RESPONSE, 502, 504, 520, 524)
+"""With these a gateway reports that it has no response either. The last two are Cloudflare's."""
 _DELAY_SECONDS = re.compile(r"[0-9]{1,10}(?:\.[0-9]*)?")
 
 

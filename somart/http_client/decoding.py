@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import re
 import zlib
 from collections.abc import Iterator
 from email.message import Message
@@ -18,6 +19,11 @@ _GZIP_MAGIC = b"\x1f\x8b"
 _COMPRESSED = frozenset({"gzip", "x-gzip", "deflate"})
 _UNSUPPORTED = frozenset({"br", "zstd", "compress", "x-compress"})
 """Other names are ignored, as browsers ignore them: servers send `utf-8` and `none`."""
+_MARKUP_CHARSET = re.compile(
+    rb"""<(?:\?xml[^>]*?encoding|meta[^>]*?charset)=["']?(?!utf)([\w-]+)""", re.IGNORECASE
+)
+"""Unicode needs no declaration, and markup that says `utf-16` in single bytes is wrong."""
+_PROLOG_BYTES = 1024
 
 
 class BodyDecodingError(ValueError):
@@ -109,8 +115,11 @@ def body_text(data: bytes, content_type: str, truncated: bool = False) -> str | 
     header["Content-Type"] = content_type
     media = essence(content_type)
     is_text = media.startswith("text/") or media.endswith(("json", "xml", "javascript"))
+    in_markup = media.endswith(("xml", "html")) and _MARKUP_CHARSET.search(data, 0, _PROLOG_BYTES)
     try:
-        codec = codec_of(data, header.get_content_charset(""))
+        codec = codec_of(
+            data, header.get_content_charset(in_markup[1].decode() if in_markup else "")
+        )
     except TextDecodingError:  # no charset, or an unknown one
         is_utf8 = is_json(media) or not is_text
         codec = codec_of(data, "utf-8" if is_utf8 else guess_encoding(data.splitlines(True)))

@@ -15,6 +15,8 @@ _CODE_PAGES = (
 )
 """What spreadsheets write. Rarer candidates would often win by chance in a short file."""
 _SAMPLE_BYTES = 100_000
+_LEAST_CONFIDENCE = 0.004
+"""Below it, single bytes are symbols such as `£` and `°`, for which any code page may win."""
 _NOT_ASCII = re.compile(rb"[\x80-\xff]+")
 _NOT_CHARACTER_SETS = frozenset(
     {"idna", "punycode", "unicode-escape", "raw-unicode-escape", "undefined", "utf-7", "charmap"}
@@ -102,4 +104,7 @@ def guess_encoding(lines: Iterable[bytes]) -> str:
         return "utf-8"
     import chardet  # takes 70 ms, which Unicode never pays
 
-    return chardet.detect(sample, include_encodings=_CODE_PAGES)["encoding"] or "utf-8"
+    guess = chardet.detect(sample, include_encodings=_CODE_PAGES)
+    if guess["confidence"] < _LEAST_CONFIDENCE and max(map(len, runs)) == 1:
+        return "Windows-1252"
+    return guess["encoding"] or "utf-8"

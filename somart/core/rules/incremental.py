@@ -51,7 +51,7 @@ Test = Callable[[Iterable[Id]], Awaitable[None]]
 Sums = dict[int, WrittenRows]
 T = TypeVar("T")
 
-_MISSING = "This no longer exists."
+_MISSING = "This does not exist."
 _STILL_USED = "This cannot be deleted, because it is still in use."
 _STILL_REFERRED = "This cannot be changed, because it is still in use."
 

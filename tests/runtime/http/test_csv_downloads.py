@@ -46,17 +46,28 @@ def test_a_download_has_its_header_with_and_without_rows(soma_on):
 @pytest.mark.parametrize(
     ("options", "lines"),
     [
-        ({"excel": True}, "\ufeffa,b\r\n1250.50,1.5\r\n"),
-        ({"excel": "fr-FR,fr;q=0.9,en;q=0.8"}, "\ufeffa;b\r\n1250,50;1.5\r\n"),
-        ({"excel": "de-CH"}, "\ufeffa;b\r\n1250.50;1.5\r\n"),
-        ({"excel": "es-MX"}, "\ufeffa,b\r\n1250.50,1.5\r\n"),
-        ({"excel": "fil,de"}, "\ufeffa,b\r\n1250.50,1.5\r\n"),
-        ({"decimal": ","}, "a;b\n1250,50;1.5\n"),
-        ({"decimal": ",", "separator": ","}, 'a,b\n"1250,50",1.5\n'),
+        ({"excel": True}, "\ufeffa,b\r\n1250.50,v1.5\r\n"),
+        ({"excel": "fr-FR,fr;q=0.9,en;q=0.8"}, "\ufeffa;b\r\n1250,50;v1.5\r\n"),
+        ({"excel": "de-CH"}, "\ufeffa;b\r\n1250.50;v1.5\r\n"),
+        ({"excel": "es-MX"}, "\ufeffa,b\r\n1250.50,v1.5\r\n"),
+        ({"excel": "fil,de"}, "\ufeffa,b\r\n1250.50,v1.5\r\n"),
+        ({"decimal": ","}, "a;b\n1250,50;v1.5\n"),
+        ({"decimal": ",", "separator": ","}, 'a,b\n"1250,50",v1.5\n'),
     ],
 )
 def test_only_numbers_get_the_decimal_sign(options, lines):
-    assert std.to_csv([{"a": Decimal("1250.50"), "b": "1.5"}], options) == lines
+    assert std.to_csv([{"a": Decimal("1250.50"), "b": "v1.5"}], options) == lines
+
+
+def test_excel_gets_strings_that_it_cannot_convert():
+    cells = ["00123", "4006381333931", "1.10", "1-2", "TRUE", "2024-03-14", "12", '="007"', "=1+1"]
+    rows = [{"n": 1, "text": cell} for cell in cells]
+    content = std.to_csv(rows, {"excel": True})
+    assert [line[2:] for line in content.splitlines()[1:]] == [
+        *(f'"=""{cell}"""' for cell in cells[:5]),
+        *("2024-03-14", "12", '"\'=""007"""', "'=1+1"),
+    ]
+    assert [row["text"] for row in std.from_csv(content, {"strings": True})] == cells
 
 
 def test_an_unknown_option_is_an_error():

@@ -24,7 +24,7 @@ def test_an_import_reports_each_row(ann):
     assert ann.call("POST", "/imports", [*rows, {"sku": "row9", "partName": "x"}]).json == [
         [None, ""],
         ["sku", "This is already in use."],
-        ["category", "This no longer exists."],
+        ["category", "This does not exist."],
         ["part_name", "Enter at most 9 characters."],
         [None, "Stock is never negative."],
         [None, ""],

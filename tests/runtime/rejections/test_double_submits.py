@@ -89,7 +89,7 @@ def exercise(nodes):
 
     fields = {"sku": "a", "partName": "Typed", "photo": b"png"} | key_for("ann")
     page = first.post("/uploads", fields | {"category": "7"})
-    assert errors_of(page) == {"category": "This no longer exists."}
+    assert errors_of(page) == {"category": "This does not exist."}
     assert errors_of(first.post("/parts/1", {"qty": 1})) == {"": "There is no such part."}
     assert [x.post("/uploads", fields).status for x in (first, second)] == [303, 303]
     page = second.post("/parts", {"sku": "b", "partName": "x", "qty": -1})

@@ -10,8 +10,8 @@ from tests.runtime.rejections.browsing import FORM, Visitor, errors_of
 DRAFT = {"sku": "new", "partName": "Typed"}
 REJECTIONS = [
     ({"sku": "USED"}, 409, "sku", "unique", "This is already in use."),
-    ({"category": 7}, 409, "category", "reference", "This no longer exists."),
-    ({"category": 2}, 409, "category", "reference", "This no longer exists."),  # it is hidden
+    ({"category": 7}, 409, "category", "reference", "This does not exist."),
+    ({"category": 2}, 409, "category", "reference", "This does not exist."),  # it is hidden
     ({"qty": 13}, 409, "qty", "custom", "Not thirteen."),
     ({"partName": "Typed at length"}, 422, "partName", "max_length", "Enter at most 9 characters."),
     ({"qty": -1}, 409, "", None, "Stock is never negative."),

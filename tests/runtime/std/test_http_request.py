@@ -326,6 +326,8 @@ def test_concurrent_requests(peer: str) -> None:
         ("Zürich ".encode() + b"\xc3.", "text/html; charset=utf-8", "Zürich \ufffd."),
         ("Zürich ".encode() + b"\xc3.", "text/html", "Zürich \ufffd."),
         ("会社①".encode("cp932"), "text/html; charset=Shift_JIS", "会社①"),
+        (b'<?xml encoding="koi8-r"?>\xf1', "application/xml", '<?xml encoding="koi8-r"?>Я'),
+        (b"<meta charset=latin2>\xa3", "text/html", "<meta charset=latin2>Ł"),
         ("Jiří Dvořák".encode("cp1250"), "text/csv", "Jiří Dvořák"),
         (b"abc", "text/plain; charset=none-such", "abc"),
         (b"6162", "text/plain; charset=hex", "6162"),

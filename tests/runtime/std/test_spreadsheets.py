@@ -71,17 +71,13 @@ def sheet(field, cells, separator=","):
         ("german", ["Jürgen Müller", "Zoë; Köln", "Große Straße"]),
         ("american", ["Jürgen Müller", "Zoë; Köln", "Große Straße"]),
         ("japanese", ["山田太郎", "髙橋さくら", "とうきょう"]),
+        ("japanese-short-years", ["山田太郎", "髙橋さくら", "とうきょう"]),
     ],
 )
 def test_what_libreoffice_saves(read, name, names):
     rows = read((SAVED / f"{name}.csv").read_bytes(), "customers")
     assert [row["name"] for row in rows] == names
     assert [tuple(row.values())[2:] for row in rows] == CUSTOMERS
-
-
-def test_japanese_short_years_are_also_british_days(read):
-    with pytest.raises(SomaError, match="can mean 14 March 2024 or 24 March 2014"):
-        read((SAVED / "japanese-short-years.csv").read_bytes(), "customers")
 
 
 @pytest.mark.parametrize(
@@ -98,6 +94,12 @@ def test_japanese_short_years_are_also_british_days(read):
         ("price", ",", "$1,250.50|($3.00)|−4|5-|12,34,567.8", "1250.50|-3.00|-4|-5|1234567.8"),
         ("price", ";", "1.250,50 €|1.250|1,5E+03|１２", "1250.50|1250|1500|12"),
         ("price", ",", "1.250|2.375", "1.250|2.375"),
+        ("price", ",", "1.250|12|2375", "1.250|12|2375"),
+        ("price", ",", "$1,250|$980", "1250|980"),
+        ("price", ",", " $1,250.00 | $(5.00)| $-   | 1,000.5 ", "1250.00|-5.00|0|1000.5"),
+        ("price", ";", " 1.250,00 € |-       5,00 € | -   € ", "1250.00|-5.00|0"),
+        ("price", ";", "1 250,50 Kč|-3 Kč", "1250.50|-3"),
+        ("price", ";", "R$ 12,50|-R$ 3,00", "12.50|-3.00"),
         ("count", ",", "1,200|3,000", "1200|3000"),
         ("count", ";", "1.200|3.000", "1200|3000"),
         ("paid", ",", "VRAI|Nein|Y|0|ИСТИНА", "True|False|True|False|True"),
@@ -121,6 +123,9 @@ def test_notations(read, field, separator, cells, values):
         ("price", ",", "1,250", "can mean 1250 or 1.25. Format the column"),
         ("price", "\t", "1.250", "can mean 1.25 or 1250"),
         ("price", ",", "$5|€5", "Use one currency"),
+        ("price", ",", "1.250 €|12.000 €", "can mean 1.25 or 1250"),
+        ("price", ",", "1.250|980", "can mean 1.25 or 1250"),
+        ("count", ",", "1.000|12.000", "can mean 1 or 1000"),
         ("count", ";", "1,250", "can mean"),
         ("count", ",", "2.500|2.000", "can mean"),
     ],
@@ -136,6 +141,18 @@ def test_the_deciding_cell_may_come_last(read):
     assert (first["day"], first["price"]) == ("2024-01-02", 1250)
 
 
+def test_another_column_may_decide_the_order_of_dates(read):
+    content = "id,name,since,seen,balance,points,active\n1,a,4/1/2024,3/14/2024 9:00,1,1,y\n"
+    assert read(content, "customers")[0]["since"] == "2024-04-01"
+
+
+@pytest.mark.parametrize("name", ["£12.50", "20°C", "10µF", "3½"])
+def test_symbols_without_words_are_western(read, name):
+    rows = [f"{n},{name},2024-01-01,2024-01-01T00:00:00Z,1,1,1\n" for n in range(20)]
+    content = "".join(["id,name,since,seen,balance,points,active\n", *rows])
+    assert read(content.encode("cp1252"), "customers")[0]["name"] == name
+
+
 def test_a_pipe_is_read_twice(tmp_path):
     os.mkfifo(pipe := tmp_path / "sales.csv")
     content = sheet("day", ["01/02/2024", "14/02/2024"])
@@ -148,6 +165,8 @@ def test_a_pipe_is_read_twice(tmp_path):
 def test_a_renamed_column_is_not_dropped(read):
     with pytest.raises(SomaError, match='"Cost" is unknown, and no column has the name "price"'):
         read("id,day,Cost,count,paid\n1,,5,,\n")
+    with pytest.raises(SomaError, match='"column 3" is unknown, and no column has the name'):
+        Service(PROGRAM)("read_sales", b"id,day,,count,paid\n1,,5,,\n")
     assert read("id,day,price,count,paid,remark\n1,,5,,,x\n")[0]["price"] == 5
     assert Service(PROGRAM)("read_open", "id,Town,unit\n1,Brno,") == [
         {"id": 1, "city": None, "unit": "m"}
@@ -223,6 +242,8 @@ def test_a_report_names_its_encoding_and_an_unreadable_file():
     shop, data = Service(PROGRAM), "sku,price,city\na,1,Jiří Dvořák\n".encode("cp1250")
     assert shop("report", data, None)["encoding"] == "Windows-1250"
     assert shop("report", data, "latin1")["rows"][0]["value"]["city"] == "Jiøí Dvoøák"
+    assert shop("report", data, "")["encoding"] == "Windows-1250"
+    assert shop("report", data, "czech")["error"] == '"czech" is no encoding.'
     report = shop("report", b"sku,cost\na,1\n", None)
     assert report["rows"] == []
     assert 'line 1: no column has the name "price"' in report["error"]

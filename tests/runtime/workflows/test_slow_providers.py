@@ -169,6 +169,8 @@ def state_after(app, **span):
         (POST, [503, 409], "parked"),
         (POST, [LOST, 503], "parked"),
         (POST, [LOST, 401], "parked"),
+        (POST, [LOST, 404], "parked"),
+        (POST, [524], "parked"),
         (POST, [LOST, 402], "failed"),
         (POST, [500], "failed"),
         (POST, [409], "failed"),

@@ -12,7 +12,6 @@ from ...base.lazy_pattern import lazy_pattern
 from ..times.time_parser import read_time
 
 LONGEST_CELL = 100
-CURRENCIES = "$€£¥₹₩₽₺"
 DAY_FIRST = "dmy"
 
 _TRUE = """t y true wahr ja vrai oui vero sì waar verdadero si sí verdadeiro sim prawda tak pravda
@@ -27,7 +26,9 @@ _TO_ASCII = str.maketrans(
     | dict.fromkeys("\xa0\u2009\u202f\u3000", " ")
     | {"\u2212": "-", "\u2019": "'", "\uffe5": "¥"}
 )
-_CURRENCY = lazy_pattern(rf"^([-+(]?) ?[{CURRENCIES}] ?| ?[{CURRENCIES}](?=[-)]?$)")
+_SYMBOL = r"R\$|[$€£¥₹₩₽₺₪฿]|Kč|zł|kr\.?|Ft|lei|CHF|EUR|USD|GBP"
+_CURRENCY = lazy_pattern(rf"(?:^|(?<=^[-+(])) *({_SYMBOL}) *| *({_SYMBOL})(?=[-)]?$)")
+_PADDED_MINUS = lazy_pattern(r"^- +")
 _NEGATIVE = lazy_pattern(r"\(([0-9].*)\)|([0-9].*)-")
 """The notations of accountants, and of SAP."""
 _WHOLE_PART = (
@@ -52,9 +53,17 @@ _DOUBTFUL_YEARS = range(30, 50)
 """LibreOffice reads these two-digit years as 19xx, and Excel as 20xx. They agree on the others."""
 
 
+def currency_of(cell: str) -> str | None:
+    """Return the currency symbol at the start or the end of a cell."""
+    symbol = _CURRENCY.search(cell.translate(_TO_ASCII).strip())
+    return symbol and (symbol[1] or symbol[2])
+
+
 def amount_readings(cell: str) -> dict[str, str]:
     """Return the plain digits of an amount, for each decimal sign with which it is valid."""
-    amount = _CURRENCY.sub(r"\1", cell.translate(_TO_ASCII), count=1)
+    # The Accounting format pads its cells with spaces, and shows zero as a dash.
+    amount, has_currency = _CURRENCY.subn("", cell.translate(_TO_ASCII).strip(), count=1)
+    amount = "0" if has_currency and amount == "-" else _PADDED_MINUS.sub("-", amount)
     if negative := _NEGATIVE.fullmatch(amount):
         amount = f"-{negative[1] or negative[2]}"
     return {

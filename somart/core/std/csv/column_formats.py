@@ -13,10 +13,10 @@ from itertools import islice
 from ...validation.mismatch import INVALID, Problem, Reason, TypeMismatch, mismatch
 from ...values.string_format import excerpt
 from .cell_readings import (
-    CURRENCIES,
     DAY_FIRST,
     LONGEST_CELL,
     amount_readings,
+    currency_of,
     date_readings,
     moments_of,
 )
@@ -29,6 +29,9 @@ _PLAIN_NUMBER = re.compile(r"[+-]?[0-9]++\.[0-9]++")
 _SAME_NOTATION = str.maketrans("23456789", "11111111")
 _USUAL_SIGNS = {",": ".", ";": ",", "|": "."}
 """The decimal sign that usually comes with a separator."""
+_POINT_CURRENCIES = frozenset("$£¥₹₩")
+"""With these, a comma before three digits groups thousands."""
+_GROUP_DIGITS = 3
 _DAY_NUMBER = re.compile(r"[1-9][0-9]{4}(?:[.,][0-9]++)?")
 """A date in a cell that is formatted as a number."""
 _DATE_REMEDY = "Format the column as year-month-day (2024-12-31), and save the file again"
@@ -91,6 +94,8 @@ class NumberColumn:
         self._currencies: set[str] = set()
         self._with_fractions: set[str] = set()
         """The decimal signs with which some cell is not a whole number."""
+        self._longest_integer = 0
+        """The most digits in a cell that has nothing else."""
         self._has_only_points = False
         """Whether a cell such as `1.250` has been read as it is, which then holds for all."""
 
@@ -98,7 +103,10 @@ class NumberColumn:
         for cell, count in Counter(cell.translate(_SAME_NOTATION) for cell in cells).items():
             if readings := amount_readings(cell):
                 self._evidence.add(readings, count)
-                self._currencies.update(symbol for symbol in CURRENCIES if symbol in cell)
+                if symbol := currency_of(cell):
+                    self._currencies.add(symbol)
+                if (bare := cell.lstrip("+-")).isdigit():
+                    self._longest_integer = max(self._longest_integer, len(bare))
                 for sign, digits in readings.items():
                     if digits.partition(".")[2].strip("0"):
                         self._with_fractions.add(sign)
@@ -114,7 +122,7 @@ class NumberColumn:
             return cell
         if given is not None and given not in readings:
             raise mismatch(f"a number with the decimal sign {excerpt(given)}", cell)
-        if given is None or not set(CURRENCIES).isdisjoint(cell):
+        if given is None or currency_of(cell):
             self._table.survey(self._table.numbers)
         if len(self._currencies) > 1:
             symbols = " and ".join(sorted(self._currencies))
@@ -147,10 +155,19 @@ class NumberColumn:
             return shown
         if self._is_whole and self._with_fractions:
             return own if usual in self._with_fractions else own - self._with_fractions or own
-        # Programs write `1.250` too, but not between the semicolons and tabs of spreadsheets.
-        if usual == "." and "." in cell and (self._table.has_separators or not self._is_whole):
+        if "." in cell and usual == "." and self._may_be_plain():
+            shown.add(".")
+        if "," in cell and not shown and self._currencies & _POINT_CURRENCIES:
             shown.add(".")
         return shown or own
+
+    def _may_be_plain(self) -> bool:
+        """Return whether a program may have written the column, so that `1.250` is a fraction.
+
+        Beside `980`, or with a currency, it looks like a thousand in a German spreadsheet.
+        """
+        has_small_integers = 0 < self._longest_integer <= _GROUP_DIGITS
+        return not (self._is_whole or self._currencies or has_small_integers)
 
 
 class DateColumn:
@@ -173,10 +190,7 @@ class DateColumn:
         candidates = [*readings.values()] or [cell]
         if readings and _needs_order(cell):
             self._table.survey(self._table.dates)
-            best = self._evidence.best
-            if DAY_FIRST in best and "." in cell[:3]:
-                best = best - {"mdy"}  # no locale writes the month first with dots
-            candidates = self._evidence.candidates(cell, readings, best)
+            candidates = self._evidence.candidates(cell, readings, self._orders(cell))
         try:
             first, *others = (moment for text in candidates for moment in moments_of(text))
         except ValueError:
@@ -185,6 +199,14 @@ class DateColumn:
             days = " or ".join(f"{day.day} {day:%B %Y}" for day in (first, *others))
             raise doubt(cell, f"can mean {days}", _DATE_REMEDY, AMBIGUOUS)
         return first
+
+    def _orders(self, cell: str) -> set[str]:
+        """Return the orders that the column may have. Other columns decide what it leaves open."""
+        own = self._evidence.best
+        if DAY_FIRST in own and "." in cell[:3]:
+            own = own - {"mdy"}  # no locale writes the month first with dots
+        columns = (column._evidence.best for column in self._table.dates.values())
+        return own & {order for best in columns if len(best) == 1 for order in best} or own
 
 
 def _needs_order(cell: str) -> bool:
@@ -199,14 +221,10 @@ class ColumnFormats:
     """
 
     def __init__(
-        self,
-        reread: Callable[[], Iterable[Sequence[str]]],
-        separator: str,
-        decimal: str | None,
-        has_separators: bool = True,
+        self, reread: Callable[[], Iterable[Sequence[str]]], separator: str, decimal: str | None
     ) -> None:
         self._reread = reread
-        self.separator, self.decimal, self.has_separators = separator, decimal, has_separators
+        self.separator, self.decimal = separator, decimal
         self.numbers: dict[int, NumberColumn] = {}
         self.dates: dict[int, DateColumn] = {}
         self._surveyed: set[NumberColumn | DateColumn] = set()

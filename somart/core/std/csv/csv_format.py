@@ -123,7 +123,13 @@ def typed_csv_report(source: Value, row: str, *rest: Value) -> dict[str, Value]:
     """Evaluate `csv_report(source, Row, options)`. A file that cannot be read gives an `error`."""
     from .csv_typed_rows import report_rows
 
-    options, row_type = csv_options("csv_report", rest), current_codecs().with_decimals.of(row)
+    given = rest[0] if rest else None
+    # The label comes from the person who uploads the file, so a wrong one is their error.
+    if type(given) is dict and type(label := given.get("encoding")) is str:
+        if label and not _is_encoding(label):
+            return {"rows": [], "encoding": label, "error": f"{excerpt(label)} is no encoding."}
+        given = given | {"encoding": label or None}
+    options, row_type = csv_options("csv_report", [given]), current_codecs().with_decimals.of(row)
     encoding = options.encoding or "UTF-8"
     try:
         content, encoding = _content("csv_report", source, options)

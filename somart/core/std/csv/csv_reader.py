@@ -126,7 +126,8 @@ def _column_values(name: str, column: tuple[str, ...], options: CSVOptions) -> l
             numbers = _reversible_numbers(short)
         else:
             numbers = {field: _amount(field, options.decimal) for field in short}
-    unescape = unescape_formula if "'" in "".join(column) else str
+    cells = "".join(column)
+    unescape = unescape_formula if "'" in cells or '="' in cells else str
     return [
         unescape(field) if (number := numbers.get(field)) is None else number for field in column
     ]

@@ -79,15 +79,12 @@ class _TypedTable:
         sheet, self._records = read_records(content, options, expected)
         self.header = sheet.header
         formats = ColumnFormats(
-            lambda: (record.fields for record in self._records),
-            sheet.separator,
-            options.decimal,
-            has_separators=len(self.header.fields) > 1,
+            lambda: (record.fields for record in self._records), sheet.separator, options.decimal
         )
         patterns = _date_formats(row_type, options)
         zone = None if options.timezone is None else time_zone(name, options.timezone)
         self._columns = []
-        for field, position in _positions(self.header, row_type).items():
+        for field, position in _positions(self.header, self._records, row_type).items():
             kind = row_type.fields[field]
             if position is not None and field in patterns:
                 column = formats.date_column(position)
@@ -174,7 +171,7 @@ def _form_message(header: Record, column: _Column, cell: str, error: TypeMismatc
     return f"{title}: {error_for(column.kind, [cell]).message}"
 
 
-def _positions(header: Record, row_type: RecordType) -> dict[str, int | None]:
+def _positions(header: Record, rows: list[Record], row_type: RecordType) -> dict[str, int | None]:
     """Find each field's column: by its exact name, or else ignoring case, spaces, `_` and `-`."""
     names = [unescape_formula(name) for name in header.fields]
     if names == list(row_type.by_wire_name):
@@ -197,7 +194,11 @@ def _positions(header: Record, row_type: RecordType) -> dict[str, int | None]:
     if problems:
         raise CSVError(header.line, f"{'; '.join(problems)}; found {excerpt(names)}")
     used = set(positions.values())
-    unknown = [names[at] for at in others if names[at] and at not in used]
+    unknown = [
+        names[at] or f"column {at + 1}"
+        for at in others
+        if at not in used and (names[at] or any(row.fields[at] for row in rows))
+    ]
     if unknown and missing and not row_type.options.ignores_unknown:
         raise CSVError(header.line, f"{renamed_columns(unknown, missing)}; rename or delete it")
     return positions

@@ -36,6 +36,9 @@ _CONVERTED = re.compile(
     re.IGNORECASE,
 )
 """A String that a spreadsheet would turn into a number, a date, a truth value or an error."""
+_ISO_TIME = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}(?:T|\Z)")
+_LONGEST_LITERAL = 255
+"""Excel's limit on a string in a formula."""
 
 _COMMA_LOCALES = re.compile(
     r"(?:af|az|be|bg|bs|ca|cs|da|de|el|es|et|eu|fi|fr|gl|hr|hu|id|is|it|ka|kk|lt|lv|mk|nb|nl|nn|no"
@@ -56,10 +59,12 @@ class Dialect(NamedTuple):
     decimal: str = "."
     line_end: str = "\n"
     start: str = ""
+    protects_text: bool = False
+    """Whether a String such as `007` is written as `="007"`, which a spreadsheet shows as it is."""
 
 
-class _Number(str):
-    """The digits of a number, whose minus sign does not begin a formula."""
+class _Verbatim(str):
+    """A cell of ours that needs no apostrophe, although it may begin like a formula."""
 
     __slots__ = ()
 
@@ -70,7 +75,7 @@ def excel_dialect(languages: str) -> Dialect:
     Excel needs a byte-order mark to read UTF-8, and ignores it in a file with a `sep=` line.
     """
     locale = _COMMA_LOCALES.match(languages.strip().lower().replace("_", "-"))
-    dialect = Dialect(line_end="\r\n", start="\ufeff")
+    dialect = Dialect(line_end="\r\n", start="\ufeff", protects_text=True)
     if locale is None:
         return dialect
     if locale[1] in _POINT_REGIONS:
@@ -91,7 +96,9 @@ def escape_formula(field: str) -> str:
 
 
 def unescape_formula(field: str) -> str:
-    """Remove the apostrophe that writing puts before a formula, or before text such as `007`."""
+    """Remove the marks that writing puts on a formula, or on text such as `007`."""
+    if field[:2] == '="' and field[-1] == _QUOTE and _CONVERTED.fullmatch(field[2:-1]):
+        return field[2:-1]
     is_marked = field[:1] == "'" and (_FORMULA.match(field) or _CONVERTED.fullmatch(field))
     return field[1:] if is_marked else field
 
@@ -121,6 +128,8 @@ def write_rows(
         raise invalid_value(f"{name}: the rows lack more than {MAX_EMPTY_CELLS:,} fields")
     # Readers guess the separator from the first line, or from all lines if that one has none.
     special = _special(dialect.separator if len(names) > 1 else SEPARATORS)
+    if dialect.protects_text:
+        maps = [{column: _as_text(cell) for column, cell in row.items()} for row in maps]
     if dialect.decimal != ".":
         maps = [{column: _with_comma(cell) for column, cell in row.items()} for row in maps]
     in_names = _special(SEPARATORS)
@@ -138,8 +147,15 @@ def _line(cells: list[str], dialect: Dialect) -> str:
     return dialect.separator.join(cells) + dialect.line_end
 
 
+def _as_text(v: Value) -> Value:
+    """Protect a String from conversion. Dates are Strings here, and are meant to be converted."""
+    if type(v) is not str or len(v) > _LONGEST_LITERAL or _ISO_TIME.match(v):
+        return v
+    return _Verbatim(f'="{v}"') if _CONVERTED.fullmatch(v) else v
+
+
 def _with_comma(v: Value) -> Value:
-    return _Number(text(v).replace(".", ",")) if type(v) in (float, Decimal) else v
+    return _Verbatim(text(v).replace(".", ",")) if type(v) in (float, Decimal) else v
 
 
 def _fields(name: str, position: int, row: Value) -> dict[str, Value]:

@@ -32,6 +32,7 @@ IN_FLIGHT = (
 _RESPONSE = frozenset({"status", "headers", "url", "body"})
 _RETRYABLE = (408, 425, 429)
 """Retryable statuses below 500: timeout, too early, too many (RFC 9110, RFC 8470, RFC 6585)."""
+_NOT_FOUND = 404
 _CONFLICT = 409
 _UNAUTHORIZED = (401, 403, 407)
 """With these a provider objects to its caller, so that all further requests will fail too."""
@@ -115,13 +116,13 @@ def is_in_progress(status: int) -> bool:
 def is_settled(before: Job, effects: ExternalEffects, why: Mapping[str, Value]) -> bool:
     """Return whether the provider has finished with all attempts, after one has failed.
 
-    Only a final rejection speaks for earlier attempts too. A rate limit, an outage and a refused
-    credential come before the provider looks at the idempotency key.
+    Only a final rejection speaks for earlier attempts too. A rate limit, an outage, a refused
+    credential and a missing route come before the provider looks at the idempotency key.
     """
     stated = why.get(OUTCOME_UNKNOWN)
     if stated is True or (effects.is_in_flight and stated is not False):
         return False
-    is_final = why.get("retry") is False and why.get("status") not in _UNAUTHORIZED
+    is_final = why.get("retry") is False and why.get("status") not in (*_UNAUTHORIZED, _NOT_FOUND)
     return is_final or not before.is_in_flight
 
 
