@@ -21,12 +21,12 @@ from ..flow.typed_values import as_number, default_value, number
 from ..flow.values import UNIT, Value
 from ..flow.wording import one_line
 from ..frontend import nodes as n
-from ..frontend.linking.import_paths import UI_LIBRARY
 from ..frontend.program import Program, per_program
 from ..resolve.access.entry_names import route_name
 from ..resolve.code.bodies import Body
 from ..resolve.code.callgraph import call_graph
 from ..resolve.code.jobs import job_calls
+from ..resolve.code.ui_library import only_draws
 
 CLAUSES_MAX = 16
 """The most clauses into which one condition is multiplied out."""
@@ -51,8 +51,8 @@ class NormalEvaluator(Evaluator):
         trace, outer = self._trace, self._trace.calls
         omitted = body.handler.params[len(args) :] if body.handler else ()
         args = [*args, *(default_value(self._program, param) for param in omitted)]
-        if body.cell.name in _ui_cells(self._program):
-            return v.apply(f"{UI_LIBRARY.stem} {body.name}", *args)
+        if only_draws(self._program, body):
+            return v.apply(f"ui {body.name}", *args)
         if self._stack and id(body.root) in _shared_helpers(self._program):
             text = f"{route_name(body)}({', '.join(map(self.text, written))})"
             trace.calls += (HelperCall(route_name(body), text, len(trace.path)),)
@@ -128,16 +128,6 @@ class NormalEvaluator(Evaluator):
         holds = v.outcome(f"until {sorted(options)}", self.value(test))
         self._trace.reject(Condition(holds, self.text(test)).opposite, test)
         return UNIT
-
-
-@per_program
-def _ui_cells(program: Program) -> set[str]:
-    """Return the cells of an unchanged library `ui`, which uses no slot and rejects nothing.
-
-    Its handlers count as builtins, so that a new version of Soma changes no access file.
-    """
-    text = UI_LIBRARY.read_text("utf-8")
-    return {cell.name for cell in program.all_cells if cell.span.source.text == text}
 
 
 @per_program

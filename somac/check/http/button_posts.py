@@ -1,4 +1,4 @@
-"""Checks that the post of a button changes nothing but what its route does (design/page-lowering.md).
+"""Checks that a button's post changes only what its route does (design/page-lowering.md).
 
 The prover and the access table rely on that, and skip these posts.
 """

@@ -18,6 +18,7 @@ from ...resolve.access.rights import is_exempt
 from ...resolve.code.bodies import Body
 from ...resolve.code.jobs import is_step_job
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
+from ...resolve.code.ui_library import only_draws
 from ...resolve.stored.constant_values import param_default
 from ...resolve.web.error_statuses import rolls_back_on_error
 from ...typecheck import infer
@@ -99,6 +100,8 @@ class Interpreter:
             return NOTHING
         if body.native:
             return self.ops.opaque(TRUE, "a native handler", node)
+        if only_draws(self.context.program, body):
+            return self.ops.opaque(TRUE, "the library `ui`", node)
         # A policy runs as the system, and may call the helper whose read it is checking.
         activation = (id(body.root), self.run.caller is None)
         if activation in self._activations:
