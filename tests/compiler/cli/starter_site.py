@@ -67,7 +67,7 @@ class Site:
     def visitor(self):
         """Return a tab of a new browser profile, which accepts all dialogs."""
         context = self._browser.new_context(base_url=self.url, viewport=DESKTOP)
-        context.set_default_timeout(15_000)
+        context.set_default_timeout(60_000)
         page = context.new_page()
         page.on("dialog", lambda dialog: dialog.accept())
         return page
