@@ -10,7 +10,7 @@ from gunicorn.app.base import BaseApplication
 THREADS = 4
 
 
-def configure(url):
+def configure(url, **own_settings):
     """Set Django up for the URLs of the main module. Call this before declaring a model."""
     parts = urlparse(url)
     database = {
@@ -25,9 +25,9 @@ def configure(url):
     settings.configure(
         ROOT_URLCONF="__main__",
         ALLOWED_HOSTS=["localhost", "127.0.0.1"],
-        MIDDLEWARE=["django.middleware.common.CommonMiddleware"],
         DATABASES={"default": database},
         TIME_ZONE="UTC",
+        **{"MIDDLEWARE": ["django.middleware.common.CommonMiddleware"], **own_settings},
     )
     django.setup()
 

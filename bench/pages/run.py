@@ -1,0 +1,130 @@
+"""A list page, embedded and on PostgreSQL, beside Django's `ListView`. Requires Linux.
+
+Times are CPU milliseconds per request of a server and its database, with one client. Exit status:
+1 if a request fails, or if the tables of the services differ.
+"""
+
+import argparse
+import re
+import sys
+from pathlib import Path
+from random import Random
+from statistics import median
+
+HERE = Path(__file__).resolve().parent
+sys.path += [str(HERE.parent), str(HERE.parent / "starter")]
+
+from mixed_load import Service  # noqa: E402
+from operations import request  # noqa: E402
+from product import connection_to  # noqa: E402
+from request_costs import print_row, running_rig  # noqa: E402
+
+SIZES = (200, 20_000)
+"""The parts of each organisation."""
+PAGE_SIZE = 25
+REQUESTS_PER_TURN = 20
+LOAD_BATCH = 500
+MATCHES = 40
+"""The parts of an organisation that have each searched word."""
+WORDS = ("bolt", "hinge", "washer", "spring")
+QUERIES = {
+    "First pages": [f"page={number}" for number in range(1, 5)],
+    "Search": [f"q={word}" for word in WORDS],
+}
+
+
+def parts_of(org, size):
+    rng = Random(org)
+    for number in range(size):
+        word = WORDS[number % len(WORDS)] if number < MATCHES * len(WORDS) else "plate"
+        yield {
+            "id": org * max(SIZES) + number,
+            "org": org,
+            "sku": f"P{rng.randrange(10**4):04}{number:05}",
+            "name": f"{rng.choice(['Steel', 'Brass', 'Nylon'])} {word} of {number % 90} mm",
+            "tracking": rng.choice(["none", "lot", "serial"]),
+            "price": f"{rng.randrange(100)}.{rng.randrange(100):02}",
+            "stock": rng.randrange(1000),
+        }
+
+
+class Contender:
+    """A service with the parts of all organisations, and a member's session."""
+
+    def __init__(self, rig, title, node, sizes):
+        self.service = Service(rig, title, node)
+        self.url = node.url
+        for org, size in enumerate(sizes, 1):
+            parts = list(parts_of(org, size))
+            owner = {"org": {"id": org, "name": f"Org {org}"}, "user": "ann"}
+            for start in range(0, size, LOAD_BATCH):
+                node.call("/api/load", owner | {"rows": parts[start : start + LOAD_BATCH]})
+        if self.url:
+            rig.vacuum(self.url)
+        with connection_to(node) as send:
+            headers, _ = send(request("POST", "/api/login", None, {"user": "ann"}))
+        self._cookie = "; ".join(x.partition(";")[0] for x in headers.get_all("Set-Cookie"))
+
+    def take_turn(self, paths):
+        """Return the milliseconds of the server and of the database, and the tables shown."""
+        turn = self.service.measure([request("GET", x, self._cookie) for x in paths], clients=1)
+        cost = 1000 * turn.node / len(paths), 1000 * turn.database / len(paths)
+        return cost, [*map(cells_of, turn.bodies)]
+
+
+def cells_of(page):
+    cells = [re.sub(rb"<.*?>", b"", cell) for cell in re.findall(rb"<td.*?</td>", page)]
+    if len(cells) != PAGE_SIZE * 6:
+        sys.exit(f"a page is not full: {page}")
+    return cells
+
+
+def measure(contenders, paths, rounds):
+    """Return the costs of each round but the first. Their order alternates, against drift."""
+    costs = []
+    for number in range(rounds + 1):
+        order = contenders[::-1] if number % 2 else contenders
+        turns = {contender: contender.take_turn(paths) for contender in order}
+        if any(tables != turns[order[0]][1] for _, tables in turns.values()):
+            sys.exit(f"the services disagree on {paths[0]}")
+        costs.append({contender: cost for contender, (cost, _) in turns.items()})
+    return costs[1:]
+
+
+def summary(rounds, contender, baseline):
+    """Return the median cost of a contender, with the median of its ratios to the baseline."""
+    node, database = (median(costs[contender][part] for costs in rounds) for part in (0, 1))
+    times = f"{node:.1f} + {database:.1f}" if contender.url else f"{node:.1f}"
+    ratio = median(sum(costs[contender]) / sum(costs[baseline]) for costs in rounds)
+    return times if contender is baseline else f"{times} ({ratio:.2f}×)"
+
+
+def start_contenders(rig, sizes):
+    url = rig.database("django")
+    node = rig.node([sys.executable, HERE / "peer_django.py", url], url)
+    yield Contender(rig, "Django", node, sizes)
+    for title, url in (("Soma, embedded", None), ("Soma on PostgreSQL", rig.database("soma"))):
+        yield Contender(rig, title, rig.serve(HERE / "parts.cell", url), sizes)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--rounds", type=int, default=9, help="the turns of each service")
+    parser.add_argument("--small", action="store_true", help="leave out the large organisation")
+    parser.add_argument("--port", type=int, default=26600, help="the first port to try")
+    options = parser.parse_args()
+    sizes = SIZES[:1] if options.small else SIZES
+    with running_rig(options.port) as rig:
+        contenders = list(start_contenders(rig, sizes))
+        print_row("Request", "Parts", *(each.service.title for each in contenders), header=True)
+        for title, queries in QUERIES.items():
+            for org, size in enumerate(sizes, 1):
+                paths = [f"/orgs/{org}/parts?{query}" for query in queries]
+                turn = paths * (REQUESTS_PER_TURN // len(paths))
+                rounds = measure(contenders, turn, options.rounds)
+                cells = (summary(rounds, each, contenders[0]) for each in contenders)
+                print_row(title, f"{size:,}", *cells)
+
+
+if __name__ == "__main__":
+    main()
