@@ -18,7 +18,6 @@ _NOT_IN_XML = lazy_pattern(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 _START_TAG, _QUOTED = re.compile(r"<\w[^<>]*+>"), re.compile(r"\"[^\"]*+\"|'[^']*+'")
 _TAG = lazy_pattern(r"""<\w(?:[^<>"']++|"[^"]*+"|'[^']*+')*+>""")
 _ATTRIBUTE_SPACES = str.maketrans({"\t": "&#9;", "\n": "&#10;", "\r": "&#13;"})
-_ESCAPES = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "'": "&#39;"})
 
 
 def markup_of(html: str) -> Variant:
@@ -37,7 +36,9 @@ def plain(value: Value) -> Value:
 
 def escaped(plain: str) -> str:
     """Escape the characters that could end text or a quoted attribute (WHATWG HTML, 13.1)."""
-    return plain.translate(_ESCAPES)
+    # Five searches are several times faster than one `translate`.
+    plain = plain.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
+    return plain.replace('"', "&quot;").replace("'", "&#39;")
 
 
 def as_xml(document: str) -> str:

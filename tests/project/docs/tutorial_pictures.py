@@ -1,9 +1,9 @@
-"""Runs the tutorial and regenerates its screenshots.
+"""Runs chapters of the handbook and regenerates their screenshots.
 
     python -m tests.project.docs.tutorial_pictures [OUT]
 
-In `docs/handbook/getting-started.md`, each screenshot links to the page that it shows. It is taken
-at that point of the tutorial, once the words quoted in its alt text have appeared. `OUT` is the
+In these `CHAPTERS`, each screenshot links to the page that it shows. It is taken
+at that point of the chapter, once the words quoted in its alt text have appeared. `OUT` is the
 output directory, by default the one that holds the screenshots.
 """
 
@@ -21,7 +21,8 @@ from tests.project.docs.pages import SHELLS, Shell, fences, pattern, steps
 from tests.support.browser import opened_browser
 from tests.support.paths import ROOT
 
-PAGE = ROOT / "docs" / "handbook" / "getting-started.md"
+HANDBOOK = ROOT / "docs" / "handbook"
+CHAPTERS = ("getting-started.md", "pages.md")
 PICTURE = re.compile(r"^\[!\[([^\]]*)\]\((pictures/[\w.-]+)\)\]\((http[^)]+)\)$", re.MULTILINE)
 SIZE = {"width": 1100, "height": 520}
 LARGEST = 60_000  # bytes
@@ -30,7 +31,8 @@ LARGEST = 60_000  # bytes
 def picture(browser: Browser, shell: Shell, about: str, address: str, file: Path) -> None:
     """Take a screenshot of a page, showing the tutorial's port numbers."""
     page = browser.new_page(viewport=SIZE)  # type: ignore[arg-type]
-    page.goto(f"{shell.ported(address)}?token={dashboard_token()}", wait_until="load")
+    token = f"?token={dashboard_token()}" if "?" not in address else ""
+    page.goto(shell.ported(address) + token, wait_until="load")
     page.get_by_role("heading").first.wait_for()
     for words in re.findall(r'"([^"]+)"', about):
         page.get_by_text(words).first.wait_for()
@@ -48,13 +50,13 @@ def picture(browser: Browser, shell: Shell, about: str, address: str, file: Path
     assert size <= LARGEST, f"{file.name} is too large for a page of the manual"
 
 
-def main(out: Path) -> None:
-    text = PAGE.read_text("utf-8")
+def main(chapter: Path, out: Path) -> None:
+    text = chapter.read_text("utf-8")
     pictures = [(text.count("\n", 0, m.start()) + 1, *m.groups()) for m in PICTURE.finditer(text)]
     with tempfile.TemporaryDirectory() as folder, opened_browser() as browser:
         shell = Shell(Path(folder))
         try:
-            for block in fences(PAGE):
+            for block in fences(chapter):
                 while pictures and pictures[0][0] < block.line:
                     _, about, name, address = pictures.pop(0)
                     picture(browser, shell, about, address, out / Path(name).name)
@@ -67,7 +69,7 @@ def main(out: Path) -> None:
                 for command, expected in steps(block.body):
                     printed = shell.run(command, block.kind == "terminal")
                     matches = pattern(shell.ported(expected)).fullmatch(printed.rstrip("\n"))
-                    assert matches, f"{PAGE.name}:{block.line}: $ {command}\n{printed}"
+                    assert matches, f"{chapter.name}:{block.line}: $ {command}\n{printed}"
             for _, about, name, address in pictures:
                 picture(browser, shell, about, address, out / Path(name).name)
         finally:
@@ -75,4 +77,5 @@ def main(out: Path) -> None:
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]) if len(sys.argv) > 1 else PAGE.parent / "pictures")
+    for name in CHAPTERS:
+        main(HANDBOOK / name, Path(sys.argv[1]) if len(sys.argv) > 1 else HANDBOOK / "pictures")

@@ -12,7 +12,7 @@ from ...storage.indexes import SEPARATOR, keys_of
 from ...storage.rows import Key
 from .indexes import DiskEntries
 
-_ENTRIES_PER_ROW = 256
+_ENTRIES_PER_ROW = 64
 """Reading this many entries costs about as much as loading a row and computing its own."""
 
 
@@ -61,13 +61,17 @@ class KeySets:
         among = wanted.among
         assert among is not None
         budget = _ENTRIES_PER_ROW * len(among)
+        needed = min(wanted.limit or 0, len(among))
+        read = 0
         entries: list[bytes] = []
         for batch in self._batches(wanted):
-            if budget <= 0:  # the keys are so few that their rows are the shorter way
+            # The keys so far tell how much more must be read for the missing ones.
+            ahead = read * max(needed - len(entries), 0) // (len(entries) + 1)
+            if read + ahead >= budget:  # the keys are so few that their rows are the shorter way
                 of_rows = chain.from_iterable(map(self._entries_of, among))
                 within = [entry for entry in of_rows if wanted.low <= entry < wanted.high]
                 return sorted(within, reverse=wanted.backwards)[: wanted.limit]
-            budget -= len(batch)
+            read += len(batch)
             entries += [x for x, key in zip(batch, keys_of(batch), strict=True) if key in among]
             if wanted.limit is not None and len(entries) >= wanted.limit:
                 break

@@ -54,10 +54,12 @@ def in_text(value: Value) -> str:
     kind = type(value)
     if kind is str:
         return escaped(value)
+    if is_markup(value):
+        return text(value.items[0])
     if kind is list:
-        return "".join([in_text(item) for item in value])
-    if is_markup(value) or (kind is dict and _is_page(value)):
-        return text(value if kind is not dict else value["_body"])
+        return "".join(map(in_text, value))
+    if kind is dict and _is_page(value):
+        return text(value["_body"])
     return in_attribute(value)
 
 

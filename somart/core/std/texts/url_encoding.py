@@ -13,6 +13,10 @@ from ...values.value_types import Lambda, Value
 
 def url_encode(value: Value, *_: Value) -> str:
     """Percent-encode one component of a URL, or a Map as a query string."""
+    if type(value) is dict and len(value) == 1:  # the key of a row, for each button of a table
+        ((name, item),) = value.items()
+        if type(item) is int and name.isascii() and name.isidentifier():
+            return f"{name}={text(item)}"
     value = current_codecs().to_wire(value)
     if type(value) is not dict:
         return _component(value)
