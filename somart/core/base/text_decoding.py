@@ -15,8 +15,10 @@ _CODE_PAGES = (
 )
 """What spreadsheets write. Rarer candidates would often win by chance in a short file."""
 _SAMPLE_BYTES = 100_000
-_LEAST_CONFIDENCE = 0.004
-"""Below it, single bytes are symbols such as `£` and `°`, for which any code page may win."""
+_WESTERN_SYMBOL = re.compile(
+    r"[€’°±²µ½×§©®™\xa0]|[£¼¾“”•–—](?![A-Za-z])|(?<![A-Za-z])[“”•–—]".encode("cp1252")
+)
+"""Symbols tell nothing about a language, so with only these, any code page may win the guess."""
 _NOT_ASCII = re.compile(rb"[\x80-\xff]+")
 _NOT_CHARACTER_SETS = frozenset(
     {"idna", "punycode", "unicode-escape", "raw-unicode-escape", "undefined", "utf-7", "charmap"}
@@ -102,9 +104,8 @@ def guess_encoding(lines: Iterable[bytes]) -> str:
     runs = _NOT_ASCII.findall(sample)
     if 10 * sum("\ufffd" not in run.decode(errors="replace") for run in runs) >= len(runs):
         return "utf-8"
+    if _WESTERN_SYMBOL.sub(b"", sample).isascii():
+        return "Windows-1252"
     import chardet  # takes 70 ms, which Unicode never pays
 
-    guess = chardet.detect(sample, include_encodings=_CODE_PAGES)
-    if guess["confidence"] < _LEAST_CONFIDENCE and max(map(len, runs)) == 1:
-        return "Windows-1252"
-    return guess["encoding"] or "utf-8"
+    return chardet.detect(sample, include_encodings=_CODE_PAGES)["encoding"] or "utf-8"

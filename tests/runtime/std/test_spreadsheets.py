@@ -124,6 +124,8 @@ def test_notations(read, field, separator, cells, values):
         ("price", "\t", "1.250", "can mean 1.25 or 1250"),
         ("price", ",", "$5|€5", "Use one currency"),
         ("price", ",", "1.250 €|12.000 €", "can mean 1.25 or 1250"),
+        ("price", ";", "1,659 $", "can mean 1659 or 1.659"),
+        ("price", ",", "1.250|(980)", "can mean 1.25 or 1250"),
         ("price", ",", "1.250|980", "can mean 1.25 or 1250"),
         ("count", ",", "1.000|12.000", "can mean 1 or 1000"),
         ("count", ";", "1,250", "can mean"),
@@ -144,9 +146,11 @@ def test_the_deciding_cell_may_come_last(read):
 def test_another_column_may_decide_the_order_of_dates(read):
     content = "id,name,since,seen,balance,points,active\n1,a,4/1/2024,3/14/2024 9:00,1,1,y\n"
     assert read(content, "customers")[0]["since"] == "2024-04-01"
+    with pytest.raises(SomaError, match="can mean"):
+        read(content.replace("3/14/2024", "14.03.2024"), "customers")
 
 
-@pytest.mark.parametrize("name", ["£12.50", "20°C", "10µF", "3½"])
+@pytest.mark.parametrize("name", ["£12.50", "1 °C ± 2", "5 µm", "3½", "£5–£10", "“Tea” £5"])
 def test_symbols_without_words_are_western(read, name):
     rows = [f"{n},{name},2024-01-01,2024-01-01T00:00:00Z,1,1,1\n" for n in range(20)]
     content = "".join(["id,name,since,seen,balance,points,active\n", *rows])

@@ -29,8 +29,8 @@ _PLAIN_NUMBER = re.compile(r"[+-]?[0-9]++\.[0-9]++")
 _SAME_NOTATION = str.maketrans("23456789", "11111111")
 _USUAL_SIGNS = {",": ".", ";": ",", "|": "."}
 """The decimal sign that usually comes with a separator."""
-_POINT_CURRENCIES = frozenset("$£¥₹₩")
-"""With these, a comma before three digits groups thousands."""
+_POINT_CURRENCIES = (*"$£¥₹₩",)
+"""After these, a comma before three digits groups thousands."""
 _GROUP_DIGITS = 3
 _DAY_NUMBER = re.compile(r"[1-9][0-9]{4}(?:[.,][0-9]++)?")
 """A date in a cell that is formatted as a number."""
@@ -105,7 +105,7 @@ class NumberColumn:
                 self._evidence.add(readings, count)
                 if symbol := currency_of(cell):
                     self._currencies.add(symbol)
-                if (bare := cell.lstrip("+-")).isdigit():
+                if (bare := cell.strip("+-()")).isdigit():
                     self._longest_integer = max(self._longest_integer, len(bare))
                 for sign, digits in readings.items():
                     if digits.partition(".")[2].strip("0"):
@@ -157,7 +157,7 @@ class NumberColumn:
             return own if usual in self._with_fractions else own - self._with_fractions or own
         if "." in cell and usual == "." and self._may_be_plain():
             shown.add(".")
-        if "," in cell and not shown and self._currencies & _POINT_CURRENCIES:
+        if "," in cell and not shown and cell.lstrip(" +-(").startswith(_POINT_CURRENCIES):
             shown.add(".")
         return shown or own
 
@@ -176,11 +176,13 @@ class DateColumn:
     def __init__(self, table: ColumnFormats) -> None:
         self._table = table
         self._evidence = _Evidence()
+        self._layout = ""
 
     def count(self, cells: Iterable[str]) -> None:
         for cell, count in Counter(cells).items():
             if (readings := date_readings(cell)) and _needs_order(cell):
                 self._evidence.add(readings, count)
+                self._layout = self._layout or _layout_of(cell)
 
     def moment(self, cell: str) -> datetime | None:
         """Return the time in a cell, or None if it has none. Raises TypeMismatch."""
@@ -201,12 +203,19 @@ class DateColumn:
         return first
 
     def _orders(self, cell: str) -> set[str]:
-        """Return the orders that the column may have. Other columns decide what it leaves open."""
+        """Return the orders that the column may have. Similar ones decide what it leaves open."""
         own = self._evidence.best
         if DAY_FIRST in own and "." in cell[:3]:
             own = own - {"mdy"}  # no locale writes the month first with dots
-        columns = (column._evidence.best for column in self._table.dates.values())
-        return own & {order for best in columns if len(best) == 1 for order in best} or own
+        similar = (
+            x._evidence.best for x in self._table.dates.values() if x._layout == self._layout
+        )
+        return own & {order for best in similar if len(best) == 1 for order in best} or own
+
+
+def _layout_of(cell: str) -> str:
+    """Return the marks of a date and the width of its year, as in `9/9/99` for `3/14/2024`."""
+    return re.sub("[0-9]{1,2}", "9", cell.split()[0])
 
 
 def _needs_order(cell: str) -> bool:

@@ -14,6 +14,7 @@ from ...values.json_codec import to_json
 from ...values.string_format import excerpt, text
 from ...values.value_types import Value, Variant
 from ..texts.strings import WHITE_SPACE
+from .cell_readings import TRUTH_WORDS
 from .csv_records import SEPARATORS
 
 MAX_EMPTY_CELLS = 5_000_000
@@ -37,8 +38,12 @@ _CONVERTED = re.compile(
 )
 """A String that a spreadsheet would turn into a number, a date, a truth value or an error."""
 _ISO_TIME = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}(?:T|\Z)")
-_LONGEST_LITERAL = 255
-"""Excel's limit on a string in a formula."""
+_LOCAL_DATE = re.compile(
+    r"[0-9]{1,2}\.? [^\W\d]{3,9}\.?(?: [0-9]{2,4})?|[^\W\d]{3,9}\.? [0-9]{2,4}"
+)
+"""What may be a date with the name of a month in any language, such as `3. Okt`."""
+_LITERAL = re.compile(r'="([^"\r\n]{1,255})"')
+"""A formula that is only a string, which Excel limits to that length."""
 
 _COMMA_LOCALES = re.compile(
     r"(?:af|az|be|bg|bs|ca|cs|da|de|el|es|et|eu|fi|fr|gl|hr|hu|id|is|it|ka|kk|lt|lv|mk|nb|nl|nn|no"
@@ -97,8 +102,8 @@ def escape_formula(field: str) -> str:
 
 def unescape_formula(field: str) -> str:
     """Remove the marks that writing puts on a formula, or on text such as `007`."""
-    if field[:2] == '="' and field[-1] == _QUOTE and _CONVERTED.fullmatch(field[2:-1]):
-        return field[2:-1]
+    if field[:1] == "=" and (literal := _LITERAL.fullmatch(field)):
+        return literal[1]
     is_marked = field[:1] == "'" and (_FORMULA.match(field) or _CONVERTED.fullmatch(field))
     return field[1:] if is_marked else field
 
@@ -149,9 +154,11 @@ def _line(cells: list[str], dialect: Dialect) -> str:
 
 def _as_text(v: Value) -> Value:
     """Protect a String from conversion. Dates are Strings here, and are meant to be converted."""
-    if type(v) is not str or len(v) > _LONGEST_LITERAL or _ISO_TIME.match(v):
+    if type(v) is not str or _ISO_TIME.match(v):
         return v
-    return _Verbatim(f'="{v}"') if _CONVERTED.fullmatch(v) else v
+    if _CONVERTED.fullmatch(v) or _LOCAL_DATE.fullmatch(v) or v.lower() in TRUTH_WORDS:
+        return _Verbatim(literal) if _LITERAL.fullmatch(literal := f'="{v}"') else v
+    return v
 
 
 def _with_comma(v: Value) -> Value:
