@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from ..flow import values as v
 from ..flow.trace import Condition, Kind, Path, Step, Trace, all_hold
 from ..flow.values import CALLER, Decision, Value
-from ..flow.wording import shortened
+from ..flow.wording import IDENTIFIER, shortened
 from .route_lines import RouteLines
 
 
@@ -77,6 +77,8 @@ def guarded_fields(trace: Trace, result: Value, lines: RouteLines) -> Iterator[V
             if digests != {v.TRUE.digest}:
                 yield v.apply(f"{slot} {'' if is_uniform else name} {sorted(digests)}")
     for text, parts in sorted(behind.items()):
+        if not IDENTIFIER.search(text):  # generated code has no words
+            continue
         whole = {slot for slot in ways if parts.issuperset((slot, x) for x in ways[slot])}
         names = (slot if slot in whole else f"{slot}.{name}" for slot, name in parts)
         lines.add_fields((Condition(v.TRUE, text),), "return", names)
@@ -93,6 +95,6 @@ def decisions(trace: Trace, result: Value, lines: RouteLines) -> Iterator[Value]
             values += (step.value, all_hold(step.path))
     made = {x for value in values for x in value.uses if isinstance(x, Decision)}
     for text in sorted({trace.text_of(test) for decision in made for test in decision.guards}):
-        if not lines.has_test(text):
+        if IDENTIFIER.search(text) and not lines.has_test(text):
             lines.add((), shortened(f"depends on {text}"))
     return (v.apply(decision.field) for decision in made)

@@ -33,6 +33,7 @@ CLAUSES_MAX = 16
 Clause = tuple[Value, ...]
 FALSE = v.negation(v.TRUE)
 _NUMBERS = ("Int", "Float", "Decimal")
+_PAGE_KEYWORDS = ("page", "table", "show", "form", "button")
 
 
 class NormalEvaluator(Evaluator):
@@ -43,9 +44,12 @@ class NormalEvaluator(Evaluator):
         return self._keeps_order
 
     def text(self, node: n.Node) -> str:
-        is_of_page = self.body.handler is not None and self.body.handler.page_role
-        # A generated argument has the span of its construct.
-        return node.name if is_of_page and isinstance(node, n.Name) else super().text(node)
+        if self.body.handler is None or not self.body.handler.page_role:
+            return super().text(node)
+        # Generated code has the keyword of its construct as its span.
+        if isinstance(node, n.Name):
+            return node.name
+        return "" if node.span.text in _PAGE_KEYWORDS else super().text(node)
 
     def call(self, body: Body, args: Sequence[Value], written: Sequence[n.Node] = ()) -> Value:
         trace, outer = self._trace, self._trace.calls
@@ -84,6 +88,8 @@ class NormalEvaluator(Evaluator):
 
     def _control(self, node: n.Node) -> Value:
         match node:
+            case n.If(_, n.Block((n.Return(),)), None) | n.Require() if node.span.text == "table":
+                return UNIT  # A table checks its page number and its order, which guards nothing.
             case n.If(test, n.Block((n.Fail(),)) as failure, rest) if rest:
                 fails = Condition(self.value(test), self.text(test))
             case n.If(test, rest, n.Block((n.Fail(),)) as failure):

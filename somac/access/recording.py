@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from ..frontend import nodes as n
 from ..frontend.program import Program
 from ..manifest import Manifest
 from ..resolve.access.entry_names import route_name
@@ -36,12 +37,14 @@ def table_of(
         while name in traces:  # timers with the same period
             name += "'"
         traces[name] = RouteTrace(program, body)
-    traces = dict(sorted(traces.items()))
+    covered = _covered_forms(traces)
+    traces = {name: route for name, route in sorted(traces.items()) if name not in covered}
     finder = UseFinder(program)
     uses = {name: route.uses(finder) for name, route in traces.items()}
     slots = _slot_entries(program, [use for own in uses.values() for use in own])
     facts = _facts(program, traces, slots)
     routes = dict(declaration_entries(program, manifest or Manifest()))
+    routes |= {name: Entry("", is_recorded=False) for name in covered}
     recorders = {name: RouteRecorder(route, facts) for name, route in traces.items()}
     for name, recorder in recorders.items():
         routes[name] = recorder.entry()
@@ -53,6 +56,24 @@ def table_of(
         dict(sorted(routes.items())),
         _shared_lines({name: recorder.lines for name, recorder in recorders.items()}),
     )
+
+
+def _covered_forms(traces: dict[str, RouteTrace]) -> set[str]:
+    """Return the routes that show a button's form, and bypass no more than its page does.
+
+    They repeat the page's guards and write nothing, so the page's entry speaks for them.
+    """
+    paths = {
+        name: (handler.page_role, handler.routes[0].path.partition("/-/")[0].rstrip("/"))
+        for name, route in traces.items()
+        if (handler := route.body.handler) and handler.page_role and handler.routes
+    }
+    pages = {path: traces[name] for name, (role, path) in paths.items() if role == n.PAGE}
+    return {
+        name
+        for name, (role, path) in paths.items()
+        if role == n.PAGE_PART and path in pages and traces[name].bypasses_only_as(pages[path])
+    }
 
 
 def _slot_entries(program: Program, uses: list[Use]) -> dict[str, Entry]:

@@ -103,6 +103,17 @@ class RouteTrace:
             page = evaluator.call(handler_body(cell, redraw), args_of_page)
         return trace, v.choice(is_rejected, page, evaluator.call(self.body, [*args.values()]))
 
+    def bypasses_only_as(self, other: RouteTrace) -> bool:
+        """Return whether another route makes each call under a bypass too, and shows as much."""
+        return not self.writes and self._bypassed() <= other._bypassed()
+
+    def _bypassed(self) -> set[object]:
+        steps = (x for x in self.trace.steps if x.bypasses)
+        shown = (x for x in self.result.shows if x.row and x.row.is_unchecked)
+        return {(id(x.node), *(call.text for call in x.calls)) for x in steps} | {
+            (slot, name) for slot, names in _fields_by_slot(shown).items() for name in names
+        }
+
     def tests(self) -> list[Value]:
         """Return the tests that decide access: those of the caller, and those under a bypass."""
         trace = self.trace

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.policies import READ
 from ...frontend.program import Program, per_program
@@ -139,6 +140,7 @@ def bypassing_routes(program: Program, policy: RowPolicy) -> list[str]:
         f"{exposure.entry.cell.name}.{exposure.entry.name}"
         for exposure in exposures_of(program)
         if exposure.slot[1] is policy.slot and exposure.operations.intersection(policy.operations)
+        if not (exposure.entry.handler and exposure.entry.handler.page_role == n.BUTTON_POST)
     )
     return list(dict.fromkeys(names))
 
