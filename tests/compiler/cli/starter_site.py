@@ -124,7 +124,8 @@ def served_starter(folder, database_url, port=0):
         settings = {"SITE_URL": f"{url}/", "OPERATORS": OLGA, "MAIL_URL": smtp.url}
         settings |= {"SSL_CERT_FILE": str(smtp.certificate), "SOMA_SESSION_SECRET": "s" * 32}
         storage = ["--database", database_url] if database_url else ["--data", "data"]
-        for name in "ab" if database_url else "a":
+        names = ["a", "b"] if database_url else ["a"]
+        for name in names:
             command = [sys.executable, "-m", "notebook", "-p", "0", "--quiet", *storage]
             log = folder / f"{name}.log"
             node = Node(command, name, log, cwd=installed, env=os.environ | settings)

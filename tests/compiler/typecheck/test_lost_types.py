@@ -194,6 +194,10 @@ def test_soma_fix_reads_the_field_of_a_pair(tmp_path):
 
 REMAINING = {
     "markup": "markup is no String at run time, and has no type that a program can name",
+    "trusted_html": "it returns markup",
+    "hidden_fields": "it returns markup",
+    "display": "it returns a String, or else its argument, which may be markup",
+    "an index into a Shape": "the library `ui` looks up a title by a computed status",
     "http_request": "another service decides what it responds",
     "from_json": "the program names no type, or an untyped one",
     "a test's call": "a test knows which of a handler's outcomes it has arranged",
