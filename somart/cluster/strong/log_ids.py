@@ -45,6 +45,13 @@ class LogIds:
         """See `IdSequence.orders_ids`. A node that is joining cannot tell yet, and draws none."""
         return self._is_handed_over(counter) or not self._has_joined()
 
+    def orders_any_ids(self) -> bool:
+        """See `IdSequence.orders_any_ids`. Each request asks, and each cell has a counter."""
+        names, in_log = self._names, self._counters.keys()
+        if _COMPLETE in in_log or not in_log.isdisjoint(names) or not self._has_joined():
+            return bool(names)
+        return any(self._allocator.retired_at(name) is not None for name in names)
+
     def _has_joined(self) -> bool:
         """Return whether this node has applied the log up to its own admission."""
         if (service := self._log.service) is None:

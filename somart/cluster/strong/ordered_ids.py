@@ -35,6 +35,9 @@ class IdSequence(Protocol):
     def orders_ids(self, counter: str) -> bool:
         """Return whether a counter's ids come from here, and no longer from blocks."""
 
+    def orders_any_ids(self) -> bool:
+        """Return whether `orders_ids` holds for some counter."""
+
     def reserve_ids(self, counter: str, count: int, done: Reserved) -> None:
         """Reserve consecutive ids above all earlier ones, and call `done`, possibly at once."""
 
@@ -73,7 +76,7 @@ class OrderedIds:
 
     @property
     def is_in_use(self) -> bool:
-        return any(map(self._sequence.orders_ids, self._counters))
+        return self._sequence.orders_any_ids()
 
     def is_ordered(self, counter: str) -> bool:
         return counter in self._counters and self._sequence.orders_ids(counter)
