@@ -285,7 +285,8 @@ class Trial:
         self.counts[f"status {shown.status}"] += 1
         if is_accepted or (is_offered and shown.status != _LIMITED):
             response = await self._routes.change(*request)
-            outcomes = f"{post} gets {shown.status} {shown.errors}, and {request} {response}"
+            errors = shown.texts(".ui-error, .ui-errors")
+            outcomes = f"{post} gets {shown.status} {errors}, and {request} {response}"
             require(response.status < 400 or not is_accepted, f"the route refuses: {outcomes}")
             require(response.status >= 400 or is_accepted, f"only the form refuses: {outcomes}")
         require(is_offered or not is_accepted, f"{place} can post {post}, which is not offered")
