@@ -111,10 +111,12 @@ def test_programs_have_no_errors_or_deprecated_spellings(tmp_path: Path) -> None
     for module in STARTER.glob("*.py"):
         shutil.copy(module, tmp_path)
     (tmp_path / "migrations").mkdir()
-    for block in (block for page in USER_PAGES for block in fences(page)):
-        is_library = block.kind == "soma" and block.title.startswith("lib/")
-        if is_library or block.title.endswith(".py"):
-            (tmp_path / block.title).write_text(block.body, "utf-8")
+    for page in USER_PAGES:
+        imported = re.findall(r"(?m)^use (\w+)$", page.read_text("utf-8"))
+        for block in fences(page):
+            is_module = block.title.startswith("lib/") or block.title[: -len(".cell")] in imported
+            if (block.kind == "soma" and is_module) or block.title.endswith(".py"):
+                (tmp_path / block.title).write_text(block.body, "utf-8")
     current = [entry for entry in entries().values() if not entry.is_deprecated]
     programs["builtins.txt"] = builtins_program(current)
     found = [f"{at}: {one}" for at, text in programs.items() for one in problems(text, tmp_path)]

@@ -22,7 +22,7 @@ from tests.support.browser import opened_browser
 from tests.support.paths import ROOT
 
 HANDBOOK = ROOT / "docs" / "handbook"
-CHAPTERS = ("getting-started.md", "pages.md")
+CHAPTERS = ("getting-started.md", "pages-and-forms.md")
 PICTURE = re.compile(r"^\[!\[([^\]]*)\]\((pictures/[\w.-]+)\)\]\((http[^)]+)\)$", re.MULTILINE)
 SIZE = {"width": 1100, "height": 520}
 LARGEST = 60_000  # bytes

@@ -209,6 +209,16 @@ def test_a_lookup_shows_only_its_own_rows(served, org):
         assert Visitor(served).api("GET", f"{source}&q=aus").status == 401
 
 
+def test_the_label_of_a_field_replaces_that_of_its_type():
+    source = """
+        type Email = String [label("E-mail address")]
+        cell Mail [public] {
+            on change(old: Email, wanted: Email [label("New address")]) [POST "/api"] { wanted }
+            page home() [GET "/"] { form "Change" change() }
+        }"""
+    assert Visitor(Served(source)).get("/").texts("label") == ["E-mail address", "New address"]
+
+
 def test_pages_are_no_part_of_the_api(served):
     paths = served.ask("GET", "/openapi.json").json["paths"]
     assert {path.split("/")[1] for path in paths} == {"api"}
