@@ -26,7 +26,7 @@ from ..resolve.access.entry_names import route_name
 from ..resolve.code.bodies import Body
 from ..resolve.code.callgraph import call_graph
 from ..resolve.code.jobs import job_calls
-from ..resolve.code.ui_library import only_draws
+from ..resolve.code.page_parts import guards_nothing, only_draws
 
 CLAUSES_MAX = 16
 """The most clauses into which one condition is multiplied out."""
@@ -87,9 +87,9 @@ class NormalEvaluator(Evaluator):
         return value
 
     def _control(self, node: n.Node) -> Value:
+        if guards_nothing(node):
+            return UNIT
         match node:
-            case n.If(_, n.Block((n.Return(),)), None) | n.Require() if node.span.text == "table":
-                return UNIT  # A table checks its page number and its order, which guards nothing.
             case n.If(test, n.Block((n.Fail(),)) as failure, rest) if rest:
                 fails = Condition(self.value(test), self.text(test))
             case n.If(test, rest, n.Block((n.Fail(),)) as failure):

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ..frontend import nodes as n
 from ..frontend.program import Program
 from ..manifest import Manifest
 from ..resolve.access.entry_names import route_name
+from ..resolve.code.page_parts import forms_of_pages
 from ..workflows.sequential import without_generated_code
 from .copies import CopyFinder
 from .declarations import declaration_entries
@@ -37,7 +37,7 @@ def table_of(
         while name in traces:  # timers with the same period
             name += "'"
         traces[name] = RouteTrace(program, body)
-    covered = _covered_forms(traces)
+    covered = _covered_forms(program, traces)
     traces = {name: route for name, route in sorted(traces.items()) if name not in covered}
     finder = UseFinder(program)
     uses = {name: route.uses(finder) for name, route in traces.items()}
@@ -58,22 +58,13 @@ def table_of(
     )
 
 
-def _covered_forms(traces: dict[str, RouteTrace]) -> set[str]:
+def _covered_forms(program: Program, traces: dict[str, RouteTrace]) -> set[str]:
     """Return the routes that show a button's form, and bypass no more than its page does.
 
     They repeat the page's guards and write nothing, so the page's entry speaks for them.
     """
-    paths = {
-        name: (handler.page_role, handler.routes[0].path.partition("/-/")[0].rstrip("/"))
-        for name, route in traces.items()
-        if (handler := route.body.handler) and handler.page_role and handler.routes
-    }
-    pages = {path: traces[name] for name, (role, path) in paths.items() if role == n.PAGE}
-    return {
-        name
-        for name, (role, path) in paths.items()
-        if role == n.PAGE_PART and path in pages and traces[name].bypasses_only_as(pages[path])
-    }
+    names = ((route_name(form), route_name(page)) for form, page in forms_of_pages(program))
+    return {form for form, page in names if traces[form].bypasses_only_as(traces[page])}
 
 
 def _slot_entries(program: Program, uses: list[Use]) -> dict[str, Entry]:

@@ -57,6 +57,10 @@ class Span:
     def column(self) -> int:
         return self.source.position(self.start)[1]
 
+    def is_at(self, path: str, line: int) -> bool:
+        """Return whether the range includes a line of a file."""
+        return self.source.path == path and self.line <= line <= self.source.position(self.end)[0]
+
     def shares_line(self, other: Span) -> bool:
         """Return whether both start on the same line of the same file."""
         return self.source is other.source and self.line == other.line

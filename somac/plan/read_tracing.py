@@ -27,6 +27,7 @@ from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import literal_string
 from ..resolve.code.effects import Operation
 from ..resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall
+from ..resolve.code.page_parts import only_draws
 from ..resolve.code.scopes import Var
 from .code import Source
 from .columns import Term
@@ -75,7 +76,8 @@ class Trace:
         as_system: bool = False,
     ) -> Symbol:
         """Return the result of a handler. Raises Unplannable."""
-        if body.native or body.handler is None or id(body.root) in self.code.recursive:
+        is_opaque = body.native or only_draws(self.code.program, body)
+        if is_opaque or body.handler is None or id(body.root) in self.code.recursive:
             if self.code.effects.summary(body) & READING:
                 raise Unplannable(f"'{body.name}' reads recursively")
             return self.build.add(r.UNKNOWN, f"the result of '{body.name}'")

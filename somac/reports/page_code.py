@@ -20,15 +20,9 @@ def page_code(program: Program, path: str, line: int) -> str:
     """Return the code of the page at a line of a file, or "" if there is none."""
     for cell in program.live:
         for page in sections(cell, n.Handler):
-            span = page.span
-            is_here = span.source.path == path and span.line <= line <= _last_line(span)
-            if page.page_role == n.PAGE and is_here:
+            if page.page_role == n.PAGE and page.span.is_at(path, line):
                 return _code_of(program, page)
     return ""
-
-
-def _last_line(span: Span) -> int:
-    return span.source.position(span.end)[0]
 
 
 def _code_of(program: Program, page: n.Handler) -> str:

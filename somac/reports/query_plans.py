@@ -37,6 +37,9 @@ sort or search, such as Strings among numbers."""
 _ENCRYPTED = "only while the slot fits in the cache: an encrypted slot has no index on disk"
 _MERGED = "on every node; this node merges their results"
 
+Line = int | tuple[str, int]
+"""The number of a line of the main file, or the path of a file and a number."""
+
 
 class QueryPlan(Frozen):
     """The plans of one query, which `body` runs at `end` and which begins with `location`."""
@@ -217,13 +220,14 @@ def _limit(pipeline: Pipeline) -> str:
     return " + ".join(parts)
 
 
-def _covers(program: Program, span: Span, line: int | None) -> bool:
-    if line is None or span.source is not program.source:
-        return line is None
-    return span.line <= line <= program.source.position(span.end)[0]
+def _covers(program: Program, span: Span, line: Line | None) -> bool:
+    if line is None:
+        return True
+    path, number = (program.source.path, line) if isinstance(line, int) else line
+    return span.is_at(path, number)
 
 
-def _selected(program: Program, line: int | None) -> list[QueryPlan]:
+def _selected(program: Program, line: Line | None) -> list[QueryPlan]:
     return [
         plan
         for plan in plans(program)
@@ -236,7 +240,7 @@ def _entry(span: Span, title: str, *lines: str) -> str:
     return "\n    ".join([f"{name}:{span.line}  {title}", *lines])
 
 
-def _slot_indexes(program: Program, line: int | None) -> Iterator[str]:
+def _slot_indexes(program: Program, line: Line | None) -> Iterator[str]:
     """Describe the indexes of each slot, and the handlers that use them."""
     found, referring = list(plans(program)), plans_of(program).referring
     for cell in program.all_cells:
@@ -274,7 +278,7 @@ def _entries_per_row(program: Program, slot: FoundSlot) -> Iterator[str]:
         yield f"writes {count} index {'entry' if count == 1 else 'entries'} per row{items}"
 
 
-def plans_json(program: Program, line: int | None = None) -> dict[str, Any]:
+def plans_json(program: Program, line: Line | None = None) -> dict[str, Any]:
     """Return the plans, and the verdicts on costs and on shards, as JSON data."""
     queries = [
         {
@@ -298,8 +302,8 @@ def plans_json(program: Program, line: int | None = None) -> dict[str, Any]:
     }
 
 
-def plans_text(program: Program, line: int | None = None) -> str:
-    """Return the plans and verdicts for one line of the main file, or for the whole program."""
+def plans_text(program: Program, line: Line | None = None) -> str:
+    """Return the plans and verdicts for one line, or for the whole program."""
     texts, selected = list(_slot_indexes(program, line)), _selected(program, line)
     for plan in selected:
         title = f"{plan.body.name}  {text_of(plan.location)}"

@@ -25,6 +25,7 @@ from ...resolve.annotations.scale_settings import BOUNDED, SCAN
 from ...resolve.code.bodies import Body
 from ...resolve.code.callgraph import call_graph
 from ...resolve.code.jobs import internal_handlers
+from ...resolve.code.page_parts import only_draws
 from ...typecheck.rules.orders import KEYED
 from ..context import CheckContext, diagnose, error
 
@@ -69,6 +70,7 @@ def cost_verdicts(program: Program) -> list[Verdict]:
         for body in costs.plans.bodies
         if body.is_entry and program.slots and id(body.root) not in policies
         if body.name in jobs or not program.is_generated(body.name)
+        if not only_draws(program, body)
     ]
 
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import re
+from pathlib import Path
 
+from ..base.source_discovery import importing_entry
 from ..base.terminal import print_error, print_stdout
 from ..pipeline.compile_pipeline import read
 
@@ -30,18 +32,21 @@ def _explain_reads(path: str, line: str | None, as_json: bool) -> int:
     from ...reports.page_code import page_code
     from ...reports.query_plans import plans_json, plans_text
 
-    unit = read(path)
+    unit = read(importing_entry([path]) or path)
     if unit is None:
         return 1
-    number = None if line is None else int(line)
+    loaded = (
+        x.path for x in unit.program.sources if Path(x.path).resolve() == Path(path).resolve()
+    )
+    place = None if line is None else (next(loaded, path), int(line))
     if as_json:
         print_stdout(
-            json.dumps(with_labels(plans_json(unit.program, number)), indent=2, ensure_ascii=False)
+            json.dumps(with_labels(plans_json(unit.program, place)), indent=2, ensure_ascii=False)
         )
     else:
-        if number and (code := page_code(unit.program, path, number)):
+        if place and (code := page_code(unit.program, *place)):
             print_stdout(code)
         print_stdout(
-            labelled(plans_text(unit.program, number)) or "no queries; slots are read only by key"
+            labelled(plans_text(unit.program, place)) or "no queries; slots are read only by key"
         )
     return 0

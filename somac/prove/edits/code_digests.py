@@ -17,6 +17,7 @@ from ...resolve.access.policies import policies_of
 from ...resolve.access.rights import rights_of
 from ...resolve.annotations.routes import routed_handlers
 from ...resolve.code.bodies import Body
+from ...resolve.code.page_parts import adds_no_check
 from ...resolve.code.python_modules import executed_inputs
 from ...resolve.data_flow.fresh_keys import inserting_handlers
 from ...resolve.stored.backfills import backfills_of
@@ -109,7 +110,7 @@ class _Digester:
         context, program = self._context, self._program
         entries = [step.body for step in steps if step.body]
         covered = {id(body.root) for body in self._reachable(entries)}
-        buttons = [x for x in code if x.handler and x.handler.page_role == n.BUTTON_POST]
+        buttons = [x for x in code if adds_no_check(program, x)]
         covered.update(id(body.root) for body in self._reachable(buttons))  # no proof reads them
         shared = [body for body in code if id(body.root) not in covered]
         shared += (body for body in code if body.kind not in ("handler", "every", "after"))

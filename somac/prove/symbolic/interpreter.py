@@ -18,7 +18,7 @@ from ...resolve.access.rights import is_exempt
 from ...resolve.code.bodies import Body
 from ...resolve.code.jobs import is_step_job
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
-from ...resolve.code.ui_library import only_draws
+from ...resolve.code.page_parts import guards_nothing, only_draws
 from ...resolve.stored.constant_values import param_default
 from ...resolve.web.error_statuses import rolls_back_on_error
 from ...typecheck import infer
@@ -219,7 +219,7 @@ class Interpreter:
     def _block(self, statements: Sequence[n.Stmt]) -> Value:
         last = NULL
         for statement in statements:
-            if self.run.now.path is not FALSE:
+            if self.run.now.path is not FALSE and not guards_nothing(statement):
                 last = self.value(statement)
         return NOTHING if self.run.now.path is FALSE else last
 
@@ -241,6 +241,8 @@ class Interpreter:
         )
 
     def _try(self, node: n.Try) -> Value:
+        if guards_nothing(node):
+            return self.ops.opaque(TRUE, "the checks of a button", node)
         run, variables = self.run, dict(self.frame.variables)
         before = run.begin_attempt()
         value = self.value(node.body)

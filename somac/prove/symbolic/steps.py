@@ -20,6 +20,7 @@ from ...resolve.annotations.routes import (
 from ...resolve.annotations.scale_settings import is_shared
 from ...resolve.code.bodies import Body, statement_bodies
 from ...resolve.code.jobs import JobCall, internal_handlers, is_outside
+from ...resolve.code.page_parts import adds_no_check
 from ...resolve.stored.backfills import backfills_of
 from ..memory_model import values as v
 from ..memory_model.context import Context
@@ -254,6 +255,8 @@ def transactions_of(context: Context, validates: bool) -> Iterator[Step]:
     for cell in (cell for cell in context.program.all_cells if cell.kind == "cell"):
         for body in statement_bodies(cell):
             handler = body.handler
+            if adds_no_check(context.program, body):
+                continue
             if body.kind in ("every", "after"):
                 yield Step(body.name, partial(_timer, body), body)
             elif handler is not None and is_server_hook(context.program, handler):
@@ -268,8 +271,6 @@ def transactions_of(context: Context, validates: bool) -> Iterator[Step]:
 
 
 def _is_public(handler: n.Handler) -> bool:
-    if handler.page_role == n.BUTTON_POST:  # the step of its route covers all that it can do
-        return False
     return not handler.name.startswith("_") or is_published(handler)
 
 

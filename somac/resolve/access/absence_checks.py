@@ -20,6 +20,7 @@ from ..annotations.access_control import PUBLIC
 from ..code.bodies import Body
 from ..code.call_syntax import literal_string
 from ..code.effects import Operation, combined, effects_of
+from ..code.page_parts import adds_no_check, guards_nothing, only_draws
 from ..code.scopes import Var
 from . import absence_values as a
 from .absence_values import EMPTY, UNKNOWN, Flow, Outcome, opaque, truth_of
@@ -98,7 +99,8 @@ def deciding_reads(program: Program) -> list[AbsenceCheck]:
 
 @per_program
 def _findings(program: Program) -> tuple[list[AbsenceCheck], list[AbsenceCheck]]:
-    finders = [_Finder(program, entry) for entry in rights_of(program).entries]
+    entries = (x for x in rights_of(program).entries if not adds_no_check(program, x))
+    finders = [_Finder(program, entry) for entry in entries]
     checks = [check for finder in finders for check in finder.checks()]
     return checks, [check for finder in finders for check in finder.deciding_reads()]
 
@@ -198,6 +200,8 @@ class _Finder:
     def _value(self, node: n.Node | None) -> Flow:
         if node is None or self._present is None:
             return Flow("()", constant=None)
+        if guards_nothing(node):
+            return self._new()
         flow = self._statement(node) if isinstance(node, n.Stmt) else self._expression(node)
         absent = {
             x: outcome for x, outcome in flow.absent.items() if x not in (self._present or ())
@@ -332,7 +336,7 @@ class _Finder:
         is_running = any(frame.body.root is body.root for frame in self._frames)
         # Without policies, a body can only miss the rows that its caller has read for it.
         is_unaffected = is_exempt(body) and not any(arg.absent for arg in args)
-        if is_unaffected or body.native or is_running:
+        if is_unaffected or body.native or is_running or only_draws(self._program, body):
             self._trigger(self._effects.summary(body))
             return self._new(*args)
         self._calls += 1
@@ -493,6 +497,8 @@ class _Finder:
             return
         for holds, avoided in ((False, then), (True, otherwise)):
             own = [x for root in avoided for x in walk(root)]
+            idle = {id(x) for root in filter(guards_nothing, own) for x in walk(root)}
+            own = [x for x in own if id(x) not in idle]
             callees = graph.reachable(edge.callee for x in own for edge in graph.edges_at(body, x))
             reached = (*own, *(x for callee in callees for x in self._resolution.nodes(callee)))
             leaves = any(isinstance(x, n.Return | n.Break | n.Continue) for x in own)
