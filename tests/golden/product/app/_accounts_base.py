@@ -93,6 +93,15 @@ class _AccountsBase(Cell):
             "runs_as": "caller",
         },
         "mail_link_failed": {"inner": True, "changes": False},
+        "check_link": {
+            "responses": ("400",),
+            "memory_only": True,
+            "affinity": {"token_hashes": "email"},
+            "runs_as": "system",
+            "read_plan": (_PLANS.read_plan("Accounts.check_link"), {}),
+            "straight_line": True,
+            "changes": False,
+        },
         "set_password": {
             "responses": ("400", "401", "422"),
             "requests": ("req",),
@@ -250,6 +259,35 @@ class _AccountsBase(Cell):
             .first()
         )
 
+    def soma_query_user_with_accounts_straight(
+        self: Accounts, address: Value, soma_rows: Value
+    ) -> Value:
+        """first(accounts.keys |> filter(user => accounts[user]?.email == address)) — accounts.cell"""
+        _accounts_keys: Value = std.slot_query(self.accounts, "keys")
+
+        def _step(user: Value) -> Value:
+            _email: Value
+            _account: Value = soma_rows[self.accounts].get(user)
+            if _account is None:
+                _email = None
+            else:
+                _email = _account["email"]
+            return ops.eq(_email, address)
+
+        return (
+            _accounts_keys.filter(Lambda("user", _step))
+            .joining(
+                std.Join(
+                    "|key:String",
+                    self.accounts,
+                    position=None,
+                    condition=std.Comparison(".email:String", "==", address),
+                    is_exact=True,
+                )
+            )
+            .first()
+        )
+
     @handler("_policy_1_accounts", "caller: Request", "user: String", "_: Account", returns="Bool")
     def _policy_1_accounts(self: Accounts, caller: Value, user: str, _2: Account) -> bool:
         """on _policy_1_accounts(caller: Request, user: String, _: Account) — accounts.cell"""
@@ -272,6 +310,13 @@ class _AccountsBase(Cell):
     def _policy_3_token_hashes(self: Accounts, caller: Value, _row_key: Value, hash_: str) -> bool:
         """on _policy_3_token_hashes(caller: Request, _row_key: Any, hash: String) — accounts.cell"""
         return False
+
+    def soma_straight_check_link(
+        self: Accounts, soma_rows: std.Snapshot, email: Value, token: Value
+    ) -> Value:
+        if ops.ne(soma_rows[self.token_hashes].get(email), std.sha256(token)):
+            raise ops.rejected(400, "The link is used up or has expired.")
+        return None
 
     def soma_straight_me(self: Accounts, soma_rows: std.Snapshot, req: Value) -> Value:
         return self.app.codecs.returned(
@@ -314,8 +359,17 @@ class _AccountsBase(Cell):
             _email = _account["email"]
         return _email if _email is not None else ""
 
+    def soma_straight_user_with(self: Accounts, soma_rows: std.Snapshot, email: Value) -> Value:
+        address: str = std.lowercase(email)
+        return self.soma_query_user_with_accounts_straight(address, soma_rows).run()
+
     def soma_keys_mail_link_done(
         self: Accounts, soma_keys: read_ahead.KeyCollector, email: Value = None, hash_: Value = None
+    ) -> None:
+        soma_keys.row(self.token_hashes, email)
+
+    def soma_keys_check_link(
+        self: Accounts, soma_keys: read_ahead.KeyCollector, email: Value = None, token: Value = None
     ) -> None:
         soma_keys.row(self.token_hashes, email)
 

@@ -156,6 +156,7 @@ class _NotesBase(Cell):
             "changes": False,
         },
         "add_note": {
+            "responses": ("422",),
             "requests": ("req",),
             "memory_only": True,
             "affinity": {"notes": ""},
@@ -170,12 +171,19 @@ class _NotesBase(Cell):
             "straight_line": True,
             "changes": False,
         },
-        "edit_note": {
-            "responses": ("404", "409"),
+        "replace_note": {
+            "responses": ("404", "422"),
             "memory_only": True,
             "affinity": {"notes": "id"},
             "runs_as": "caller",
         },
+        "edit_note": {
+            "responses": ("404", "409", "422"),
+            "memory_only": True,
+            "affinity": {"notes": "id"},
+            "runs_as": "caller",
+        },
+        "check_title": {"responses": ("422",), "inner": True, "changes": False},
         "delete_note": {
             "responses": ("404",),
             "memory_only": True,
@@ -399,6 +407,12 @@ class _NotesBase(Cell):
     def soma_keys_show_note(
         self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
     ) -> None:
+        soma_keys.row(self.notes, id_)
+
+    def soma_keys_replace_note(
+        self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None, draft: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_show_note, id_)
         soma_keys.row(self.notes, id_)
 
     def soma_keys_edit_note(

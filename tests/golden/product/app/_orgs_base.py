@@ -50,6 +50,9 @@ class _OrgsBase(Cell):
         "account_closing",
         "close_org",
         "member_with",
+        "_remove_member_opening",
+        "_set_role_opening",
+        "_remove_member_opening2",
     )
     soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
     soma_migrations = ()
@@ -342,7 +345,7 @@ class _OrgsBase(Cell):
             "changes": False,
         },
         "create_org": {
-            "responses": ("401",),
+            "responses": ("401", "422"),
             "requests": ("req",),
             "memory_only": True,
             "affinity": {"accounts": "req.user", "orgs": "", "members": ""},
@@ -455,6 +458,13 @@ class _OrgsBase(Cell):
             "affinity": {"orgs": "org", "members": "org"},
             "runs_as": "caller",
         },
+        "member_name": {
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"members": "org", "accounts": "user"},
+            "runs_as": "caller",
+            "changes": False,
+        },
         "visible_org": {
             "responses": ("404",),
             "memory_only": True,
@@ -539,6 +549,35 @@ class _OrgsBase(Cell):
         },
         "_policy_8_invitations": {
             "requests": ("caller",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_accept_opening": {
+            "responses": ("401", "404", "409"),
+            "requests": ("req",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_remove_member_opening": {
+            "responses": ("404", "409"),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_set_role_opening": {
+            "responses": ("404", "409"),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_remove_member_opening2": {
+            "responses": ("404", "409"),
             "memory_only": True,
             "inner": True,
             "runs_as": "caller",
@@ -793,6 +832,29 @@ class _OrgsBase(Cell):
             self.members.local, "values", _PLANS.shape("filter by org"), lambda: (org,), _soma_query
         )
 
+    def soma_query_my_invitations_2(self: Orgs, email: Value) -> Value:
+        """invitations.values |> filter(i => i.email == email) — orgs.cell"""
+        return std.slot_query(
+            self.invitations, "values", self.soma_query_policies_of_invitations()
+        ).filter(
+            Lambda("i", lambda i: ops.eq(i["email"], email)),
+            condition=std.Comparison(".email:String", "==", email),
+        )
+
+    def soma_query_my_orgs_members_2(self: Orgs, req: Value) -> Value:
+        """members.values |> filter(m => m.user == req.user) |> map(m => visible_org(m.org)) — orgs.cell"""
+        _members: Value = std.slot_query(
+            self.members, "values", self.soma_query_policies_of_members()
+        ).filter(
+            Lambda("m", lambda m: ops.eq(m["user"], ops.entry(req, "user"))),
+            condition=std.Comparison(".user:String", "==", lambda: ops.entry(req, "user")),
+        )
+
+        async def _step(m: Value) -> Value:
+            return await self.visible_org(m["org"])
+
+        return _members.map(Lambda("m", _step, batched=True))
+
     def soma_query_policies_of_members_straight(self: Orgs, soma_rows: std.Snapshot) -> Value:
         """The read policies of members, as filters — orgs.cell"""
         return (
@@ -813,6 +875,17 @@ class _OrgsBase(Cell):
                     )
                 ],
             ),
+        )
+
+    def soma_query_my_orgs_members_straight(self: Orgs, req: Value, soma_rows: Value) -> Value:
+        """members.values |> filter(m => m.user == req.user) |> map(m => visible_org(m.org)) — orgs.cell"""
+        return (
+            std.slot_query(self.members, "values", self.soma_query_policies_of_members())
+            .filter(
+                Lambda("m", lambda m: ops.eq(m["user"], ops.entry(req, "user"))),
+                condition=std.Comparison(".user:String", "==", lambda: ops.entry(req, "user")),
+            )
+            .map(Lambda("m", lambda m: self.soma_straight_visible_org(soma_rows, m["org"])))
         )
 
     def soma_query_policies_of_invitations_straight(self: Orgs, soma_rows: std.Snapshot) -> Value:
@@ -1101,6 +1174,46 @@ class _OrgsBase(Cell):
             or await self.is_admin(i["org"], ops.entry(caller, "user"))
         )
 
+    @handler("_accept_opening", "req: Request", "org: Int")
+    async def _accept_opening(self: Orgs, req: Value, org: int) -> Value:
+        """on _accept_opening(req: Request, org: Int) — orgs.cell"""
+        read_ahead.expect(self.soma_keys__accept_opening, req, org)
+        _account_of = await self.app.Accounts.account_of(ops.entry(req, "user"))
+        email = _account_of["email"]
+        invitation = await self.invitations.get([org, email])
+        if invitation is None:
+            raise ops.rejected(404, "The invitation has expired.")
+        if await self.is_member(org, ops.entry(req, "user")):
+            raise ops.rejected(409, "You are a member already.")
+        return None
+
+    @handler("_remove_member_opening", "org: Int", "email: String")
+    async def _remove_member_opening(self: Orgs, org: int, email: str) -> Value:
+        """on _remove_member_opening(org: Int, email: String) — orgs.cell"""
+        read_ahead.expect(self.soma_keys__remove_member_opening, org, email)
+        user = await self.member_with(org, email)
+        if ops.eq(user, ops.entry(await self.visible_org(org), "owner")):
+            raise ops.rejected(409, "The owner stays a member.")
+        return None
+
+    @handler("_set_role_opening", "org: Int", "email: String")
+    async def _set_role_opening(self: Orgs, org: int, email: str) -> Value:
+        """on _set_role_opening(org: Int, email: String) — orgs.cell"""
+        read_ahead.expect(self.soma_keys__set_role_opening, org, email)
+        user = await self.member_with(org, email)
+        if ops.eq(user, ops.entry(await self.visible_org(org), "owner")):
+            raise ops.rejected(409, "The owner stays an admin.")
+        return None
+
+    @handler("_remove_member_opening2", "org: Int", "email: String")
+    async def _remove_member_opening2(self: Orgs, org: int, email: str) -> Value:
+        """on _remove_member_opening2(org: Int, email: String) — orgs.cell"""
+        read_ahead.expect(self.soma_keys__remove_member_opening2, org, email)
+        user = await self.member_with(org, email)
+        if ops.eq(user, ops.entry(await self.visible_org(org), "owner")):
+            raise ops.rejected(409, "The owner stays a member.")
+        return None
+
     @handler("_tenant_has_member", "caller: Request", "org: Int", returns="Bool")
     async def _tenant_has_member(self: Orgs, caller: Value, org: int) -> bool:
         """on _tenant_has_member(caller: Request, org: Int) — orgs.cell"""
@@ -1110,6 +1223,33 @@ class _OrgsBase(Cell):
     async def _policy_0_orgs(self: Orgs, caller: Value, _own_key: int, _own_row: Org) -> bool:
         """on _policy_0_orgs(caller: Request, _own_key: Int, _own_row: Org) — orgs.cell"""
         return await self._tenant_has_member(caller, _own_key)
+
+    async def _query_1_my_invitations(self: Orgs, req: Value) -> Value:
+        read_ahead.expect(self.soma_keys_my_invitations, req)
+        _account_of = await self.app.Accounts.account_of(ops.entry(req, "user"))
+        email = _account_of["email"]
+        return self.soma_query_my_invitations_2(email)
+
+    async def _query_1_my_orgs(self: Orgs, req: Value) -> Value:
+        return self.soma_query_my_orgs_members_2(req)
+
+    async def _query_2_my_invitations(self: Orgs, req: Value) -> Value:
+        read_ahead.expect(self.soma_keys_my_invitations, req)
+        _account_of = await self.app.Accounts.account_of(ops.entry(req, "user"))
+        email = _account_of["email"]
+        return self.soma_query_my_invitations_2(email)
+
+    async def _query_3_my_invitations(self: Orgs, req: Value) -> Value:
+        read_ahead.expect(self.soma_keys_my_invitations, req)
+        _account_of = await self.app.Accounts.account_of(ops.entry(req, "user"))
+        email = _account_of["email"]
+        return self.soma_query_my_invitations_2(email)
+
+    async def _query_4_my_invitations(self: Orgs, req: Value) -> Value:
+        read_ahead.expect(self.soma_keys_my_invitations, req)
+        _account_of = await self.app.Accounts.account_of(ops.entry(req, "user"))
+        email = _account_of["email"]
+        return self.soma_query_my_invitations_2(email)
 
     def soma_straight_is_member(
         self: Orgs, soma_rows: std.Snapshot, org: Value, user: Value
@@ -1132,6 +1272,9 @@ class _OrgsBase(Cell):
             self.soma_straight_visible_org(soma_rows, m["org"])
             for m in preempt.paced(self.soma_query_my_orgs_members(req).run())
         ]
+
+    def soma_straight__query_1_my_orgs(self: Orgs, soma_rows: std.Snapshot, req: Value) -> Value:
+        return self.soma_query_my_orgs_members_straight(req, soma_rows)
 
     def soma_straight_team(self: Orgs, soma_rows: std.Snapshot, org: Value) -> Value:
         return self.app.codecs.returned(
@@ -1164,11 +1307,50 @@ class _OrgsBase(Cell):
         email = _account_of["email"]
         return self.soma_query_my_invitations(email).run()
 
+    def soma_straight__query_1_my_invitations(
+        self: Orgs, soma_rows: std.Snapshot, req: Value
+    ) -> Value:
+        _account_of = self.app.Accounts.soma_straight_account_of(soma_rows, ops.entry(req, "user"))
+        email = _account_of["email"]
+        return self.soma_query_my_invitations_2(email)
+
+    def soma_straight__query_3_my_invitations(
+        self: Orgs, soma_rows: std.Snapshot, req: Value
+    ) -> Value:
+        _account_of = self.app.Accounts.soma_straight_account_of(soma_rows, ops.entry(req, "user"))
+        email = _account_of["email"]
+        return self.soma_query_my_invitations_2(email)
+
+    def soma_straight_member_name(
+        self: Orgs, soma_rows: std.Snapshot, org: Value, user: Value
+    ) -> Value:
+        if self.soma_straight_is_member(soma_rows, org, user):
+            return soma_rows.as_system(self.app.Accounts.soma_straight_email_of, soma_rows, user)
+        else:
+            return "A former member"
+
     def soma_straight_visible_org(self: Orgs, soma_rows: std.Snapshot, id_: Value) -> Value:
         _org: Value = soma_rows[self.orgs].get(id_)
         if _org is None:
             raise ops.rejected(404, "There is no such organisation.")
         return _org
+
+    def soma_straight_member_with(
+        self: Orgs, soma_rows: std.Snapshot, org: Value, email: Value
+    ) -> Value:
+        user: Value = (
+            _user_with
+            if (
+                _user_with := soma_rows.as_system(
+                    self.app.Accounts.soma_straight_user_with, soma_rows, email
+                )
+            )
+            is not None
+            else ""
+        )
+        if not self.soma_straight_is_member(soma_rows, org, user):
+            raise ops.rejected(404, "There is no such member.")
+        return user
 
     def soma_straight__policy_2_members(
         self: Orgs, soma_rows: std.Snapshot, caller: Value, key: Value, m: Value
@@ -1195,6 +1377,42 @@ class _OrgsBase(Cell):
         return self.soma_straight_is_admin(
             soma_rows, i["org"], i["sender"]
         ) or self.soma_straight_is_admin(soma_rows, i["org"], ops.entry(caller, "user"))
+
+    def soma_straight__accept_opening(
+        self: Orgs, soma_rows: std.Snapshot, req: Value, org: Value
+    ) -> Value:
+        _account_of = self.app.Accounts.soma_straight_account_of(soma_rows, ops.entry(req, "user"))
+        email = _account_of["email"]
+        invitation = soma_rows[self.invitations].get([org, email])
+        if invitation is None:
+            raise ops.rejected(404, "The invitation has expired.")
+        if self.soma_straight_is_member(soma_rows, org, ops.entry(req, "user")):
+            raise ops.rejected(409, "You are a member already.")
+        return None
+
+    def soma_straight__remove_member_opening(
+        self: Orgs, soma_rows: std.Snapshot, org: Value, email: Value
+    ) -> Value:
+        user = self.soma_straight_member_with(soma_rows, org, email)
+        if ops.eq(user, ops.entry(self.soma_straight_visible_org(soma_rows, org), "owner")):
+            raise ops.rejected(409, "The owner stays a member.")
+        return None
+
+    def soma_straight__set_role_opening(
+        self: Orgs, soma_rows: std.Snapshot, org: Value, email: Value
+    ) -> Value:
+        user = self.soma_straight_member_with(soma_rows, org, email)
+        if ops.eq(user, ops.entry(self.soma_straight_visible_org(soma_rows, org), "owner")):
+            raise ops.rejected(409, "The owner stays an admin.")
+        return None
+
+    def soma_straight__remove_member_opening2(
+        self: Orgs, soma_rows: std.Snapshot, org: Value, email: Value
+    ) -> Value:
+        user = self.soma_straight_member_with(soma_rows, org, email)
+        if ops.eq(user, ops.entry(self.soma_straight_visible_org(soma_rows, org), "owner")):
+            raise ops.rejected(409, "The owner stays a member.")
+        return None
 
     def soma_straight__tenant_has_member(
         self: Orgs, soma_rows: std.Snapshot, caller: Value, org: Value
@@ -1321,6 +1539,12 @@ class _OrgsBase(Cell):
         for m in soma_items:
             _last = await self.members.delete([org, m["user"]])
 
+    def soma_keys_member_name(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, user: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_is_member, org, user)
+        soma_keys.call(self.app.Accounts.soma_keys_email_of, user)
+
     def soma_keys_visible_org(
         self: Orgs, soma_keys: read_ahead.KeyCollector, id_: Value = None
     ) -> None:
@@ -1410,6 +1634,27 @@ class _OrgsBase(Cell):
     ) -> None:
         soma_keys.call(self.soma_keys_is_admin, i["org"], i["sender"])
         soma_keys.call(self.soma_keys_is_admin, i["org"], ops.entry(caller, "user"))
+
+    def soma_keys__accept_opening(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, req: Value = None, org: Value = None
+    ) -> None:
+        soma_keys.call(self.app.Accounts.soma_keys_account_of, ops.entry(req, "user"))
+        soma_keys.call(self.soma_keys_is_member, org, ops.entry(req, "user"))
+
+    def soma_keys__remove_member_opening(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, email: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_visible_org, org)
+
+    def soma_keys__set_role_opening(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, email: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_visible_org, org)
+
+    def soma_keys__remove_member_opening2(
+        self: Orgs, soma_keys: read_ahead.KeyCollector, org: Value = None, email: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_visible_org, org)
 
     def soma_keys__tenant_has_member(
         self: Orgs, soma_keys: read_ahead.KeyCollector, caller: Value = None, org: Value = None

@@ -3,7 +3,18 @@
 from __future__ import annotations
 
 from ._accounts_base import _PLANS, _AccountsBase
-from ._somart import AudienceSpec, Prop, SlotDecl, Value, call_python, handler, ops, preempt, std
+from ._somart import (
+    AudienceSpec,
+    Prop,
+    SlotDecl,
+    Value,
+    call_python,
+    handler,
+    ops,
+    preempt,
+    read_ahead,
+    std,
+)
 from .types import Account, Caller, Profile
 
 
@@ -16,8 +27,8 @@ class Accounts(_AccountsBase):
         http_route="POST /api/password-links",
         status=202,
         rate_limits=(
-            ("Accounts.request_link", 30, 3600000, "ip", False),
-            ("Accounts.request_link", 5, 3600000, "email", False),
+            ("Accounts.request_link", 30, 3600000, "ip", False, ()),
+            ("Accounts.request_link", 5, 3600000, "email", False, ()),
         ),
     )
     async def request_link(self, email: str) -> Value:
@@ -59,19 +70,37 @@ class Accounts(_AccountsBase):
         return None
 
     @handler(
+        "check_link",
+        "email: String [email, max_length(254)]",
+        "token: String",
+        http_route="POST /api/password-links/check",
+        status=204,
+        rate_limits=(("Accounts.check_link", 30, 900000, "ip", True, ()),),
+    )
+    async def check_link(self, email: str, token: str) -> Value:
+        """on check_link(email: String [email, max_length(254)], token: String) — accounts.cell"""
+        if ops.ne(await self.token_hashes.get(email), std.sha256(token)):
+            raise ops.rejected(400, "The link is used up or has expired.")
+        return None
+
+    @handler(
         "set_password",
         "req: Request",
         "email: String [email, max_length(254)]",
         "token: String",
         "password: String [min_length(8), max_length(200)]",
         http_route="POST /api/password",
-        rate_limits=(("Accounts.set_password", 30, 900000, "ip", True),),
+        rate_limits=(("Accounts.set_password", 30, 900000, "ip", True, ()),),
         returns="Profile",
     )
     async def set_password(self, req: Value, email: str, token: str, password: str) -> Profile:
         """on set_password(req: Request, email: String [email, max_length(254)], token: String, password: String [min_length(8), max_length(200)]) — accounts.cell"""
-        if ops.ne(await self.token_hashes.get(email), std.sha256(token)):
-            raise ops.rejected(400, "The link is used up or has expired.")
+        await self.check_link(
+            self.app.codecs.typed(
+                email, "String [email, max_length(254)]", "parameter 'email' of 'check_link'"
+            ),
+            token,
+        )
         user: Value = (
             _user_with if (_user_with := await self.user_with(email)) is not None else std.uuid()
         )
@@ -98,17 +127,17 @@ class Accounts(_AccountsBase):
         "login",
         "req: Request",
         "email: String [email, max_length(254)]",
-        "password: String [max_length(200)]",
+        "password: String [min_length(1), max_length(200)]",
         http_route="POST /api/login",
         rate_limits=(
-            ("Accounts.login", 10, 900000, "email and ip", True),
-            ("Accounts.login", 100, 900000, "email", True),
-            ("Accounts.login", 100, 900000, "ip", True),
+            ("Accounts.login", 10, 900000, "email and ip", True, ()),
+            ("Accounts.login", 100, 900000, "email", True, ()),
+            ("Accounts.login", 100, 900000, "ip", True, ()),
         ),
         returns="Profile",
     )
     async def login(self, req: Value, email: str, password: str) -> Profile:
-        """on login(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell"""
+        """on login(req: Request, email: String [email, max_length(254)], password: String [min_length(1), max_length(200)]) — accounts.cell"""
         user: Value = _user_with if (_user_with := await self.user_with(email)) is not None else ""
         _password_hash: Value
         _account: Value = await self.accounts.get(user)
@@ -143,16 +172,18 @@ class Accounts(_AccountsBase):
     @handler(
         "change_password",
         "req: Request",
-        "current_password: String [max_length(200)]",
+        "current_password: String [min_length(1), max_length(200)]",
         "password: String [min_length(8), max_length(200)]",
         http_route="PUT /api/me/password",
-        rate_limits=(("Accounts.change_password", 10, 3600000, "user", False),),
+        rate_limits=(("Accounts.change_password", 10, 3600000, "user", False, ()),),
         returns="Profile",
         user=True,
     )
     async def change_password(self, req: Value, current_password: str, password: str) -> Profile:
-        """on change_password(req: Request, current_password: String [max_length(200)], password: String [min_length(8), max_length(200)]) — accounts.cell"""
-        account = await self.reauthenticate(ops.entry(req, "user"), current_password)
+        """on change_password(req: Request, current_password: String [min_length(1), max_length(200)], password: String [min_length(8), max_length(200)]) — accounts.cell"""
+        account = await self.account_of(ops.entry(req, "user"))
+        if not await std.check_password(current_password, account["password_hash"]):
+            raise ops.rejected(403, "The password is wrong.", "current_password")
         await self.accounts.set(
             ops.entry(req, "user"),
             self.app.codecs.checked(
@@ -169,14 +200,14 @@ class Accounts(_AccountsBase):
         "request_email_change",
         "req: Request",
         "email: String [email, max_length(254)]",
-        "password: String [max_length(200)]",
+        "password: String [min_length(1), max_length(200)]",
         http_route="POST /api/me/email-links",
         status=202,
-        rate_limits=(("Accounts.request_email_change", 10, 3600000, "user", False),),
+        rate_limits=(("Accounts.request_email_change", 10, 3600000, "user", False, ()),),
         user=True,
     )
     async def request_email_change(self, req: Value, email: str, password: str) -> Value:
-        """on request_email_change(req: Request, email: String [email, max_length(254)], password: String [max_length(200)]) — accounts.cell"""
+        """on request_email_change(req: Request, email: String [email, max_length(254)], password: String [min_length(1), max_length(200)]) — accounts.cell"""
         await self.reauthenticate(ops.entry(req, "user"), password)
         self.soma_later(
             "Accounts",
@@ -231,6 +262,7 @@ class Accounts(_AccountsBase):
     )
     async def change_email(self, req: Value, email: str, token: str) -> Profile:
         """on change_email(req: Request, email: String [email, max_length(254)], token: String) — accounts.cell"""
+        read_ahead.expect(self.soma_keys_change_email, req, email, token)
         change = await self.email_changes.get(ops.entry(req, "user"))
         _email: Value
         if change is None:
@@ -262,14 +294,15 @@ class Accounts(_AccountsBase):
     @handler(
         "delete_account",
         "req: Request",
-        "password: String [max_length(200)]",
+        "password: String [min_length(1), max_length(200)]",
         http_route="POST /api/me/deletion",
         status=204,
-        rate_limits=(("Accounts.delete_account", 10, 3600000, "user", False),),
+        rate_limits=(("Accounts.delete_account", 10, 3600000, "user", False, ()),),
         user=True,
     )
     async def delete_account(self, req: Value, password: str) -> Value:
-        """on delete_account(req: Request, password: String [max_length(200)]) — accounts.cell"""
+        """on delete_account(req: Request, password: String [min_length(1), max_length(200)]) — accounts.cell"""
+        read_ahead.expect(self.soma_keys_delete_account, req, password)
         _reauthenticate = await self.reauthenticate(ops.entry(req, "user"), password)
         email = _reauthenticate["email"]
         await self.emit_async("account_closing", ops.entry(req, "user"))
@@ -317,14 +350,14 @@ class Accounts(_AccountsBase):
         """on reauthenticate(user: String, password: String) — accounts.cell"""
         account = await self.account_of(user)
         if not await std.check_password(password, account["password_hash"]):
-            raise ops.rejected(403, "The password is wrong.")
+            raise ops.rejected(403, "The password is wrong.", "password")
         return account
 
     @handler("checked_hash", "password: String", returns="String")
     async def checked_hash(self, password: str) -> str:
         """on checked_hash(password: String) — accounts.cell"""
         if await self.is_common(password):
-            raise ops.rejected(422, "This password is too common. Try several words.")
+            raise ops.rejected(422, "This password is too common. Try several words.", "password")
         return ops.typed(await std.hash_password(password))
 
     @handler("is_common", "password: String", returns="Bool", python="thread")

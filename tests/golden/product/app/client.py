@@ -10,32 +10,88 @@ from ._somart.client import BaseAsyncClient, BaseClient, ServiceError, Value
 
 __all__ = [
     "Account",
+    "AccountPagesClient",
     "AccountsClient",
+    "AsyncAccountPagesClient",
     "AsyncAccountsClient",
     "AsyncClient",
+    "AsyncEntryPagesClient",
+    "AsyncNotePagesClient",
     "AsyncNotesClient",
+    "AsyncOrgPagesClient",
     "AsyncOrgsClient",
     "Caller",
+    "ChangeEmailInput",
+    "ChangePasswordInput",
     "Client",
     "Colleague",
+    "CreateOrgInput",
+    "DeleteAccountInput",
     "Draft",
     "Edit",
     "EmailChange",
+    "EntryPagesClient",
+    "FormChoice",
+    "FormField",
+    "FormFieldsOfChangeEmailInput",
+    "FormFieldsOfChangePasswordInput",
+    "FormFieldsOfCreateOrgInput",
+    "FormFieldsOfDeleteAccountInput",
+    "FormFieldsOfDraft",
+    "FormFieldsOfHomeQuery",
+    "FormFieldsOfInviteInput",
+    "FormFieldsOfLoginInput",
+    "FormFieldsOfMemberListQuery",
+    "FormFieldsOfNoteListQuery",
+    "FormFieldsOfRequestEmailChangeInput",
+    "FormFieldsOfRequestLinkInput",
+    "FormFieldsOfSetPasswordInput",
+    "FormFieldsOfSetRoleInput",
+    "FormFile",
+    "FormOfChangeEmailInput",
+    "FormOfChangePasswordInput",
+    "FormOfCreateOrgInput",
+    "FormOfDeleteAccountInput",
+    "FormOfDraft",
+    "FormOfHomeQuery",
+    "FormOfInviteInput",
+    "FormOfLoginInput",
+    "FormOfMemberListQuery",
+    "FormOfNoteListQuery",
+    "FormOfRequestEmailChangeInput",
+    "FormOfRequestLinkInput",
+    "FormOfSetPasswordInput",
+    "FormOfSetRoleInput",
+    "Frame",
+    "HomeQuery",
     "Invitation",
+    "InviteInput",
+    "LoginInput",
+    "MemberListQuery",
     "Membership",
     "Note",
+    "NoteListQuery",
     "NotePage",
+    "NotePagesClient",
     "NotesClient",
     "Org",
+    "OrgPagesClient",
     "OrgsClient",
+    "PageView",
     "PatchOfEdit",
     "PatchOfNote",
     "Profile",
+    "RequestEmailChangeInput",
+    "RequestLinkInput",
     "ServiceError",
+    "SetPasswordInput",
+    "SetRoleInput",
+    "TableColumn",
+    "TableRow",
     "Team",
 ]
 
-_OBJECT_TYPES = ("Date", "DateTime", "UUID", "Bytes")
+_OBJECT_TYPES = ("Date", "DateTime", "UUID", "Decimal", "Bytes")
 _FIELD_TYPES: dict[str, dict[str, str]] = {
     "Draft": {"title": "String", "body": "String"},
     "Edit": {"title": "String", "body": "String", "seen": "PatchOfNote"},
@@ -61,7 +117,44 @@ _FIELD_TYPES: dict[str, dict[str, str]] = {
     "Account": {"email": "String", "joined": "DateTime", "password_hash": "String"},
     "Profile": {"id": "String", "email": "String", "joined": "DateTime"},
     "EmailChange": {"email": "String", "token_hash": "String"},
+    "Frame": {
+        "name": "String",
+        "menu": "List<Any>",
+        "words": "Map<String, String>",
+        "language": "String",
+        "zone": "String",
+        "stylesheet": "String?",
+    },
+    "PageView": {
+        "name": "String",
+        "menu": "List<Any>",
+        "words": "Map<String, String>",
+        "language": "String",
+        "zone": "String",
+        "stylesheet": "String?",
+        "method": "String",
+        "path": "String",
+        "query": "Map",
+        "back": "String",
+        "done": "String",
+        "moved": "String",
+    },
+    "TableColumn": {"label": "String", "sort": "String?"},
+    "TableRow": {"id": "String", "cells": "List<Any>", "buttons": "List<Any>"},
     "Caller": {"user": "String", "roles": "List<String>", "claims": "Map"},
+    "NoteListQuery": {"q": "String", "page": "Int", "sort": "String", "dir": "String"},
+    "LoginInput": {"email": "String", "password": "String"},
+    "RequestLinkInput": {"email": "String"},
+    "SetPasswordInput": {"email": "String", "token": "String", "password": "String"},
+    "HomeQuery": {"page": "Int", "t2_page": "Int"},
+    "CreateOrgInput": {"name": "String"},
+    "RequestEmailChangeInput": {"email": "String", "password": "String"},
+    "ChangePasswordInput": {"current_password": "String", "password": "String"},
+    "DeleteAccountInput": {"password": "String"},
+    "ChangeEmailInput": {"email": "String", "token": "String"},
+    "MemberListQuery": {"page": "Int", "t2_page": "Int"},
+    "InviteInput": {"email": "String", "role": "Role"},
+    "SetRoleInput": {"role": "Role"},
     "PatchOfNote": {
         "id": "Int",
         "org": "Int",
@@ -70,6 +163,162 @@ _FIELD_TYPES: dict[str, dict[str, str]] = {
         "body": "String",
     },
     "PatchOfEdit": {"title": "String", "body": "String", "seen": "PatchOfNote"},
+    "FormFile": {"name": "String", "control": "String", "removed": "Bool"},
+    "FormChoice": {"value": "String", "label": "String"},
+    "FormField": {
+        "name": "String",
+        "text": "String",
+        "texts": "List<String>",
+        "checked": "Bool",
+        "error": "String?",
+        "code": "String?",
+        "limit": "Int?",
+        "minimum": "String?",
+        "maximum": "String?",
+        "step": "String?",
+        "files": "List<FormFile>",
+        "label": "String",
+        "kind": "String",
+        "required": "Bool",
+        "optional": "Bool",
+        "multiple": "Bool",
+        "choices": "List<FormChoice>",
+    },
+    "FormFieldsOfDraft": {"title": "FormField", "body": "FormField"},
+    "FormOfDraft": {
+        "value": "Draft?",
+        "fields": "FormFieldsOfDraft",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfNoteListQuery": {
+        "q": "FormField",
+        "page": "FormField",
+        "sort": "FormField",
+        "dir": "FormField",
+    },
+    "FormOfNoteListQuery": {
+        "value": "NoteListQuery?",
+        "fields": "FormFieldsOfNoteListQuery",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfSetPasswordInput": {
+        "email": "FormField",
+        "token": "FormField",
+        "password": "FormField",
+    },
+    "FormOfSetPasswordInput": {
+        "value": "SetPasswordInput?",
+        "fields": "FormFieldsOfSetPasswordInput",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfRequestLinkInput": {"email": "FormField"},
+    "FormOfRequestLinkInput": {
+        "value": "RequestLinkInput?",
+        "fields": "FormFieldsOfRequestLinkInput",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfLoginInput": {"email": "FormField", "password": "FormField"},
+    "FormOfLoginInput": {
+        "value": "LoginInput?",
+        "fields": "FormFieldsOfLoginInput",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfChangeEmailInput": {"email": "FormField", "token": "FormField"},
+    "FormOfChangeEmailInput": {
+        "value": "ChangeEmailInput?",
+        "fields": "FormFieldsOfChangeEmailInput",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfDeleteAccountInput": {"password": "FormField"},
+    "FormOfDeleteAccountInput": {
+        "value": "DeleteAccountInput?",
+        "fields": "FormFieldsOfDeleteAccountInput",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfChangePasswordInput": {"current_password": "FormField", "password": "FormField"},
+    "FormOfChangePasswordInput": {
+        "value": "ChangePasswordInput?",
+        "fields": "FormFieldsOfChangePasswordInput",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfRequestEmailChangeInput": {"email": "FormField", "password": "FormField"},
+    "FormOfRequestEmailChangeInput": {
+        "value": "RequestEmailChangeInput?",
+        "fields": "FormFieldsOfRequestEmailChangeInput",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfCreateOrgInput": {"name": "FormField"},
+    "FormOfCreateOrgInput": {
+        "value": "CreateOrgInput?",
+        "fields": "FormFieldsOfCreateOrgInput",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfHomeQuery": {"page": "FormField", "t2_page": "FormField"},
+    "FormOfHomeQuery": {
+        "value": "HomeQuery?",
+        "fields": "FormFieldsOfHomeQuery",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfSetRoleInput": {"role": "FormField"},
+    "FormOfSetRoleInput": {
+        "value": "SetRoleInput?",
+        "fields": "FormFieldsOfSetRoleInput",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfInviteInput": {"email": "FormField", "role": "FormField"},
+    "FormOfInviteInput": {
+        "value": "InviteInput?",
+        "fields": "FormFieldsOfInviteInput",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
+    "FormFieldsOfMemberListQuery": {"page": "FormField", "t2_page": "FormField"},
+    "FormOfMemberListQuery": {
+        "value": "MemberListQuery?",
+        "fields": "FormFieldsOfMemberListQuery",
+        "errors": "List<String>",
+        "code": "String?",
+        "raw_submission": "Map?",
+        "hidden": "List<Any>",
+    },
 }
 
 
@@ -174,12 +423,145 @@ class EmailChange(TypedDict):
     token_hash: str
 
 
+class Frame(TypedDict):
+    """cell type Frame"""
+
+    name: NotRequired[str]
+    menu: NotRequired[list[Value]]
+    words: NotRequired[dict[str, str]]
+    language: NotRequired[str]
+    zone: NotRequired[str]
+    stylesheet: NotRequired[str | None]
+
+
+class PageView(TypedDict):
+    """cell type PageView"""
+
+    name: NotRequired[str]
+    menu: NotRequired[list[Value]]
+    words: NotRequired[dict[str, str]]
+    language: NotRequired[str]
+    zone: NotRequired[str]
+    stylesheet: NotRequired[str | None]
+    method: str
+    path: str
+    query: dict[str, Value]
+    back: str
+    done: str
+    moved: str
+
+
+class TableColumn(TypedDict):
+    """cell type TableColumn"""
+
+    label: str
+    sort: NotRequired[str | None]
+
+
+class TableRow(TypedDict):
+    """cell type TableRow"""
+
+    id: str
+    cells: list[Value]
+    buttons: NotRequired[list[Value]]
+
+
 class Caller(TypedDict):
     """cell type Caller"""
 
     user: str
     roles: NotRequired[list[str]]
     claims: NotRequired[dict[str, Value]]
+
+
+class NoteListQuery(TypedDict):
+    """cell type NoteListQuery"""
+
+    q: NotRequired[str]
+    page: NotRequired[int]
+    sort: NotRequired[str]
+    dir: NotRequired[str]
+
+
+class LoginInput(TypedDict):
+    """cell type LoginInput"""
+
+    email: str
+    password: str
+
+
+class RequestLinkInput(TypedDict):
+    """cell type RequestLinkInput"""
+
+    email: str
+
+
+class SetPasswordInput(TypedDict):
+    """cell type SetPasswordInput"""
+
+    email: str
+    token: str
+    password: str
+
+
+class HomeQuery(TypedDict):
+    """cell type HomeQuery"""
+
+    page: NotRequired[int]
+    t2_page: NotRequired[int]
+
+
+class CreateOrgInput(TypedDict):
+    """cell type CreateOrgInput"""
+
+    name: str
+
+
+class RequestEmailChangeInput(TypedDict):
+    """cell type RequestEmailChangeInput"""
+
+    email: str
+    password: str
+
+
+class ChangePasswordInput(TypedDict):
+    """cell type ChangePasswordInput"""
+
+    current_password: str
+    password: str
+
+
+class DeleteAccountInput(TypedDict):
+    """cell type DeleteAccountInput"""
+
+    password: str
+
+
+class ChangeEmailInput(TypedDict):
+    """cell type ChangeEmailInput"""
+
+    email: str
+    token: str
+
+
+class MemberListQuery(TypedDict):
+    """cell type MemberListQuery"""
+
+    page: NotRequired[int]
+    t2_page: NotRequired[int]
+
+
+class InviteInput(TypedDict):
+    """cell type InviteInput"""
+
+    email: str
+    role: NotRequired[Literal["admin", "member"]]
+
+
+class SetRoleInput(TypedDict):
+    """cell type SetRoleInput"""
+
+    role: Literal["admin", "member"]
 
 
 class PatchOfNote(TypedDict):
@@ -198,6 +580,294 @@ class PatchOfEdit(TypedDict):
     title: NotRequired[str]
     body: NotRequired[str]
     seen: NotRequired[PatchOfNote]
+
+
+class FormFile(TypedDict):
+    """cell type FormFile"""
+
+    name: str
+    control: str
+    removed: bool
+
+
+class FormChoice(TypedDict):
+    """cell type FormChoice"""
+
+    value: str
+    label: str
+
+
+class FormField(TypedDict):
+    """cell type FormField"""
+
+    name: str
+    text: str
+    texts: list[str]
+    checked: bool
+    error: NotRequired[str | None]
+    code: NotRequired[str | None]
+    limit: NotRequired[int | None]
+    minimum: NotRequired[str | None]
+    maximum: NotRequired[str | None]
+    step: NotRequired[str | None]
+    files: NotRequired[list[FormFile]]
+    label: NotRequired[str]
+    kind: NotRequired[str]
+    required: NotRequired[bool]
+    optional: NotRequired[bool]
+    multiple: NotRequired[bool]
+    choices: NotRequired[list[FormChoice]]
+
+
+class FormFieldsOfDraft(TypedDict):
+    """cell type FormFieldsOfDraft"""
+
+    title: FormField
+    body: FormField
+
+
+class FormOfDraft(TypedDict):
+    """cell type FormOfDraft"""
+
+    value: NotRequired[Draft | None]
+    fields: FormFieldsOfDraft
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfNoteListQuery(TypedDict):
+    """cell type FormFieldsOfNoteListQuery"""
+
+    q: FormField
+    page: FormField
+    sort: FormField
+    dir: FormField
+
+
+class FormOfNoteListQuery(TypedDict):
+    """cell type FormOfNoteListQuery"""
+
+    value: NotRequired[NoteListQuery | None]
+    fields: FormFieldsOfNoteListQuery
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfSetPasswordInput(TypedDict):
+    """cell type FormFieldsOfSetPasswordInput"""
+
+    email: FormField
+    token: FormField
+    password: FormField
+
+
+class FormOfSetPasswordInput(TypedDict):
+    """cell type FormOfSetPasswordInput"""
+
+    value: NotRequired[SetPasswordInput | None]
+    fields: FormFieldsOfSetPasswordInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfRequestLinkInput(TypedDict):
+    """cell type FormFieldsOfRequestLinkInput"""
+
+    email: FormField
+
+
+class FormOfRequestLinkInput(TypedDict):
+    """cell type FormOfRequestLinkInput"""
+
+    value: NotRequired[RequestLinkInput | None]
+    fields: FormFieldsOfRequestLinkInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfLoginInput(TypedDict):
+    """cell type FormFieldsOfLoginInput"""
+
+    email: FormField
+    password: FormField
+
+
+class FormOfLoginInput(TypedDict):
+    """cell type FormOfLoginInput"""
+
+    value: NotRequired[LoginInput | None]
+    fields: FormFieldsOfLoginInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfChangeEmailInput(TypedDict):
+    """cell type FormFieldsOfChangeEmailInput"""
+
+    email: FormField
+    token: FormField
+
+
+class FormOfChangeEmailInput(TypedDict):
+    """cell type FormOfChangeEmailInput"""
+
+    value: NotRequired[ChangeEmailInput | None]
+    fields: FormFieldsOfChangeEmailInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfDeleteAccountInput(TypedDict):
+    """cell type FormFieldsOfDeleteAccountInput"""
+
+    password: FormField
+
+
+class FormOfDeleteAccountInput(TypedDict):
+    """cell type FormOfDeleteAccountInput"""
+
+    value: NotRequired[DeleteAccountInput | None]
+    fields: FormFieldsOfDeleteAccountInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfChangePasswordInput(TypedDict):
+    """cell type FormFieldsOfChangePasswordInput"""
+
+    current_password: FormField
+    password: FormField
+
+
+class FormOfChangePasswordInput(TypedDict):
+    """cell type FormOfChangePasswordInput"""
+
+    value: NotRequired[ChangePasswordInput | None]
+    fields: FormFieldsOfChangePasswordInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfRequestEmailChangeInput(TypedDict):
+    """cell type FormFieldsOfRequestEmailChangeInput"""
+
+    email: FormField
+    password: FormField
+
+
+class FormOfRequestEmailChangeInput(TypedDict):
+    """cell type FormOfRequestEmailChangeInput"""
+
+    value: NotRequired[RequestEmailChangeInput | None]
+    fields: FormFieldsOfRequestEmailChangeInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfCreateOrgInput(TypedDict):
+    """cell type FormFieldsOfCreateOrgInput"""
+
+    name: FormField
+
+
+class FormOfCreateOrgInput(TypedDict):
+    """cell type FormOfCreateOrgInput"""
+
+    value: NotRequired[CreateOrgInput | None]
+    fields: FormFieldsOfCreateOrgInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfHomeQuery(TypedDict):
+    """cell type FormFieldsOfHomeQuery"""
+
+    page: FormField
+    t2_page: FormField
+
+
+class FormOfHomeQuery(TypedDict):
+    """cell type FormOfHomeQuery"""
+
+    value: NotRequired[HomeQuery | None]
+    fields: FormFieldsOfHomeQuery
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfSetRoleInput(TypedDict):
+    """cell type FormFieldsOfSetRoleInput"""
+
+    role: FormField
+
+
+class FormOfSetRoleInput(TypedDict):
+    """cell type FormOfSetRoleInput"""
+
+    value: NotRequired[SetRoleInput | None]
+    fields: FormFieldsOfSetRoleInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfInviteInput(TypedDict):
+    """cell type FormFieldsOfInviteInput"""
+
+    email: FormField
+    role: FormField
+
+
+class FormOfInviteInput(TypedDict):
+    """cell type FormOfInviteInput"""
+
+    value: NotRequired[InviteInput | None]
+    fields: FormFieldsOfInviteInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
+
+
+class FormFieldsOfMemberListQuery(TypedDict):
+    """cell type FormFieldsOfMemberListQuery"""
+
+    page: FormField
+    t2_page: FormField
+
+
+class FormOfMemberListQuery(TypedDict):
+    """cell type FormOfMemberListQuery"""
+
+    value: NotRequired[MemberListQuery | None]
+    fields: FormFieldsOfMemberListQuery
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: NotRequired[list[Value]]
 
 
 class Client(BaseClient):
@@ -228,6 +898,13 @@ class Client(BaseClient):
         result: Note = self._request("GET /api/notes/{id}", {"id": id_}, "Note")
         return result
 
+    def replace_note(self, id_: int, draft: Draft) -> Note:
+        """on replace_note(id: Int, draft: Draft)"""
+        result: Note = self._request(
+            "PUT /api/notes/{id}", {"id": id_, "draft": draft}, "Note", {"draft": ("body", "draft")}
+        )
+        return result
+
     def edit_note(self, id_: int, edit: PatchOfEdit) -> Note:
         """on edit_note(id: Int, edit: PatchOfEdit)"""
         result: Note = self._request(
@@ -256,6 +933,11 @@ class Client(BaseClient):
         return self._as(Client)
 
     @_builtins.property
+    def NotePages(self) -> NotePagesClient:
+        """The handlers of cell NotePages."""
+        return self._as(NotePagesClient)
+
+    @_builtins.property
     def Orgs(self) -> OrgsClient:
         """The handlers of cell Orgs."""
         return self._as(OrgsClient)
@@ -264,6 +946,21 @@ class Client(BaseClient):
     def Accounts(self) -> AccountsClient:
         """The handlers of cell Accounts."""
         return self._as(AccountsClient)
+
+    @_builtins.property
+    def EntryPages(self) -> EntryPagesClient:
+        """The handlers of cell EntryPages."""
+        return self._as(EntryPagesClient)
+
+    @_builtins.property
+    def AccountPages(self) -> AccountPagesClient:
+        """The handlers of cell AccountPages."""
+        return self._as(AccountPagesClient)
+
+    @_builtins.property
+    def OrgPages(self) -> OrgPagesClient:
+        """The handlers of cell OrgPages."""
+        return self._as(OrgPagesClient)
 
 
 class AsyncClient(BaseAsyncClient):
@@ -294,6 +991,13 @@ class AsyncClient(BaseAsyncClient):
         result: Note = await self._request_async("GET /api/notes/{id}", {"id": id_}, "Note")
         return result
 
+    async def replace_note(self, id_: int, draft: Draft) -> Note:
+        """on replace_note(id: Int, draft: Draft)"""
+        result: Note = await self._request_async(
+            "PUT /api/notes/{id}", {"id": id_, "draft": draft}, "Note", {"draft": ("body", "draft")}
+        )
+        return result
+
     async def edit_note(self, id_: int, edit: PatchOfEdit) -> Note:
         """on edit_note(id: Int, edit: PatchOfEdit)"""
         result: Note = await self._request_async(
@@ -322,6 +1026,11 @@ class AsyncClient(BaseAsyncClient):
         return self._as(AsyncClient)
 
     @_builtins.property
+    def NotePages(self) -> AsyncNotePagesClient:
+        """The handlers of cell NotePages."""
+        return self._as(AsyncNotePagesClient)
+
+    @_builtins.property
     def Orgs(self) -> AsyncOrgsClient:
         """The handlers of cell Orgs."""
         return self._as(AsyncOrgsClient)
@@ -330,6 +1039,35 @@ class AsyncClient(BaseAsyncClient):
     def Accounts(self) -> AsyncAccountsClient:
         """The handlers of cell Accounts."""
         return self._as(AsyncAccountsClient)
+
+    @_builtins.property
+    def EntryPages(self) -> AsyncEntryPagesClient:
+        """The handlers of cell EntryPages."""
+        return self._as(AsyncEntryPagesClient)
+
+    @_builtins.property
+    def AccountPages(self) -> AsyncAccountPagesClient:
+        """The handlers of cell AccountPages."""
+        return self._as(AsyncAccountPagesClient)
+
+    @_builtins.property
+    def OrgPages(self) -> AsyncOrgPagesClient:
+        """The handlers of cell OrgPages."""
+        return self._as(AsyncOrgPagesClient)
+
+
+class NotePagesClient(BaseClient):
+    """A client for cell NotePages. The default URL is port 8080 on this host."""
+
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
+
+
+class AsyncNotePagesClient(BaseAsyncClient):
+    """`NotePagesClient` for asyncio and trio."""
+
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
 
 
 class OrgsClient(BaseClient):
@@ -479,6 +1217,13 @@ class AccountsClient(BaseClient):
         result: Value = self._request("POST /api/password-links", {"email": email}, "")
         return result
 
+    def check_link(self, email: str, token: str) -> None:
+        """on check_link(email: String [email, max_length(254)], token: String)"""
+        result: None = self._request(
+            "POST /api/password-links/check", {"email": email, "token": token}, ""
+        )
+        return result
+
     def set_password(self, email: str, token: str, password: str) -> Profile:
         """on set_password(email: String [email, max_length(254)], token: String, password: String [min_length(8), max_length(200)])"""
         result: Profile = self._request(
@@ -487,7 +1232,7 @@ class AccountsClient(BaseClient):
         return result
 
     def login(self, email: str, password: str) -> Profile:
-        """on login(email: String [email, max_length(254)], password: String [max_length(200)])"""
+        """on login(email: String [email, max_length(254)], password: String [min_length(1), max_length(200)])"""
         result: Profile = self._request(
             "POST /api/login", {"email": email, "password": password}, "Profile"
         )
@@ -504,7 +1249,7 @@ class AccountsClient(BaseClient):
         return result
 
     def change_password(self, current_password: str, password: str) -> Profile:
-        """on change_password(current_password: String [max_length(200)], password: String [min_length(8), max_length(200)])"""
+        """on change_password(current_password: String [min_length(1), max_length(200)], password: String [min_length(8), max_length(200)])"""
         result: Profile = self._request(
             "PUT /api/me/password",
             {"current_password": current_password, "password": password},
@@ -513,7 +1258,7 @@ class AccountsClient(BaseClient):
         return result
 
     def request_email_change(self, email: str, password: str) -> Value:
-        """on request_email_change(email: String [email, max_length(254)], password: String [max_length(200)])"""
+        """on request_email_change(email: String [email, max_length(254)], password: String [min_length(1), max_length(200)])"""
         result: Value = self._request(
             "POST /api/me/email-links", {"email": email, "password": password}, ""
         )
@@ -527,7 +1272,7 @@ class AccountsClient(BaseClient):
         return result
 
     def delete_account(self, password: str) -> None:
-        """on delete_account(password: String [max_length(200)])"""
+        """on delete_account(password: String [min_length(1), max_length(200)])"""
         result: None = self._request("POST /api/me/deletion", {"password": password}, "")
         return result
 
@@ -543,6 +1288,13 @@ class AsyncAccountsClient(BaseAsyncClient):
         result: Value = await self._request_async("POST /api/password-links", {"email": email}, "")
         return result
 
+    async def check_link(self, email: str, token: str) -> None:
+        """on check_link(email: String [email, max_length(254)], token: String)"""
+        result: None = await self._request_async(
+            "POST /api/password-links/check", {"email": email, "token": token}, ""
+        )
+        return result
+
     async def set_password(self, email: str, token: str, password: str) -> Profile:
         """on set_password(email: String [email, max_length(254)], token: String, password: String [min_length(8), max_length(200)])"""
         result: Profile = await self._request_async(
@@ -551,7 +1303,7 @@ class AsyncAccountsClient(BaseAsyncClient):
         return result
 
     async def login(self, email: str, password: str) -> Profile:
-        """on login(email: String [email, max_length(254)], password: String [max_length(200)])"""
+        """on login(email: String [email, max_length(254)], password: String [min_length(1), max_length(200)])"""
         result: Profile = await self._request_async(
             "POST /api/login", {"email": email, "password": password}, "Profile"
         )
@@ -568,7 +1320,7 @@ class AsyncAccountsClient(BaseAsyncClient):
         return result
 
     async def change_password(self, current_password: str, password: str) -> Profile:
-        """on change_password(current_password: String [max_length(200)], password: String [min_length(8), max_length(200)])"""
+        """on change_password(current_password: String [min_length(1), max_length(200)], password: String [min_length(8), max_length(200)])"""
         result: Profile = await self._request_async(
             "PUT /api/me/password",
             {"current_password": current_password, "password": password},
@@ -577,7 +1329,7 @@ class AsyncAccountsClient(BaseAsyncClient):
         return result
 
     async def request_email_change(self, email: str, password: str) -> Value:
-        """on request_email_change(email: String [email, max_length(254)], password: String [max_length(200)])"""
+        """on request_email_change(email: String [email, max_length(254)], password: String [min_length(1), max_length(200)])"""
         result: Value = await self._request_async(
             "POST /api/me/email-links", {"email": email, "password": password}, ""
         )
@@ -591,11 +1343,53 @@ class AsyncAccountsClient(BaseAsyncClient):
         return result
 
     async def delete_account(self, password: str) -> None:
-        """on delete_account(password: String [max_length(200)])"""
+        """on delete_account(password: String [min_length(1), max_length(200)])"""
         result: None = await self._request_async(
             "POST /api/me/deletion", {"password": password}, ""
         )
         return result
+
+
+class EntryPagesClient(BaseClient):
+    """A client for cell EntryPages. The default URL is port 8080 on this host."""
+
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
+
+
+class AsyncEntryPagesClient(BaseAsyncClient):
+    """`EntryPagesClient` for asyncio and trio."""
+
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
+
+
+class AccountPagesClient(BaseClient):
+    """A client for cell AccountPages. The default URL is port 8080 on this host."""
+
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
+
+
+class AsyncAccountPagesClient(BaseAsyncClient):
+    """`AccountPagesClient` for asyncio and trio."""
+
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
+
+
+class OrgPagesClient(BaseClient):
+    """A client for cell OrgPages. The default URL is port 8080 on this host."""
+
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
+
+
+class AsyncOrgPagesClient(BaseAsyncClient):
+    """`OrgPagesClient` for asyncio and trio."""
+
+    _object_types = _OBJECT_TYPES
+    _field_types = _FIELD_TYPES
 
 
 NotesClient = Client

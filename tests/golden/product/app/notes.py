@@ -43,6 +43,7 @@ class Notes(_NotesBase):
     )
     async def add_note(self, req: Value, org: int, draft: Draft) -> Note:
         """on add_note(req: Request, org: Int, draft: Draft) — main.cell"""
+        self.check_title(draft["title"])
         note: Value = std.merge(
             {"id": await self.next_id_async(), "org": org, "author": ops.entry(req, "user")},
             std.with_(draft),
@@ -59,6 +60,21 @@ class Notes(_NotesBase):
         if _note is None:
             raise ops.rejected(404, "There is no such note.")
         return ops.typed(_note)
+
+    @handler(
+        "replace_note",
+        "id: Int",
+        "draft: Draft",
+        http_route="PUT /api/notes/{id}",
+        returns="Note",
+        user=True,
+    )
+    async def replace_note(self, id_: int, draft: Draft) -> Note:
+        """on replace_note(id: Int, draft: Draft) — main.cell"""
+        note: Value = std.merge(std.with_(await self.show_note(id_)), std.with_(draft))
+        self.check_title(note["title"])
+        await self.notes.set_checked(id_, note)
+        return ops.typed(note)
 
     @handler(
         "edit_note",
@@ -78,8 +94,16 @@ class Notes(_NotesBase):
         if ops.ne(stored, expected):
             raise ops.rejected(409, "Somebody else has changed this note.")
         note: Value = std.merge(std.with_(stored), std.with_(std.without(edit, "seen")))
+        self.check_title(note["title"])
         await self.notes.set_checked(id_, note)
         return ops.typed(note)
+
+    @handler("check_title", "title: String")
+    def check_title(self, title: str) -> Value:
+        """on check_title(title: String) — main.cell"""
+        if std.trim(title) == "":
+            raise ops.rejected(422, "Enter a title.", "title")
+        return None
 
     @handler("delete_note", "id: Int", http_route="DELETE /api/notes/{id}", status=204, user=True)
     async def delete_note(self, id_: int) -> Value:

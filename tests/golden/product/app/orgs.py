@@ -44,7 +44,7 @@ class Orgs(_OrgsBase):
         "name: String [min_length(1), max_length(80)]",
         http_route="POST /api/orgs",
         status=201,
-        rate_limits=(("Orgs.create_org", 20, 86400000, "user", False),),
+        rate_limits=(("Orgs.create_org", 20, 86400000, "user", False, ()),),
         returns="Org",
         user=True,
     )
@@ -52,6 +52,8 @@ class Orgs(_OrgsBase):
         """on create_org(req: Request, name: String [min_length(1), max_length(80)]) — orgs.cell"""
         if not await self.app.Accounts.accounts.has(ops.entry(req, "user")):
             raise ops.rejected(401, "This account no longer exists.")
+        if std.trim(name) == "":
+            raise ops.rejected(422, "Enter a name.", "name")
         org: Value = {
             "id": await self.next_id_async(),
             "name": name,
@@ -85,6 +87,7 @@ class Orgs(_OrgsBase):
     @handler("team", "org: Int", http_route="GET /api/orgs/{org}", returns="Team", user=True)
     async def team(self, org: int) -> Team:
         """on team(org: Int) — orgs.cell"""
+        read_ahead.expect(self.soma_keys_team, org)
         _visible_org: Value = await self.visible_org(org)
         _members: Value = await self.soma_query_team_members(org).run_async()
 
@@ -120,6 +123,7 @@ class Orgs(_OrgsBase):
     )
     async def set_owner(self, req: Value, org: int, email: str) -> Value:
         """on set_owner(req: Request, org: Int, email: String) — orgs.cell"""
+        read_ahead.expect(self.soma_keys_set_owner, req, org, email)
         owned = await self.owned_org(org, ops.entry(req, "user"))
         user = await self.member_with(org, email)
         await self.members.set(
@@ -144,6 +148,7 @@ class Orgs(_OrgsBase):
     )
     async def set_role(self, org: int, email: str, role: Role) -> Value:
         """on set_role(org: Int, email: String, role: Role) — orgs.cell"""
+        read_ahead.expect(self.soma_keys_set_role, org, email, role)
         user = await self.member_with(org, email)
         if ops.eq(user, ops.entry(await self.visible_org(org), "owner")):
             raise ops.rejected(409, "The owner stays an admin.")
@@ -167,6 +172,7 @@ class Orgs(_OrgsBase):
     )
     async def remove_member(self, org: int, email: str) -> Value:
         """on remove_member(org: Int, email: String) — orgs.cell"""
+        read_ahead.expect(self.soma_keys_remove_member, org, email)
         user = await self.member_with(org, email)
         if ops.eq(user, ops.entry(await self.visible_org(org), "owner")):
             raise ops.rejected(409, "The owner stays a member.")
@@ -181,13 +187,14 @@ class Orgs(_OrgsBase):
         'role: Role = {"__fields__":null,"__kind__":"unit","__name__":"Member","__variant__":"Role"}',
         http_route="POST /api/orgs/{org}/invitations",
         status=202,
-        rate_limits=(("Orgs.invite", 50, 86400000, "user", False),),
+        rate_limits=(("Orgs.invite", 50, 86400000, "user", False, ()),),
         user=True,
     )
     async def invite(
         self, req: Value, org: int, email: str, role: Role = Variant("Role", "Member")
     ) -> Value:
         """on invite(req: Request, org: Int, email: String [email, max_length(254)], role: Role = Member) — orgs.cell"""
+        read_ahead.expect(self.soma_keys_invite, req, org, email, role)
         org_name = (await self.visible_org(org))["name"]
         guest: str = std.lowercase(email)
         if await self.is_member(
@@ -198,7 +205,7 @@ class Orgs(_OrgsBase):
                 else ""
             ),
         ):
-            raise ops.rejected(409, "This user is a member already.")
+            raise ops.rejected(409, "This user is a member already.", "email")
         await self.invitations.set(
             [org, guest],
             self.app.codecs.checked(
@@ -213,7 +220,7 @@ class Orgs(_OrgsBase):
                 "Invitation",
             ),
         )
-        text = f"{ops.text(await self.app.Accounts.email_of(ops.entry(req, 'user')))} invites you to {ops.text(org_name)}. Sign up or log in:"
+        text = f"{ops.text(await self.app.Accounts.email_of(ops.entry(req, 'user')))} invites you to {ops.text(org_name)}. To accept, log in or sign up:"
         self.soma_later(
             "Mail",
             "send",
@@ -237,6 +244,7 @@ class Orgs(_OrgsBase):
     )
     async def my_invitations(self, req: Value) -> list[Invitation]:
         """on my_invitations(req: Request) — orgs.cell"""
+        read_ahead.expect(self.soma_keys_my_invitations, req)
         _account_of = await self.app.Accounts.account_of(ops.entry(req, "user"))
         email = _account_of["email"]
         return ops.typed(await self.soma_query_my_invitations(email).run_async())
@@ -251,6 +259,7 @@ class Orgs(_OrgsBase):
     )
     async def accept(self, req: Value, org: int) -> Value:
         """on accept(req: Request, org: Int) — orgs.cell"""
+        read_ahead.expect(self.soma_keys_accept, req, org)
         _account_of = await self.app.Accounts.account_of(ops.entry(req, "user"))
         email = _account_of["email"]
         invitation = await self.invitations.get([org, email])
@@ -337,6 +346,15 @@ class Orgs(_OrgsBase):
                 preempt.poll()
             _last = await self.members.delete([org, m["user"]])
         return _last
+
+    @handler("member_name", "org: Int", "user: String", returns="String")
+    async def member_name(self, org: int, user: str) -> str:
+        """on member_name(org: Int, user: String) — orgs.cell"""
+        read_ahead.expect(self.soma_keys_member_name, org, user)
+        if await self.is_member(org, user):
+            return await self.app.Accounts.email_of(user)
+        else:
+            return "A former member"
 
     @handler("visible_org", "id: Int", returns="Org")
     async def visible_org(self, id_: int) -> Org:

@@ -10,25 +10,34 @@ from ._somart import (
     Exposure,
     ManifestSpec,
     ProgramSpec,
-    ServeSpec,
     SettingSpec,
     SourceMap,
     StorageFacts,
     read_constants,
 )
+from .account_pages import AccountPages
 from .accounts import Accounts
+from .entry_pages import EntryPages
 from .mail import Mail
+from .note_pages import NotePages
 from .notes import Notes
+from .org_pages import OrgPages
 from .orgs import Orgs
+from .ui import Ui
 
 
 class App(BaseApp):
     """The running program; handlers reach other cells through it."""
 
     Notes: Notes
+    NotePages: NotePages
     Mail: Mail
     Orgs: Orgs
     Accounts: Accounts
+    EntryPages: EntryPages
+    AccountPages: AccountPages
+    OrgPages: OrgPages
+    Ui: Ui
 
 
 def _source_map() -> SourceMap:
@@ -50,8 +59,8 @@ _SCHEMA = read_constants(globals(), "_schema.json")
 
 PROGRAM = ProgramSpec(
     name="app",
-    cells=(Notes, Mail, Orgs, Accounts),
-    manifest=ManifestSpec(name="app", version="0.1.0", serve=ServeSpec(frontend="web")),
+    cells=(Notes, NotePages, Mail, Orgs, Accounts, EntryPages, AccountPages, OrgPages, Ui),
+    manifest=ManifestSpec(name="app", version="0.1.0"),
     source_map=_source_map(),
     variants=_SCHEMA["variants"],
     records=_SCHEMA["records"],
@@ -72,6 +81,8 @@ PROGRAM = ProgramSpec(
         "Orgs.end_invitation": "Withdraw or decline an invitation.",
         "Accounts.request_link summary": "Mail a link to sign up or to reset the password",
         "Accounts.request_link": "Mail a link to sign up or to reset the password.",
+        "Accounts.check_link summary": "Test a mailed link without using it up",
+        "Accounts.check_link": "Test a mailed link without using it up.",
         "Accounts.set_password summary": "Choose a password with a mailed link, and log in",
         "Accounts.set_password": "Choose a password with a mailed link, and log in.",
         "Accounts.login summary": "Log in with a password",
@@ -80,14 +91,19 @@ PROGRAM = ProgramSpec(
         "Accounts.me": "Show the caller's account.",
         "Accounts.change_email summary": "Confirm a new address with its mailed link",
         "Accounts.change_email": "Confirm a new address with its mailed link.",
+        "Frame": 'What all pages of a cell share. `menu` has results of `Ui.link`. `words` maps English texts to\ntranslations, and `stylesheet`, such as "/static/theme.css", is loaded after the library\'s own.',
+        "PageView": 'A frame for one request. `query` lacks the transient parameters, whose names begin with `_`.\n`back` is `_back=…` with the query to return to, or "". `done` is what `Ui.back` was given,\nand `moved` names the parameter that `earlier_page` has just lowered.',
+        "TableColumn": "`sort` is the value of the parameter `sort` that orders the table by this column.",
     },
     exposure=Exposure(session_roles=("Accounts", "roles_of")),
     has_external_calls=True,
     file_links=(
-        ({"mail": (1,), "orgs": (2,)}, "", {}),
+        ({"mail": (1,), "orgs": (2,), "pages": (4,), "ui": (5,)}, "", {}),
         ({}, "", {}),
         ({"accounts": (3,), "mail": (1,)}, "", {}),
         ({"mail": (1,)}, "", {}),
+        ({"accounts": (3,), "orgs": (2,), "ui": (5,)}, "", {}),
+        ({}, "ui", {}),
     ),
     settings=(
         SettingSpec(name="SITE_URL", type="String", default=("string", "http://localhost:8080")),

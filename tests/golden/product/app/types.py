@@ -111,12 +111,145 @@ class EmailChange(TypedDict):
     token_hash: str
 
 
+class Frame(TypedDict):
+    """cell type Frame — ui.cell"""
+
+    name: str
+    menu: list[Value]
+    words: dict[str, str]
+    language: str
+    zone: str
+    stylesheet: NotRequired[str | None]
+
+
+class PageView(TypedDict):
+    """cell type PageView — ui.cell"""
+
+    name: str
+    menu: list[Value]
+    words: dict[str, str]
+    language: str
+    zone: str
+    stylesheet: NotRequired[str | None]
+    method: str
+    path: str
+    query: dict[str, Value]
+    back: str
+    done: str
+    moved: str
+
+
+class TableColumn(TypedDict):
+    """cell type TableColumn — ui.cell"""
+
+    label: str
+    sort: NotRequired[str | None]
+
+
+class TableRow(TypedDict):
+    """cell type TableRow — ui.cell"""
+
+    id: str
+    cells: list[Value]
+    buttons: list[Value]
+
+
 class Caller(TypedDict):
     """cell type Caller — accounts.cell"""
 
     user: str
     roles: list[str]
     claims: dict[str, Value]
+
+
+class NoteListQuery(TypedDict):
+    """cell type NoteListQuery — main.cell"""
+
+    q: str
+    page: int
+    sort: str
+    dir: str
+
+
+class LoginInput(TypedDict):
+    """cell type LoginInput — pages.cell"""
+
+    email: str
+    password: str
+
+
+class RequestLinkInput(TypedDict):
+    """cell type RequestLinkInput — pages.cell"""
+
+    email: str
+
+
+class SetPasswordInput(TypedDict):
+    """cell type SetPasswordInput — pages.cell"""
+
+    email: str
+    token: str
+    password: str
+
+
+class HomeQuery(TypedDict):
+    """cell type HomeQuery — pages.cell"""
+
+    page: int
+    t2_page: int
+
+
+class CreateOrgInput(TypedDict):
+    """cell type CreateOrgInput — pages.cell"""
+
+    name: str
+
+
+class RequestEmailChangeInput(TypedDict):
+    """cell type RequestEmailChangeInput — pages.cell"""
+
+    email: str
+    password: str
+
+
+class ChangePasswordInput(TypedDict):
+    """cell type ChangePasswordInput — pages.cell"""
+
+    current_password: str
+    password: str
+
+
+class DeleteAccountInput(TypedDict):
+    """cell type DeleteAccountInput — pages.cell"""
+
+    password: str
+
+
+class ChangeEmailInput(TypedDict):
+    """cell type ChangeEmailInput — pages.cell"""
+
+    email: str
+    token: str
+
+
+class MemberListQuery(TypedDict):
+    """cell type MemberListQuery — pages.cell"""
+
+    page: int
+    t2_page: int
+
+
+class InviteInput(TypedDict):
+    """cell type InviteInput — pages.cell"""
+
+    email: str
+    role: Role
+
+
+class SetRoleInput(TypedDict):
+    """cell type SetRoleInput — pages.cell"""
+
+    role: Role
 
 
 class PatchOfNote(TypedDict):
@@ -137,6 +270,294 @@ class PatchOfEdit(TypedDict):
     seen: NotRequired[PatchOfNote]
 
 
+class FormFile(TypedDict):
+    """cell type FormFile — main.cell"""
+
+    name: str
+    control: str
+    removed: bool
+
+
+class FormChoice(TypedDict):
+    """cell type FormChoice — main.cell"""
+
+    value: str
+    label: str
+
+
+class FormField(TypedDict):
+    """cell type FormField — main.cell"""
+
+    name: str
+    text: str
+    texts: list[str]
+    checked: bool
+    error: NotRequired[str | None]
+    code: NotRequired[str | None]
+    limit: NotRequired[int | None]
+    minimum: NotRequired[str | None]
+    maximum: NotRequired[str | None]
+    step: NotRequired[str | None]
+    files: list[FormFile]
+    label: str
+    kind: str
+    required: bool
+    optional: bool
+    multiple: bool
+    choices: list[FormChoice]
+
+
+class FormFieldsOfDraft(TypedDict):
+    """cell type FormFieldsOfDraft — main.cell"""
+
+    title: FormField
+    body: FormField
+
+
+class FormOfDraft(TypedDict):
+    """cell type FormOfDraft — main.cell"""
+
+    value: NotRequired[Draft | None]
+    fields: FormFieldsOfDraft
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfNoteListQuery(TypedDict):
+    """cell type FormFieldsOfNoteListQuery — main.cell"""
+
+    q: FormField
+    page: FormField
+    sort: FormField
+    dir: FormField
+
+
+class FormOfNoteListQuery(TypedDict):
+    """cell type FormOfNoteListQuery — main.cell"""
+
+    value: NotRequired[NoteListQuery | None]
+    fields: FormFieldsOfNoteListQuery
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfSetPasswordInput(TypedDict):
+    """cell type FormFieldsOfSetPasswordInput — pages.cell"""
+
+    email: FormField
+    token: FormField
+    password: FormField
+
+
+class FormOfSetPasswordInput(TypedDict):
+    """cell type FormOfSetPasswordInput — pages.cell"""
+
+    value: NotRequired[SetPasswordInput | None]
+    fields: FormFieldsOfSetPasswordInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfRequestLinkInput(TypedDict):
+    """cell type FormFieldsOfRequestLinkInput — pages.cell"""
+
+    email: FormField
+
+
+class FormOfRequestLinkInput(TypedDict):
+    """cell type FormOfRequestLinkInput — pages.cell"""
+
+    value: NotRequired[RequestLinkInput | None]
+    fields: FormFieldsOfRequestLinkInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfLoginInput(TypedDict):
+    """cell type FormFieldsOfLoginInput — pages.cell"""
+
+    email: FormField
+    password: FormField
+
+
+class FormOfLoginInput(TypedDict):
+    """cell type FormOfLoginInput — pages.cell"""
+
+    value: NotRequired[LoginInput | None]
+    fields: FormFieldsOfLoginInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfChangeEmailInput(TypedDict):
+    """cell type FormFieldsOfChangeEmailInput — pages.cell"""
+
+    email: FormField
+    token: FormField
+
+
+class FormOfChangeEmailInput(TypedDict):
+    """cell type FormOfChangeEmailInput — pages.cell"""
+
+    value: NotRequired[ChangeEmailInput | None]
+    fields: FormFieldsOfChangeEmailInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfDeleteAccountInput(TypedDict):
+    """cell type FormFieldsOfDeleteAccountInput — pages.cell"""
+
+    password: FormField
+
+
+class FormOfDeleteAccountInput(TypedDict):
+    """cell type FormOfDeleteAccountInput — pages.cell"""
+
+    value: NotRequired[DeleteAccountInput | None]
+    fields: FormFieldsOfDeleteAccountInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfChangePasswordInput(TypedDict):
+    """cell type FormFieldsOfChangePasswordInput — pages.cell"""
+
+    current_password: FormField
+    password: FormField
+
+
+class FormOfChangePasswordInput(TypedDict):
+    """cell type FormOfChangePasswordInput — pages.cell"""
+
+    value: NotRequired[ChangePasswordInput | None]
+    fields: FormFieldsOfChangePasswordInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfRequestEmailChangeInput(TypedDict):
+    """cell type FormFieldsOfRequestEmailChangeInput — pages.cell"""
+
+    email: FormField
+    password: FormField
+
+
+class FormOfRequestEmailChangeInput(TypedDict):
+    """cell type FormOfRequestEmailChangeInput — pages.cell"""
+
+    value: NotRequired[RequestEmailChangeInput | None]
+    fields: FormFieldsOfRequestEmailChangeInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfCreateOrgInput(TypedDict):
+    """cell type FormFieldsOfCreateOrgInput — pages.cell"""
+
+    name: FormField
+
+
+class FormOfCreateOrgInput(TypedDict):
+    """cell type FormOfCreateOrgInput — pages.cell"""
+
+    value: NotRequired[CreateOrgInput | None]
+    fields: FormFieldsOfCreateOrgInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfHomeQuery(TypedDict):
+    """cell type FormFieldsOfHomeQuery — pages.cell"""
+
+    page: FormField
+    t2_page: FormField
+
+
+class FormOfHomeQuery(TypedDict):
+    """cell type FormOfHomeQuery — pages.cell"""
+
+    value: NotRequired[HomeQuery | None]
+    fields: FormFieldsOfHomeQuery
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfSetRoleInput(TypedDict):
+    """cell type FormFieldsOfSetRoleInput — pages.cell"""
+
+    role: FormField
+
+
+class FormOfSetRoleInput(TypedDict):
+    """cell type FormOfSetRoleInput — pages.cell"""
+
+    value: NotRequired[SetRoleInput | None]
+    fields: FormFieldsOfSetRoleInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfInviteInput(TypedDict):
+    """cell type FormFieldsOfInviteInput — pages.cell"""
+
+    email: FormField
+    role: FormField
+
+
+class FormOfInviteInput(TypedDict):
+    """cell type FormOfInviteInput — pages.cell"""
+
+    value: NotRequired[InviteInput | None]
+    fields: FormFieldsOfInviteInput
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
+class FormFieldsOfMemberListQuery(TypedDict):
+    """cell type FormFieldsOfMemberListQuery — pages.cell"""
+
+    page: FormField
+    t2_page: FormField
+
+
+class FormOfMemberListQuery(TypedDict):
+    """cell type FormOfMemberListQuery — pages.cell"""
+
+    value: NotRequired[MemberListQuery | None]
+    fields: FormFieldsOfMemberListQuery
+    errors: list[str]
+    code: NotRequired[str | None]
+    raw_submission: NotRequired[dict[str, Value] | None]
+    hidden: list[Value]
+
+
 # Each type can also be imported from a module of its own name.
 for _name in (
     "draft",
@@ -152,8 +573,56 @@ for _name in (
     "account",
     "profile",
     "email_change",
+    "frame",
+    "page_view",
+    "table_column",
+    "table_row",
     "caller",
+    "note_list_query",
+    "login_input",
+    "request_link_input",
+    "set_password_input",
+    "home_query",
+    "create_org_input",
+    "request_email_change_input",
+    "change_password_input",
+    "delete_account_input",
+    "change_email_input",
+    "member_list_query",
+    "invite_input",
+    "set_role_input",
     "patch_of_note",
     "patch_of_edit",
+    "form_file",
+    "form_choice",
+    "form_field",
+    "form_fields_of_draft",
+    "form_of_draft",
+    "form_fields_of_note_list_query",
+    "form_of_note_list_query",
+    "form_fields_of_set_password_input",
+    "form_of_set_password_input",
+    "form_fields_of_request_link_input",
+    "form_of_request_link_input",
+    "form_fields_of_login_input",
+    "form_of_login_input",
+    "form_fields_of_change_email_input",
+    "form_of_change_email_input",
+    "form_fields_of_delete_account_input",
+    "form_of_delete_account_input",
+    "form_fields_of_change_password_input",
+    "form_of_change_password_input",
+    "form_fields_of_request_email_change_input",
+    "form_of_request_email_change_input",
+    "form_fields_of_create_org_input",
+    "form_of_create_org_input",
+    "form_fields_of_home_query",
+    "form_of_home_query",
+    "form_fields_of_set_role_input",
+    "form_of_set_role_input",
+    "form_fields_of_invite_input",
+    "form_of_invite_input",
+    "form_fields_of_member_list_query",
+    "form_of_member_list_query",
 ):
     sys.modules[f"{__package__}.{_name}"] = sys.modules[__name__]

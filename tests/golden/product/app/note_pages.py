@@ -1,0 +1,9 @@
+"""Cell NotePages of main.cell."""
+
+from __future__ import annotations
+
+from ._note_pages_base import _NotePagesBase
+
+
+class NotePages(_NotePagesBase):
+    """cell NotePages — main.cell"""
