@@ -29,6 +29,7 @@ from .controls import Controls
 from .declared_types import whole
 from .page_scope import PageScope, plain_param, queried
 from .rows import RowSource
+from .shown_values import ARGUMENTS, arguments_digest, stored_part
 from .syntax import (
     VIEW,
     InvalidPage,
@@ -39,6 +40,7 @@ from .syntax import (
     is_any_of,
     items,
     keyword_span,
+    names_in,
     new_form,
     options_of,
     placed,
@@ -51,6 +53,7 @@ _GUARDS = (USER, ROLE, SIGNED)
 _CREATED = 201
 _ROW_IS_GONE = "This no longer exists."
 _BUTTON_IS_GONE = "This is no longer possible."
+_HAS_CHANGED = "This has changed since the page was loaded. Check it, and try again."
 
 
 class LoweredButton:
@@ -72,6 +75,8 @@ class LoweredButton:
         )
         self._keys = {f"row_{x}": kind for x, kind in (rows.key_types() if rows else {}).items()}
         self._validate()
+        fixed = map(rows.field, rows.keys) if rows else ()
+        self._digest = arguments_digest(scope, self._target.arguments, fixed)
         self._record = self._add_record()
         self._is_deletion = self._target.handler.routes[0].method == "DELETE"
         is_confirmed = self._is_deletion or "confirm" in self._options
@@ -131,6 +136,8 @@ class LoweredButton:
         key = {param.name: s.expr(param.name) for param in self._scope.queried}
         if self._rows:
             key |= zip(self._keys, map(self._rows.field, self._rows.keys), strict=True)
+        if self._digest:
+            key[ARGUMENTS] = self._digest
         args: list[n.Expr] = [self._button.text, self._scope.address(self._suffix), s.map_of(key)]
         kind = "button" if self._has_page else "post_button"
         return self._pages.draw(kind, *args, *filter(None, [obstacle]))
@@ -164,7 +171,10 @@ class LoweredButton:
         scope, draw = self._scope, self._pages.draw
         key = {name: name for name in (*(x.name for x in scope.queried), *self._keys)}
         address = scope.address(self._suffix)
-        action = self._pages.ui("address", address, s.map_of(key)) if key else address
+        query: dict[str, s.Operand] = {**key}
+        if self._digest:
+            query[ARGUMENTS] = self._pages.ui("shown_digest", scope.request, self._digest)
+        action = self._pages.ui("address", address, s.map_of(query)) if query else address
         controls = Controls(scope, self.name, address, key)
         drawn = controls.of(self._target.inputs, s.field(variable, "fields"))
         question = (draw("text", text) for text in self._options.get("confirm", ()))
@@ -224,8 +234,11 @@ class LoweredButton:
     def _subject(self) -> list[n.Expr]:
         """Return what tells the user which row a form is about, unless its fields do."""
         if self._rows is None:
-            return []
-        cells = Cells(self._scope, self._rows.row, self._rows.type)
+            before = takewhile(lambda x: not self._is_in(x), self._scope.page.body.statements)
+            titles = [x.value for x in before if isinstance(x, n.Heading) and x.is_title]
+            names = (s.call("to_string", x) for x in titles[-1:] if names_in([x]))
+            return [] if self._button.is_form else [self._pages.draw("text", x) for x in names]
+        cells = Cells(self._scope, self._rows.name, self._rows.type)
         first = [x for x in walk(self._table().columns) if isinstance(x, n.Column)][:1]
         return [cells.shown([x]) for x in first if x.field not in self._target.inputs]
 
@@ -238,8 +251,12 @@ class LoweredButton:
     def _add_post(self, redraw: n.Annotation) -> None:
         scope, button, ui = self._scope, self._button, self._pages.ui
         lines: s.Lines = []
+        if self._digest:
+            has_changed = ui("has_changed", scope.request, self._digest)
+            lines.append(s.when(has_changed, [s.reject(409, s.text(_HAS_CHANGED))]))
         if self._record:
-            bound = s.call("bind_form", _FORM, button.row) if button.row else n.Name(_FORM)
+            row = button.row and stored_part(scope, button.row)
+            bound = s.call("bind_form", _FORM, row) if row else n.Name(_FORM)
             lines.append(s.let(VALUE, n.Propagate(bound)))
         lines.append(s.let(_RESULT, self._target.call()))
         if button.address:

@@ -7,10 +7,13 @@ from dataclasses import dataclass, field, replace
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.catalogue.builtins import BUILTINS, Effect
 from ..frontend.declarations.cell_guards import FRAME
 from ..frontend.declarations.tenant_roles import tenant_declarations
 from ..frontend.program import Program, handlers_of, sections
 from ..frontend.source import Span
+from ..resolve.code.bodies import handler_body
+from ..resolve.code.effects import effects_of
 from ..workflows import syntax as s
 from .declared_types import DeclaredTypes, Variables
 from .syntax import VIEW, InvalidPage, placed, record_type
@@ -77,6 +80,11 @@ class CellPages:
         callees = filter(None, map(self.types.handler, calls))
         has_own_call = any(cell.name != self._library for cell, _ in callees)
         return has_own_call or any(isinstance(node, n.Require) for node in walk(code))
+
+    def effects_of_call(self, name: str) -> Effect:
+        if callee := self.types.handler(name):
+            return effects_of(self.program).summary(handler_body(*callee))
+        return BUILTINS[name].effects if name in BUILTINS else Effect.NONE
 
     def frame(self, page: n.Page, request: str, variables: Variables) -> n.Expr:
         """Return the call of the cell's frame, whose arguments are the page's of the same names."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from ..frontend import nodes as n
 from ..frontend.expansion.wire_notes import label_of
@@ -14,7 +15,7 @@ from .syntax import displayed, items, placed
 class Cells:
     """The cells of the record of type `declared` that is in the variable `row`."""
 
-    def __init__(self, scope: PageScope, row: str, declared: n.TypeRef) -> None:
+    def __init__(self, scope: PageScope, row: n.Name, declared: n.TypeRef) -> None:
         self._scope = scope
         self._row = row
         self._fields = scope.pages.types.fields(declared)
@@ -28,7 +29,7 @@ class Cells:
     def value(self, column: n.Column) -> n.Expr:
         if column.value is not None:
             return displayed(column.value)
-        stored = placed(s.field(self._row, column.field), column.span)
+        stored = placed(s.field(replace(self._row), column.field), column.span)
         lookup = self._scope.lookup(column.field)
         if lookup is None:
             return displayed(stored)

@@ -66,7 +66,8 @@ class Controls:
         self._lookups[name] = lookup
         query = s.map_of({**self._key, _LOOKUP: s.text(name)})
         source = pages.ui("address", self._address, query)
-        return pages.draw("lookup", member, self._choices(name), lookup.chosen(member), source)
+        chosen = lookup.chosen(pages.ui("keys_in", member))
+        return pages.draw("lookup", member, self._choices(name), chosen, source)
 
     def _choices(self, field: str) -> str:
         return f"_{self._name}_{field}_choices"

@@ -48,14 +48,14 @@ class LookupUse(NamedTuple):
         labelled = pipe(keys, "map", n.Lambda(_KEY, self.label(n.Name(_KEY))))
         return pipe(labelled, "join", s.text(", "))
 
-    def chosen(self, control: n.Expr) -> n.Expr:
-        """Return the choices for the texts of a control, which a client may have made up."""
+    def chosen(self, keys: n.Expr) -> n.Expr:
+        """Return the choices for the `keys` in a control, which a client may have made up."""
         key: n.Expr = n.Name(_TEXT)
         if self.key.name != s.STRING.name:
             key = s.field(n.Try(s.call(f"to_{self.key.name.lower()}", key)), "value")
         label = s.binary(self.label(key), "??", _TEXT)
         labelled = n.Lambda(_TEXT, s.map_of({"value": _TEXT, "label": label}))
-        return pipe(s.field(control, "texts"), "map", labelled)
+        return pipe(keys, "map", labelled)
 
 
 class Lookups:
@@ -75,8 +75,10 @@ class Lookups:
                 message = f"the lookup '{field}' takes '{param.name}', which a page lacks"
                 fix = f"give each page that shows '{field}' a parameter or a `let` of that name"
                 raise InvalidPage(message, param, fix)
-        used = {*names_in([lookup]), self._pages.tenant} - {lookup.rows.row.name}
+        used = names_in([lookup]) - {lookup.rows.row.name}
         scope = {name: s.plain(kind) for name, kind in params.items() if name in used}
+        if (tenant := self._pages.tenant) in variables:
+            scope[tenant] = s.plain(variables[tenant])
         scope |= {param.name: param.type for param in lookup.params}
         if (field, *scope) not in self._uses:
             self._uses[field, *scope] = self._lower(lookup, scope)
@@ -87,7 +89,7 @@ class Lookups:
         return [lookup for field, lookup in self._pages.lookups.items() if field not in used]
 
     def _lower(self, lookup: n.Lookup, scope: Variables) -> LookupUse:
-        rows = RowSource(self._pages, lookup.rows, scope, search="(name)")
+        rows = RowSource(self._pages, lookup.rows, scope, search="(name)", labels_all="", scan="")
         key, *others = rows.key_types().values()
         if others or key.name not in ("Int", "String", "UUID"):
             message = "the key of a lookup must be one Int, String or UUID"
@@ -95,15 +97,16 @@ class Lookups:
         params = tuple(n.Param(name, kind) for name, kind in scope.items())
         label = s.call("to_string", lookup.label)
         text = s.call("to_string", _KEY)
+        labelled = rows.without_condition() if "labels_all" in rows.options else rows
         labelling = [
             s.when(s.is_absent(_KEY), [s.returning()]),
-            *rows.row_with([_KEY if rows.fields else text], s.returning(text)),
+            *labelled.row_with([_KEY if rows.fields else text], s.returning(text)),
         ]
         handlers = (
             n.Handler(
                 f"_{lookup.field}_choices",
                 (*params, n.Param(_WORDS, s.STRING)),
-                (),
+                ("scan",) if "scan" in rows.options else (),
                 s.block([s.do(_choices(rows, label))]),
             ),
             n.Handler(

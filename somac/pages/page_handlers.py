@@ -124,7 +124,8 @@ class LoweredPage:
         name = show.subject.name if isinstance(show.subject, n.Name) else "_shown"
         if not isinstance(show.subject, n.Name):
             lines.append(s.let(name, show.subject))
-        return [*lines, _adding(items([Cells(self._scope, name, declared).shown(written)]))]
+        cells = Cells(self._scope, n.Name(name, span=show.subject.span), declared)
+        return [*lines, _adding(items([cells.shown(written)]))]
 
     def _button(self, button: n.Button, rows: RowSource | None) -> LoweredButton:
         called = button.target.span.text.partition("(")[0].rpartition(".")[2].strip()

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
+from ..frontend.ast_walk import children, walk
+from ..frontend.catalogue.builtins import Effect
 from ..frontend.declarations.route_paths import PLACEHOLDER
 from ..frontend.expansion.wire_notes import OF_PARAMETERS, SOURCES
 from ..frontend.program import REQUEST
@@ -24,6 +25,7 @@ from .syntax import (
 )
 
 _FIXED_SOURCES = frozenset(SOURCES) - {"query"}
+_VOLATILE = Effect.CLOCK | Effect.RANDOM | Effect.NEXT_ID
 
 
 class PageScope:
@@ -44,8 +46,10 @@ class PageScope:
         """The parameters that a button's address must carry."""
         self._param_types = {param.name: param.type for param in self.params}
         self.variables = dict(self._param_types)
+        self._volatile: set[str] = set()
         for node in walk(page.body):
             if isinstance(node, n.Let):
+                self._volatile |= {node.name} if self.is_volatile(node.value) else set()
                 self.variables[node.name] = node.type or pages.types.of(node.value, self.variables)
         self.frame = pages.frame(page, self.request, self._param_types)
         self.error_handler = self._add_error_handler()
@@ -53,6 +57,17 @@ class PageScope:
     def _is_queried(self, param: n.Param) -> bool:
         is_fixed = any(note.name in _FIXED_SOURCES for note in param.type.constraints)
         return not (is_fixed or param.name in (self.request, *PLACEHOLDER.findall(self.path)))
+
+    def is_volatile(self, value: n.Node) -> bool:
+        """Return whether a value depends on the clock or on chance. A field counts as stored."""
+        match value:
+            case n.Field(n.Name()):
+                return False
+            case n.Name(name):
+                return name in self._volatile
+            case n.Call(name) if self.pages.effects_of_call(name) & _VOLATILE:
+                return True
+        return any(map(self.is_volatile, children(value)))
 
     def lookup(self, field: str) -> LookupUse | None:
         return self._lookups.of(field, self._param_types, self.variables)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from copy import copy
+from dataclasses import replace
 from functools import reduce
 
 from ..frontend import nodes as n
@@ -10,7 +12,7 @@ from ..frontend.declarations.foreign_keys import KEY, fields_of
 from ..workflows import syntax as s
 from .cell_pages import CellPages
 from .declared_types import Variables
-from .syntax import InvalidPage, interpolated, options_of, pipe
+from .syntax import InvalidPage, interpolated, names_in, options_of, pipe
 
 _ID = "id"
 
@@ -22,8 +24,9 @@ class RowSource:
         self, pages: CellPages, rows: n.PageRows, variables: Variables, **examples: str
     ) -> None:
         self._rows = rows
+        self.name = n.Name(rows.row.name, span=rows.row.span)
         self.row = rows.row.name
-        self.options = options_of(rows.options, key="(id)", **examples)
+        self.options = options_of(rows.options, key="(id)", all_tenants="", **examples)
         self._slot = pages.types.slot(rows.source, variables)
         self._all: n.Expr = s.field(rows.source, "values") if self._slot else rows.source
         self.type = s.item_of(pages.types.of(self._all, variables))
@@ -31,7 +34,8 @@ class RowSource:
         self.prefix = ""
         """What precedes the names in the query that belong to this table."""
         self.keys = self.named("key") or [_ID]
-        self._tests = [*self._tenant_tests(pages, variables), *filter(None, [rows.condition])]
+        self._tests = [*filter(None, [rows.condition])]
+        self._keep_to_tenant(pages, variables)
 
     def named(self, word: str) -> list[str]:
         """Return the fields that an option names."""
@@ -63,6 +67,12 @@ class RowSource:
     def query(self) -> n.Expr:
         """Return the rows of the page's tenant that meet the condition."""
         return reduce(self.where, self._tests, self._all)
+
+    def without_condition(self) -> RowSource:
+        """Return the same rows, whether or not they meet the `where`."""
+        rows = copy(self)
+        rows._tests = [test for test in self._tests if test is not self._rows.condition]
+        return rows
 
     def searched(self, rows: n.Expr, words: s.Operand) -> n.Expr:
         return pipe(rows, "text_search", words, *map(s.text, self.named("search")))
@@ -116,27 +126,43 @@ class RowSource:
     def _is_key_of_slot(self) -> bool:
         if self._slot is None or len(self._slot.type.args) != 2:
             return False
+        if _ID in self.fields and len(self.keys) == 1 and self.keys != [_ID]:
+            return False  # the slot's key is probably `id`, whatever the type of this one
         key = self._slot.type.args[0]
         parts = key.args if key.name == n.TUPLE else (key,)
         return [s.plain(part) for part in parts] == [*map(self.field_type, self.keys)]
 
     # --- tenants ---
 
-    def _tenant_tests(self, pages: CellPages, variables: Variables) -> list[n.Expr]:
-        """Return the comparison of a row's tenant with the page's, if both have one."""
-        slot = self._slot
-        if slot is None and isinstance(self._rows.source, n.Field):  # the items of a List slot
-            slot = pages.types.slot(self._rows.source.target, variables)
-        if slot is None or pages.tenant not in variables:
-            return []
-        marks = (prop for prop in slot.properties if prop.name == n.TENANT)
+    def _keep_to_tenant(self, pages: CellPages, variables: Variables) -> None:
+        """Compare the tenant of a slot's rows with the page's, before any steps of a pipe."""
+        read = self._all
+        while type(read) is n.Call and read.args and not pages.types.handler(read.name):
+            read = read.args[0]
+        slot = pages.types.slot(read.target, variables) if isinstance(read, n.Field) else None
+        marks = (prop for prop in (slot.properties if slot else ()) if prop.name == n.TENANT)
         path = next((x.value for mark in marks for x in mark.args[:1] if type(x) is n.Str), None)
-        if path is None:
-            return []
+        if slot is None or path is None or "all_tenants" in self.options:
+            return
+        if pages.tenant not in variables:
+            if not names_in([self._rows]).isdisjoint(variables):  # the author selects the rows
+                return
+            message = f"this would list the rows of '{slot.name}' of all the user's tenants"
+            fix = f"give the page a variable `{pages.tenant}`, or write `[all_tenants]`"
+            raise InvalidPage(message, self._rows.source, fix)
         names = None if path.startswith(KEY) else fields_of(path)
-        if not names and pages.tenant not in self.fields:
+        if not names and pages.tenant not in pages.types.fields(s.item_of(slot.type)):
             message = f"the rows of '{slot.name}' have no field with their tenant"
             fix = f"add the field `{pages.tenant}`, or list them with a handler"
             raise InvalidPage(message, self._rows.source, fix)
-        tenant = reduce(s.field, names or [pages.tenant], s.expr(self.row))
-        return [s.equal(tenant, pages.tenant)]
+        test = s.equal(reduce(s.field, names or [pages.tenant], s.expr(self.row)), pages.tenant)
+        if read is self._all:
+            self._tests.insert(0, test)
+        else:
+            self._all = self._filtered_first(self._all, read, test)
+
+    def _filtered_first(self, rows: n.Expr, read: n.Expr, test: n.Expr) -> n.Expr:
+        if rows is read:
+            return self.where(read, test)
+        assert isinstance(rows, n.Call)
+        return replace(rows, args=(self._filtered_first(rows.args[0], read, test), *rows.args[1:]))

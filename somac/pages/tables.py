@@ -152,7 +152,7 @@ class LoweredTable:
         return pipe(rest, "take", n.Int(_PAGE_SIZE + 1))  # one more tells if there is a next page
 
     def _markup(self, button: Callable[[n.Button], n.Expr], filters: list[n.Param]) -> n.Expr:
-        rows, cells = self.rows, Cells(self._scope, self.rows.row, self.rows.type)
+        rows, cells = self.rows, Cells(self._scope, self.rows.name, self.rows.type)
         written: Sequence[Any] = self._table.columns.statements
         columns = [item for item in written if isinstance(item, n.Column)]
         headings = items(

@@ -100,15 +100,28 @@ class Target:
         for field in fields.values() or [control]:
             if field.name in self.partial.get(param.name, ()):
                 continue
+            if not (self._button.row or field.may_be_missing or self._has_control(field.type)):
+                message = f"a form has no control for the Map or the variant '{field.name}'"
+                raise InvalidPage(message, self._button.target, "pass it, or give it a default")
             if self.inputs.setdefault(field.name, field) is not field:
                 message = f"the form would have two fields named '{field.name}'"
                 raise InvalidPage(message, self._button.target, "pass one of them, or rename it")
+
+    def _has_control(self, declared: n.TypeRef) -> bool:
+        variants = self._pages.program.sums.get(declared.name, {}).values()
+        return declared.name != s.MAP.name and all(x.shape == "unit" for x in variants)
 
     def _default(self, param: n.Param) -> n.Expr:
         if not param.may_be_missing:
             message = f"a form cannot send '{param.name}', which is a header or a cookie"
             raise InvalidPage(message, self._button.target, f"pass it: `{param.name}: …`")
         return as_argument(param.default or n.Unit(), param.type, self._pages.program)
+
+    @property
+    def arguments(self) -> list[n.Expr]:
+        """The values that the button passes."""
+        fields = (value for given in self.partial.values() for value in given.values())
+        return [*self.given.values(), *fields]
 
     @property
     def record(self) -> n.Param | None:

@@ -100,6 +100,9 @@ def _scans(program: Program, body: Body) -> Iterator[Diagnostic]:
             work = "visit all of them" if ENTRIES in cause.text else "read all of its rows"
             message = f"handler '{body.name}' {cause.text}: a request may {work}"
             fix = f"{_remedy(cause)}, or acknowledge the scan with `[{SCAN}]` on '{body.name}'"
+            if cause.span.text == "lookup":  # the handlers that use it are generated
+                message = f"this lookup {cause.text}: a request may {work}"
+                fix = f"give it the option `search(field)`, or acknowledge the scan with `{SCAN}`"
             yield diagnose("A470", message, n.Node(span=cause.span), fix)
 
 

@@ -72,10 +72,17 @@ def normalized(kind: Type, word: str, zone: str) -> str:
     if kind.base.name == "DateTime" and _LOCAL_TIME.fullmatch(word):
         try:
             local = datetime.fromisoformat(word)
-            return datetime_text(instant_of(local, zone_of(zone)))
+            instant = instant_of(local, place := zone_of(zone))
+            is_skipped = instant.astimezone(place).replace(tzinfo=None) != local
+            return word if is_skipped else datetime_text(instant)
         except (ValueError, OverflowError):  # the codec rejects the word
             return word
     return word
+
+
+def as_browsers_send(word: str) -> str:
+    """Replace the characters that HTML cannot hold, as a browser does."""
+    return word.replace("\r", "\n").replace("\0", "\ufffd")
 
 
 def is_readable(kind: Type, word: Value) -> bool:

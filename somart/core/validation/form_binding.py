@@ -8,7 +8,7 @@ from functools import cached_property
 
 from ..model.time_zones import UnknownZone, zone_of
 from ..values import Value
-from .browser_controls import item_type, normalized, zone_in
+from .browser_controls import as_browsers_send, item_type, normalized, zone_in
 from .declared_types import BoolType, ListType, RecordType, is_file
 from .form_controls import Control, control_name, controls_of
 from .form_values import Fields, shown_texts, shown_values
@@ -95,7 +95,7 @@ class Binding:
         return self._as_read(control, sent[-1]) in (word, word.removeprefix("\n"))
 
     def _as_read(self, control: Control, word: str) -> str:
-        return normalized(item_type(control.kind), word, self.zone_name).replace("\r", "\n")
+        return as_browsers_send(normalized(item_type(control.kind), word, self.zone_name))
 
     def is_record_untouched(self, parent: Control, form: Form, stored: Value) -> bool:
         """Return the same for a nested record. The page shows an absent one with its defaults."""

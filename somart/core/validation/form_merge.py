@@ -17,7 +17,7 @@ from hashlib import sha256
 from urllib.parse import parse_qsl, urlencode
 
 from ..values import Value, text
-from .browser_controls import item_type, normalized
+from .browser_controls import as_browsers_send, item_type, normalized
 from .declared_types import RecordType
 from .form_binding import UNBOUND, Binding, nested_form, stored_field
 from .form_controls import Control, controls_of
@@ -138,7 +138,7 @@ def _word(control: Control, value: Value, zone: str) -> str:
         return "entered" if value else ""
     item = item_type(control.kind)
     # HTML drops a line break that directly follows `<textarea>`.
-    word = normalized(item, value, zone).replace("\r", "\n").lstrip("\n")
+    word = as_browsers_send(normalized(item, value, zone)).lstrip("\n")
     with suppress(TypeMismatch):
         word = text(item.base.read(word)) if word else ""
     return "" if word == "false" and unsent_control(control.kind) is False else word
@@ -156,4 +156,5 @@ def _summary(record: RecordType, control: Control, value: Value, zone: tzinfo) -
         rows = enumerate(items_of(control, value))
         return "; ".join(_summary(record, control.row(at), row, zone) for at, row in rows)
     parts = controls_of(inner, control) if type(value) is dict else ()
-    return ", ".join(filter(None, (_summary(inner, x, value.get(x.field), zone) for x in parts)))
+    shown = ((x.field, _summary(inner, x, value.get(x.field), zone)) for x in parts)
+    return ", ".join(f"{inner.types.label(inner.name, x)} {part}" for x, part in shown if part)

@@ -77,7 +77,7 @@ def field_value(
     is_kept_unshown = control.hides_input and type(stored) in (str, bytes, dict, list) and stored
     if control.may_be_left_out or is_kept_unshown:
         field["required"] = False
-    if field["kind"] == "text" and any("\n" in word for word in texts):
+    if field["kind"] == "text" and any("\n" in word or "\r" in word for word in texts):
         field["kind"] = "textarea"  # an input would drop the line breaks
     return field
 

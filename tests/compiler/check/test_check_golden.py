@@ -35,6 +35,7 @@ NOT_IN_A_TEXT |= {"E471"}  # see tests/compiler/plan
 NOT_IN_A_TEXT |= {"W432", "W434", "E435"}  # see tests/compiler/modules/test_import_order.py
 NOT_IN_A_TEXT |= {"W447"}  # see tests/compiler/cli/test_test_helpers.py
 NOT_IN_A_TEXT |= {"A493"}  # see test_constant_defaults.py
+NOT_IN_A_TEXT |= {"E630", "E631"}  # see test_page_errors.py
 NOT_IN_A_TEXT |= {"W128", "W134"}  # see tests/runtime/policies/test_caller_warnings.py
 # These have no golden file. `test_documented_examples_trigger_their_code` covers them.
 ONLY_IN_AN_EXAMPLE = {
@@ -42,7 +43,7 @@ ONLY_IN_AN_EXAMPLE = {
     *("E406", "W420", "W421", "W422", "W423", "W424", "W425", "W430", "W431", "E433", "E462"),
     *(f"A{number}" for number in (*range(463, 471), 480, 481, *range(483, 493), *range(496, 519))),
     *("A306", "A520", "E550", "E551", "E552", "E553", "E554", "E570", "E580"),
-    *("E590", "E591", "E592", "E593"),
+    *("E590", "E591", "E592", "E593", "E600", "E601", "E602", "E603", "E604"),
 }
 CHECK_CODES = {code for code in CODES if not code.startswith("E0")}
 MANIFESTS = {"W137": '[package]\nname = "a"\n[webhooks.stripe]\nsecret = "env:STRIPE_SECRET"\n'}

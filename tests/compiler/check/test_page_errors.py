@@ -16,6 +16,7 @@ cell Shop [public] {
     on both(part: Part, name: String) [POST "/api/both"] { parts.set(part.id, part) }
     on mail(to: String) [POST "/api/mail", rate_limit(1, "1h", to)] { print(to) }
     on keyed(key: String [header("X-Key")]) [POST "/api/keyed"] { print(key) }
+    on tag(tags: Map<String, Int>, n: Int) [POST "/api/tags"] { print(tags, n) }
     on count_it() [POST "/api/count", commit_on_error] {
         parts.delete(1)
         response(401, "no")
@@ -44,6 +45,8 @@ MISTAKES = [
     ("table [paged] for p in parts { name }", "E630", "paged", "the options are"),
     ("table for p in parts { if n > 1 { name } }", "E630", "name", "in the column's value"),
     ('table for p in pairs { button "A" rename(p.left) }', "E630", "for p in pairs", "key("),
+    ('button "A" rename(1) from pairs[(1, 2)]', "E630", "pairs[", "the stored row"),
+    ('button "A" tag()', "E630", "tag()", "give it a default"),
     ('for p in [1] { markup("{p}") }', "E630", "for p", "map("),
     ("table for p in parts { nme }", "A341", "nme", "name"),
     ('table for p in parts { button "A" rename(p.name) }', "A370", "p.name", ""),
@@ -56,6 +59,11 @@ def test_a_mistake_is_reported_at_its_place(body, code, location, advice):
     assert error.code == code
     assert error.span.text.startswith(location)
     assert advice in (error.fix or "")
+
+
+def test_a_misspelt_column_names_its_row():
+    (error,) = diagnostics(PROGRAM.replace("BODY", "table for p in parts { nme }"))
+    assert "'nme' has no" not in error.message
 
 
 def test_a_lookup_that_nothing_uses_is_reported():

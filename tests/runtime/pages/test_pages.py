@@ -70,6 +70,27 @@ def test_a_table_shows_labels_and_only_the_rows_of_its_tenant(served, org):
     assert not page.document.select("img")
 
 
+@pytest.mark.parametrize(
+    ("params", "rows", "expected"),
+    [
+        ("org: Int", "for b in books.values |> filter(x => !x.lent) |> take(9)", ["Own"]),
+        ("library: Int", "[all_tenants] for b in books", ["Other", "Own"]),
+        ("library: Int", "for b in books where b.org == library", ["Own"]),
+        ("library: Int", "for b in books", None),
+    ],
+)
+def test_other_tenants_are_listed_only_on_request(params, rows, expected):
+    page = f'page list({params}) [GET "/list"] {{ table {rows} {{ name }} }}'
+    source = f"{SOURCE}cell More [user] {{ {page} }}"
+    if expected is None:
+        assert "all the user's tenants" in diagnostics(source)[0].message
+        return
+    served = Served(source)
+    Org(served).book("Other")
+    (org := Org(served)).book("Own")
+    assert org.user.get(f"/list?{params.partition(':')[0]}={org.id}").column() == expected
+
+
 def test_an_outsider_gets_a_page_that_says_so(served, org):
     page = logged_in(served, "eve").get(org.path)
     assert (page.status, page.errors) == (404, {"": "No such library."})

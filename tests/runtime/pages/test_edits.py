@@ -1,0 +1,113 @@
+"""A post stores what its user has seen and changed, and nothing else."""
+
+import pytest
+
+from tests.runtime.auth.served_programs import Served
+from tests.runtime.pages.visitor import Visitor
+from tests.runtime.validation.wire_programs import diagnostics
+
+SOURCE = """
+cell type Vet { id: Int, name: String, active: Bool }
+cell type Draft {
+    name: String, at: DateTime?, vets: List<Int> = [], flags: List<Bool> = [], photo: File?
+}
+cell type Visit { id: Int, number: Int, done: Bool, ...Draft }
+cell Clinic [public, frame(berlin)] {
+    memory { visits: Map<Int, Visit>  staff: Map<Int, Vet> }
+    on berlin() -> Frame { { zone: "Europe/Berlin" } }
+    on hire(vet: Vet) [POST "/api/vets"] { staff.set(vet.id, vet) }
+    on one(id: Int) [GET "/api/{id}"] { visits[id] }
+    on book(draft: Draft) [POST "/api"] { visits.set(1, { id: 1, number: 7, done: false, ...draft }) }
+    on edit(id: Int, draft: Draft) [PUT "/api/{id}"] {
+        require draft.name != "taken" else 409 "Choose another name."
+        visits.set(id, { ...(visits[id] ?? fail(404, "No visit.")), ...draft })
+    }
+    on mark(id: Int, done: Bool) [PUT "/api/{id}/done"] {
+        visits.set(id, { ...(visits[id] ?? fail(404, "No visit.")), done })
+    }
+    on remove(id: Int) [DELETE "/api/{id}"] { visits.delete(id) }
+
+    lookup vets [labels_all, scan] for v in staff where v.active { v.name }
+    page home() [GET "/"] {
+        button "Walk-in" book() from { at: utc_now(), name: "Guest" }
+        table [key(number)] for v in visits {
+            name, vets
+            button "Edit" edit(v.id) from v
+            button "Toggle" mark(v.id, !v.done)
+            button "Confirm" mark(v.id, !v.done) [confirm]
+        }
+    }
+    page detail(id: Int) [GET "/visits/{id}"] {
+        let visit = visits[id] ?? fail(404, "No visit.")
+        title visit.name
+        button "Delete" remove(id) to "/"
+    }
+}"""
+HAS_CHANGED = {"": "This has changed since the page was loaded. Check it, and try again."}
+
+
+@pytest.fixture
+def user():
+    user = Visitor(Served(SOURCE))
+    for key, name in enumerate(["Zoe", "Al", "Retired"], 1):
+        user.api("POST", "/api/vets", {"id": key, "name": name, "active": key < 3})
+    user.api("POST", "/api", {"name": "Rex"})
+    return user
+
+
+def stored(user):
+    return user.api("GET", "/api/1").json
+
+
+def test_the_program_has_no_diagnostics():
+    assert diagnostics(SOURCE) == []
+    (warning,) = diagnostics(SOURCE.replace(", scan]", "]"))
+    assert warning.message.startswith("this lookup reads staff")
+
+
+@pytest.mark.parametrize(
+    "fields", [{"vets": [1, 2]}, {"vets": [2, 2, 3]}, {"flags": [True, False, True]}]
+)
+def test_an_untouched_list_keeps_its_order_and_its_repetitions(user, fields):
+    user.api("POST", "/api", {"name": "Rex"} | fields)
+    user.get("/").press("Edit").press("Save", name="Max")
+    assert stored(user).items() >= ({"name": "Max"} | fields).items()
+
+
+def test_a_character_that_html_lacks_is_kept(user):
+    user.api("POST", "/api", {"name": "a\0"})
+    user.get("/").press("Edit").press("Save", name="a\ufffd")
+    assert stored(user)["name"] == "a\0"
+
+
+def test_a_stale_button_does_not_do_the_opposite_of_what_it_showed(user):
+    first, second = user.get("/"), user.get("/")
+    first.press("Toggle")
+    assert second.press("Toggle").errors == HAS_CHANGED
+    assert second.press("Confirm").press("Confirm").errors == HAS_CHANGED
+    assert stored(user)["done"]
+    user.get("/").press("Confirm").press("Confirm")
+    assert not stored(user)["done"]
+
+
+def test_a_suggested_time_can_be_changed_but_not_to_a_skipped_one(user):
+    form = user.get("/").press("Walk-in")
+    assert form.press("Save", at="2027-03-28T02:30").errors["at"] == "Enter a valid date and time."
+    form.press("Save", at="2027-03-28T03:30")
+    assert (stored(user)["name"], stored(user)["at"]) == ("Guest", "2027-03-28T01:30:00.000Z")
+
+
+def test_a_rejected_form_asks_for_its_file_again(user):
+    form = user.get("/").press("Edit")
+    assert form.errors == {}
+    assert "choose it again" in form.press("Save", name="taken").errors["photo"]
+
+
+def test_a_row_that_is_no_longer_offered_keeps_its_label(user):
+    assert "Retired" not in user.get("/").press("Edit").source
+    user.api("POST", "/api", {"name": "Rex", "vets": [3]})
+    assert user.get("/").column(1) == ["Retired"]
+
+
+def test_a_deletion_names_what_its_page_shows(user):
+    assert "Rex" in user.get("/visits/1").press("Delete").texts("main p")
