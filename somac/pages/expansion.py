@@ -34,7 +34,9 @@ def expand(program: Program) -> tuple[Program, list[Diagnostic]]:
                 lowered[id(page)] = LoweredPage(PageScope(pages, lookups, page)).handler()
             except InvalidPage as invalid:
                 errors.append(_error(*invalid.args))
-        for lookup in [] if errors else lookups.unused():
+        if errors:  # a page that has failed may use the lookups
+            continue
+        for lookup in lookups.unused():
             message = f"no form, filter or column of this cell has a field '{lookup.field}'"
             errors.append(
                 _error(message, lookup, "name the field that holds the key, or remove it")

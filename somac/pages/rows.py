@@ -140,9 +140,11 @@ class RowSource:
         while type(read) is n.Call and read.args and not pages.types.handler(read.name):
             read = read.args[0]
         slot = pages.types.slot(read.target, variables) if isinstance(read, n.Field) else None
-        marks = (prop for prop in (slot.properties if slot else ()) if prop.name == n.TENANT)
+        if slot is None or "all_tenants" in self.options:
+            return
+        marks = (prop for prop in slot.properties if prop.name == n.TENANT)
         path = next((x.value for mark in marks for x in mark.args[:1] if type(x) is n.Str), None)
-        if slot is None or path is None or "all_tenants" in self.options:
+        if path is None:
             return
         if pages.tenant not in variables:
             if not names_in([self._rows]).isdisjoint(variables):  # the author selects the rows

@@ -17,7 +17,9 @@ cell Clinic [public, frame(berlin)] {
     on berlin() -> Frame { { zone: "Europe/Berlin" } }
     on hire(vet: Vet) [POST "/api/vets"] { staff.set(vet.id, vet) }
     on one(id: Int) [GET "/api/{id}"] { visits[id] }
-    on book(draft: Draft) [POST "/api"] { visits.set(1, { id: 1, number: 7, done: false, ...draft }) }
+    on book(draft: Draft) [POST "/api"] {
+        visits.set(1, { id: 1, number: 7, done: false, ...draft })
+    }
     on edit(id: Int, draft: Draft) [PUT "/api/{id}"] {
         require draft.name != "taken" else 409 "Choose another name."
         visits.set(id, { ...(visits[id] ?? fail(404, "No visit.")), ...draft })

@@ -448,7 +448,7 @@ class _AccountPagesBase(Cell):
             ).run_async()
             if ops.eq(_t2_rows, []) and _t2_page > 1:
                 return self.app.Ui.earlier_page(_view, "t2_", _t2_page)
-            _items_2: Value = [
+            _items_3: Value = [
                 {"label": "Organisation", "sort": None},
                 {"label": "Role", "sort": None},
             ]
@@ -456,7 +456,7 @@ class _AccountPagesBase(Cell):
 
             async def _step(i: Value) -> Value:
                 _text = "".join([str(i["org"])])
-                _items: Value = [
+                _items_2: Value = [
                     std.typed_display("", i["org_name"], _view["zone"], _view["words"]),
                     std.typed_display("", i["role"], _view["zone"], _view["words"]),
                 ]
@@ -475,21 +475,32 @@ class _AccountPagesBase(Cell):
                     and self.soma_failure(_outcome, "status") < 500
                     else None
                 )
+                _items: Value = [
+                    self.app.Ui.post_button(
+                        _view,
+                        "Accept",
+                        "/-/accept",
+                        ops.typed(_map),
+                        ops.typed(_by_accept_opening_outcome),
+                    )
+                ]
+                _org = i["org"]
+                try:
+                    _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([i["email"]])))
+                except FAILURES as _error_2:
+                    _digest_outcome = self.soma_caught(_error_2)
                 return {
                     "id": _text,
-                    "cells": _items,
-                    "buttons": [
-                        self.app.Ui.post_button(
-                            _view,
-                            "Accept",
-                            "/-/accept",
-                            ops.typed(_map),
-                            ops.typed(_by_accept_opening_outcome),
-                        )
-                    ]
+                    "cells": _items_2,
+                    "buttons": _items
                     + [
                         self.app.Ui.button(
-                            _view, "Decline", "/-/end_invitation", ops.typed({"row_org": i["org"]})
+                            _view,
+                            "Decline",
+                            "/-/end_invitation",
+                            ops.typed(
+                                {"row_org": _org, "_args": ops.entry(_digest_outcome, "value")}
+                            ),
                         )
                     ],
                 }
@@ -498,7 +509,7 @@ class _AccountPagesBase(Cell):
                 self.app.Ui.table(
                     _view,
                     "t2_",
-                    ops.typed(_items_2),
+                    ops.typed(_items_3),
                     ops.typed(
                         await std.map_async(
                             _t2_rows_2,
@@ -688,30 +699,38 @@ class _AccountPagesBase(Cell):
             if len(_matches) > 1:
                 raise ops.rejected(404, "This no longer exists.")
             i = _match
+            _show: Value = self.app.Ui.show(
+                _view,
+                ops.typed(["Organisation"]),
+                ops.typed([std.typed_display("", i["org_name"], _view["zone"], _view["words"])]),
+            )
+            _hidden_fields: Value = std.hidden_fields()
+            try:
+                _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([i["email"]])))
+            except FAILURES as _error:
+                _digest_outcome = self.soma_caught(_error)
             return self.app.Ui.page(
                 _view,
                 "Decline",
                 ops.typed(
                     [
-                        self.app.Ui.show(
-                            _view,
-                            ops.typed(["Organisation"]),
-                            ops.typed(
-                                [
-                                    std.typed_display(
-                                        "", i["org_name"], _view["zone"], _view["words"]
-                                    )
-                                ]
-                            ),
-                        ),
+                        _show,
                         self.app.Ui.form(
                             _view,
                             ops.typed([]),
-                            std.hidden_fields(),
+                            _hidden_fields,
                             ops.typed([]),
                             "Decline",
                             self.app.Ui.address(
-                                "/-/end_invitation", ops.typed({"row_org": row_org})
+                                "/-/end_invitation",
+                                ops.typed(
+                                    {
+                                        "row_org": row_org,
+                                        "_args": self.app.Ui.shown_digest(
+                                            req, ops.entry(_digest_outcome, "value")
+                                        ),
+                                    }
+                                ),
                             ),
                             self.app.Ui.place(_view, "/", "".join(["row-t2_", str(i["org"])])),
                             True,
@@ -745,6 +764,14 @@ class _AccountPagesBase(Cell):
             if len(_matches) > 1:
                 raise ops.rejected(404, "This no longer exists.")
             i = _match
+            try:
+                _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([i["email"]])))
+            except FAILURES as _error:
+                _digest_outcome = self.soma_caught(_error)
+            if self.app.Ui.has_changed(req, ops.entry(_digest_outcome, "value")):
+                raise ops.rejected(
+                    409, "This has changed since the page was loaded. Check it, and try again."
+                )
             result = await self.app.Orgs.end_invitation(i["org"], i["email"])
             return std.redirect_after(
                 result, self.app.Ui.back(req, "/", "".join(["row-t2_", str(i["org"])]), "")
@@ -1265,7 +1292,7 @@ class _AccountPagesBase(Cell):
             _t2_rows: list[Value] = self.soma_query_home_t2_rows(_t2_matches, _t2_page).run()
             if ops.eq(_t2_rows, []) and _t2_page > 1:
                 return self.app.Ui.earlier_page(_view, "t2_", _t2_page)
-            _items_2: Value = [
+            _items_3: Value = [
                 {"label": "Organisation", "sort": None},
                 {"label": "Role", "sort": None},
             ]
@@ -1273,7 +1300,7 @@ class _AccountPagesBase(Cell):
 
             def _step(i: Value) -> Value:
                 _text = "".join([str(i["org"])])
-                _items: Value = [
+                _items_2: Value = [
                     std.typed_display("", i["org_name"], _view["zone"], _view["words"]),
                     std.typed_display("", i["role"], _view["zone"], _view["words"]),
                 ]
@@ -1292,21 +1319,32 @@ class _AccountPagesBase(Cell):
                     and self.soma_failure(_outcome, "status") < 500
                     else None
                 )
+                _items: Value = [
+                    self.app.Ui.post_button(
+                        _view,
+                        "Accept",
+                        "/-/accept",
+                        ops.typed(_map),
+                        ops.typed(_by_accept_opening_outcome),
+                    )
+                ]
+                _org = i["org"]
+                try:
+                    _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([i["email"]])))
+                except FAILURES as _error_2:
+                    _digest_outcome = self.soma_caught(_error_2)
                 return {
                     "id": _text,
-                    "cells": _items,
-                    "buttons": [
-                        self.app.Ui.post_button(
-                            _view,
-                            "Accept",
-                            "/-/accept",
-                            ops.typed(_map),
-                            ops.typed(_by_accept_opening_outcome),
-                        )
-                    ]
+                    "cells": _items_2,
+                    "buttons": _items
                     + [
                         self.app.Ui.button(
-                            _view, "Decline", "/-/end_invitation", ops.typed({"row_org": i["org"]})
+                            _view,
+                            "Decline",
+                            "/-/end_invitation",
+                            ops.typed(
+                                {"row_org": _org, "_args": ops.entry(_digest_outcome, "value")}
+                            ),
                         )
                     ],
                 }
@@ -1315,7 +1353,7 @@ class _AccountPagesBase(Cell):
                 self.app.Ui.table(
                     _view,
                     "t2_",
-                    ops.typed(_items_2),
+                    ops.typed(_items_3),
                     ops.typed(std.map(_t2_rows_2, Lambda("i", _step))),
                     "",
                     "asc",
@@ -1409,30 +1447,38 @@ class _AccountPagesBase(Cell):
             if len(_matches) > 1:
                 raise ops.rejected(404, "This no longer exists.")
             i = _match
+            _show: Value = self.app.Ui.show(
+                _view,
+                ops.typed(["Organisation"]),
+                ops.typed([std.typed_display("", i["org_name"], _view["zone"], _view["words"])]),
+            )
+            _hidden_fields: Value = std.hidden_fields()
+            try:
+                _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([i["email"]])))
+            except FAILURES as _error:
+                _digest_outcome = self.soma_caught(_error)
             return self.app.Ui.page(
                 _view,
                 "Decline",
                 ops.typed(
                     [
-                        self.app.Ui.show(
-                            _view,
-                            ops.typed(["Organisation"]),
-                            ops.typed(
-                                [
-                                    std.typed_display(
-                                        "", i["org_name"], _view["zone"], _view["words"]
-                                    )
-                                ]
-                            ),
-                        ),
+                        _show,
                         self.app.Ui.form(
                             _view,
                             ops.typed([]),
-                            std.hidden_fields(),
+                            _hidden_fields,
                             ops.typed([]),
                             "Decline",
                             self.app.Ui.address(
-                                "/-/end_invitation", ops.typed({"row_org": row_org})
+                                "/-/end_invitation",
+                                ops.typed(
+                                    {
+                                        "row_org": row_org,
+                                        "_args": self.app.Ui.shown_digest(
+                                            req, ops.entry(_digest_outcome, "value")
+                                        ),
+                                    }
+                                ),
                             ),
                             self.app.Ui.place(_view, "/", "".join(["row-t2_", str(i["org"])])),
                             True,

@@ -280,15 +280,15 @@ class _OrgPagesBase(Cell):
         _rows: list[Value] = std.take(std.drop(_matches, (_page - 1) * 25), 26)
         if ops.eq(_rows, []) and _page > 1:
             return self.app.Ui.earlier_page(_view, "", _page)
-        _items_2: Value = [
+        _items_3: Value = [
             {"label": "E-mail address", "sort": None},
             {"label": "Role", "sort": None},
         ]
         _rows_2: Value = std.take(_rows, 25)
 
         async def _step(m: Value) -> Value:
-            _text_4 = "".join([ops.text(m["user"])])
-            _items: Value = [
+            _text_5 = "".join([ops.text(m["user"])])
+            _items_2: Value = [
                 std.typed_display("", m["email"], _view["zone"], _view["words"]),
                 std.typed_display(
                     "",
@@ -301,19 +301,24 @@ class _OrgPagesBase(Cell):
                     _view["words"],
                 ),
             ]
-            _chosen_2: Value
+            _chosen_3: Value
             if ops.eq(m["user"], ops.entry(req, "user")) and ops.ne(
                 m["user"], ops.entry(team, "owner")
             ):
                 _text = f"/orgs/{org}/members/-/remove_member"
-                _map: Value = {"row_user": m["user"]}
+                _user: Value = m["user"]
+                try:
+                    _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                except FAILURES as _error:
+                    _digest_outcome = self.soma_caught(_error)
+                _map: Value = {"row_user": _user, "_args": ops.entry(_digest_outcome, "value")}
                 _by_remove_member_opening_outcome: Value
                 try:
                     _remove_member_opening_outcome = ops.succeeded(
                         await self.app.Orgs._remove_member_opening(org, ops.typed(m["email"]))
                     )
-                except FAILURES as _error:
-                    _remove_member_opening_outcome = self.soma_caught(_error)
+                except FAILURES as _error_2:
+                    _remove_member_opening_outcome = self.soma_caught(_error_2)
                 _outcome = _remove_member_opening_outcome
                 _by_remove_member_opening_outcome = (
                     self.soma_failure(_outcome, "message")
@@ -321,7 +326,7 @@ class _OrgPagesBase(Cell):
                     and self.soma_failure(_outcome, "status") < 500
                     else None
                 )
-                _chosen_2 = [
+                _chosen_3 = [
                     self.app.Ui.button(
                         _view,
                         "Leave",
@@ -331,17 +336,27 @@ class _OrgPagesBase(Cell):
                     )
                 ]
             else:
-                _chosen: Value
+                _chosen_2: Value
                 if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
                     _text_2 = f"/orgs/{org}/members/-/set_role"
-                    _map_2: Value = {"row_user": m["user"]}
+                    _user_2: Value = m["user"]
+                    try:
+                        _digest_outcome_2 = ops.succeeded(
+                            self.app.Ui.digest(ops.typed([m["email"]]))
+                        )
+                    except FAILURES as _error_3:
+                        _digest_outcome_2 = self.soma_caught(_error_3)
+                    _map_2: Value = {
+                        "row_user": _user_2,
+                        "_args": ops.entry(_digest_outcome_2, "value"),
+                    }
                     _by_set_role_opening_outcome: Value
                     try:
                         _set_role_opening_outcome = ops.succeeded(
                             await self.app.Orgs._set_role_opening(org, ops.typed(m["email"]))
                         )
-                    except FAILURES as _error_2:
-                        _set_role_opening_outcome = self.soma_caught(_error_2)
+                    except FAILURES as _error_4:
+                        _set_role_opening_outcome = self.soma_caught(_error_4)
                     _outcome_2 = _set_role_opening_outcome
                     _by_set_role_opening_outcome = (
                         self.soma_failure(_outcome_2, "message")
@@ -349,7 +364,7 @@ class _OrgPagesBase(Cell):
                         and self.soma_failure(_outcome_2, "status") < 500
                         else None
                     )
-                    _sum: Value = [
+                    _items: Value = [
                         self.app.Ui.button(
                             _view,
                             "Change role",
@@ -357,27 +372,52 @@ class _OrgPagesBase(Cell):
                             ops.typed(_map_2),
                             ops.typed(_by_set_role_opening_outcome),
                         )
-                    ] + (
-                        [
+                    ]
+                    _chosen: Value
+                    if ops.eq(ops.entry(team, "owner"), ops.entry(req, "user")):
+                        _text_3 = f"/orgs/{org}/members/-/set_owner"
+                        _user_3: Value = m["user"]
+                        try:
+                            _digest_outcome_3 = ops.succeeded(
+                                self.app.Ui.digest(ops.typed([m["email"]]))
+                            )
+                        except FAILURES as _error_5:
+                            _digest_outcome_3 = self.soma_caught(_error_5)
+                        _chosen = [
                             self.app.Ui.button(
                                 _view,
                                 "Make owner",
-                                f"/orgs/{org}/members/-/set_owner",
-                                ops.typed({"row_user": m["user"]}),
+                                _text_3,
+                                ops.typed(
+                                    {
+                                        "row_user": _user_3,
+                                        "_args": ops.entry(_digest_outcome_3, "value"),
+                                    }
+                                ),
                             )
                         ]
-                        if ops.eq(ops.entry(team, "owner"), ops.entry(req, "user"))
-                        else []
-                    )
-                    _text_3 = f"/orgs/{org}/members/-/remove_member_2"
-                    _map_3: Value = {"row_user": m["user"]}
+                    else:
+                        _chosen = []
+                    _sum: Value = _items + _chosen
+                    _text_4 = f"/orgs/{org}/members/-/remove_member_2"
+                    _user_4: Value = m["user"]
+                    try:
+                        _digest_outcome_4 = ops.succeeded(
+                            self.app.Ui.digest(ops.typed([m["email"]]))
+                        )
+                    except FAILURES as _error_6:
+                        _digest_outcome_4 = self.soma_caught(_error_6)
+                    _map_3: Value = {
+                        "row_user": _user_4,
+                        "_args": ops.entry(_digest_outcome_4, "value"),
+                    }
                     _by_remove_member_opening2_outcome: Value
                     try:
                         _remove_member_opening2_outcome = ops.succeeded(
                             await self.app.Orgs._remove_member_opening2(org, ops.typed(m["email"]))
                         )
-                    except FAILURES as _error_3:
-                        _remove_member_opening2_outcome = self.soma_caught(_error_3)
+                    except FAILURES as _error_7:
+                        _remove_member_opening2_outcome = self.soma_caught(_error_7)
                     _outcome_3 = _remove_member_opening2_outcome
                     _by_remove_member_opening2_outcome = (
                         self.soma_failure(_outcome_3, "message")
@@ -385,25 +425,25 @@ class _OrgPagesBase(Cell):
                         and self.soma_failure(_outcome_3, "status") < 500
                         else None
                     )
-                    _chosen = _sum + [
+                    _chosen_2 = _sum + [
                         self.app.Ui.button(
                             _view,
                             "Remove",
-                            _text_3,
+                            _text_4,
                             ops.typed(_map_3),
                             ops.typed(_by_remove_member_opening2_outcome),
                         )
                     ]
                 else:
-                    _chosen = []
-                _chosen_2 = _chosen
-            return {"id": _text_4, "cells": _items, "buttons": _chosen_2}
+                    _chosen_2 = []
+                _chosen_3 = _chosen_2
+            return {"id": _text_5, "cells": _items_2, "buttons": _chosen_3}
 
         _parts = _parts + [
             self.app.Ui.table(
                 _view,
                 "",
-                ops.typed(_items_2),
+                ops.typed(_items_3),
                 ops.typed(
                     await std.map_async(
                         _rows_2,
@@ -618,36 +658,44 @@ class _OrgPagesBase(Cell):
         if ops.eq(m["user"], ops.entry(req, "user")) and ops.ne(
             m["user"], ops.entry(team, "owner")
         ):
+            _show: Value = self.app.Ui.show(
+                _view,
+                ops.typed(["E-mail address"]),
+                ops.typed([std.typed_display("", m["email"], _view["zone"], _view["words"])]),
+            )
+            _hidden_fields: Value = std.hidden_fields()
+            _items: Value = [
+                self.app.Ui.text(
+                    _view, "".join(["You lose access to ", ops.text(team["name"]), "."])
+                )
+            ]
+            _text = f"/orgs/{org}/members/-/remove_member"
+            try:
+                _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+            except FAILURES as _error:
+                _digest_outcome = self.soma_caught(_error)
             return self.app.Ui.page(
                 _view,
                 "Leave",
                 ops.typed(
                     [
-                        self.app.Ui.show(
-                            _view,
-                            ops.typed(["E-mail address"]),
-                            ops.typed(
-                                [std.typed_display("", m["email"], _view["zone"], _view["words"])]
-                            ),
-                        ),
+                        _show,
                         self.app.Ui.form(
                             _view,
                             ops.typed([]),
-                            std.hidden_fields(),
-                            ops.typed(
-                                [
-                                    self.app.Ui.text(
-                                        _view,
-                                        "".join(
-                                            ["You lose access to ", ops.text(team["name"]), "."]
-                                        ),
-                                    )
-                                ]
-                            ),
+                            _hidden_fields,
+                            ops.typed(_items),
                             "Leave",
                             self.app.Ui.address(
-                                f"/orgs/{org}/members/-/remove_member",
-                                ops.typed({"row_user": row_user}),
+                                _text,
+                                ops.typed(
+                                    {
+                                        "row_user": row_user,
+                                        "_args": self.app.Ui.shown_digest(
+                                            req, ops.entry(_digest_outcome, "value")
+                                        ),
+                                    }
+                                ),
                             ),
                             self.app.Ui.place(
                                 _view,
@@ -690,6 +738,14 @@ class _OrgPagesBase(Cell):
         if ops.eq(m["user"], ops.entry(req, "user")) and ops.ne(
             m["user"], ops.entry(team, "owner")
         ):
+            try:
+                _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+            except FAILURES as _error:
+                _digest_outcome = self.soma_caught(_error)
+            if self.app.Ui.has_changed(req, ops.entry(_digest_outcome, "value")):
+                raise ops.rejected(
+                    409, "This has changed since the page was loaded. Check it, and try again."
+                )
             result = await self.app.Orgs.remove_member(org, m["email"])
             return std.redirect_after(result, std.redirect("/", f"/orgs/{org}/members", 303))
         raise ops.rejected(409, "This is no longer possible.")
@@ -725,31 +781,41 @@ class _OrgPagesBase(Cell):
                     if _form is not None
                     else std.typed_new_form(m, "FormOfSetRoleInput", _view["zone"])
                 )
+                _show: Value = self.app.Ui.show(
+                    _view,
+                    ops.typed(["E-mail address"]),
+                    ops.typed([std.typed_display("", m["email"], _view["zone"], _view["words"])]),
+                )
+                _errors: Value = _shown["errors"]
+                _hidden_fields: Value = std.hidden_fields(_shown)
+                _items: Value = [self.app.Ui.control(_view, _shown["fields"]["role"])]
+                _text = f"/orgs/{org}/members/-/set_role"
+                try:
+                    _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                except FAILURES as _error:
+                    _digest_outcome = self.soma_caught(_error)
                 return self.app.Ui.page(
                     _view,
                     "Change role",
                     ops.typed(
                         [
-                            self.app.Ui.show(
-                                _view,
-                                ops.typed(["E-mail address"]),
-                                ops.typed(
-                                    [
-                                        std.typed_display(
-                                            "", m["email"], _view["zone"], _view["words"]
-                                        )
-                                    ]
-                                ),
-                            ),
+                            _show,
                             self.app.Ui.form(
                                 _view,
-                                _shown["errors"],
-                                std.hidden_fields(_shown),
-                                ops.typed([self.app.Ui.control(_view, _shown["fields"]["role"])]),
+                                ops.typed(_errors),
+                                _hidden_fields,
+                                ops.typed(_items),
                                 "Save",
                                 self.app.Ui.address(
-                                    f"/orgs/{org}/members/-/set_role",
-                                    ops.typed({"row_user": row_user}),
+                                    _text,
+                                    ops.typed(
+                                        {
+                                            "row_user": row_user,
+                                            "_args": self.app.Ui.shown_digest(
+                                                req, ops.entry(_digest_outcome, "value")
+                                            ),
+                                        }
+                                    ),
                                 ),
                                 self.app.Ui.place(
                                     _view,
@@ -808,6 +874,14 @@ class _OrgPagesBase(Cell):
         m = _match
         if ops.ne(m["user"], ops.entry(req, "user")) or ops.eq(m["user"], ops.entry(team, "owner")):
             if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
+                try:
+                    _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                except FAILURES as _error:
+                    _digest_outcome = self.soma_caught(_error)
+                if self.app.Ui.has_changed(req, ops.entry(_digest_outcome, "value")):
+                    raise ops.rejected(
+                        409, "This has changed since the page was loaded. Check it, and try again."
+                    )
                 _value = self.soma_valid(
                     self.soma_binding(std.typed_bind_form("FormOfSetRoleInput", _form, m))
                 )
@@ -848,44 +922,53 @@ class _OrgPagesBase(Cell):
         if ops.ne(m["user"], ops.entry(req, "user")) or ops.eq(m["user"], ops.entry(team, "owner")):
             if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
                 if ops.eq(ops.entry(team, "owner"), ops.entry(req, "user")):
+                    _show: Value = self.app.Ui.show(
+                        _view,
+                        ops.typed(["E-mail address"]),
+                        ops.typed(
+                            [std.typed_display("", m["email"], _view["zone"], _view["words"])]
+                        ),
+                    )
+                    _hidden_fields: Value = std.hidden_fields()
+                    _items: Value = [
+                        self.app.Ui.text(
+                            _view,
+                            "".join(
+                                [
+                                    "You stay an admin. Only the new owner can hand ",
+                                    ops.text(team["name"]),
+                                    " back.",
+                                ]
+                            ),
+                        )
+                    ]
+                    _text = f"/orgs/{org}/members/-/set_owner"
+                    try:
+                        _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                    except FAILURES as _error:
+                        _digest_outcome = self.soma_caught(_error)
                     return self.app.Ui.page(
                         _view,
                         "Make owner",
                         ops.typed(
                             [
-                                self.app.Ui.show(
-                                    _view,
-                                    ops.typed(["E-mail address"]),
-                                    ops.typed(
-                                        [
-                                            std.typed_display(
-                                                "", m["email"], _view["zone"], _view["words"]
-                                            )
-                                        ]
-                                    ),
-                                ),
+                                _show,
                                 self.app.Ui.form(
                                     _view,
                                     ops.typed([]),
-                                    std.hidden_fields(),
-                                    ops.typed(
-                                        [
-                                            self.app.Ui.text(
-                                                _view,
-                                                "".join(
-                                                    [
-                                                        "You stay an admin. Only the new owner can hand ",
-                                                        ops.text(team["name"]),
-                                                        " back.",
-                                                    ]
-                                                ),
-                                            )
-                                        ]
-                                    ),
+                                    _hidden_fields,
+                                    ops.typed(_items),
                                     "Make owner",
                                     self.app.Ui.address(
-                                        f"/orgs/{org}/members/-/set_owner",
-                                        ops.typed({"row_user": row_user}),
+                                        _text,
+                                        ops.typed(
+                                            {
+                                                "row_user": row_user,
+                                                "_args": self.app.Ui.shown_digest(
+                                                    req, ops.entry(_digest_outcome, "value")
+                                                ),
+                                            }
+                                        ),
                                     ),
                                     self.app.Ui.place(
                                         _view,
@@ -928,6 +1011,15 @@ class _OrgPagesBase(Cell):
         if ops.ne(m["user"], ops.entry(req, "user")) or ops.eq(m["user"], ops.entry(team, "owner")):
             if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
                 if ops.eq(ops.entry(team, "owner"), ops.entry(req, "user")):
+                    try:
+                        _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                    except FAILURES as _error:
+                        _digest_outcome = self.soma_caught(_error)
+                    if self.app.Ui.has_changed(req, ops.entry(_digest_outcome, "value")):
+                        raise ops.rejected(
+                            409,
+                            "This has changed since the page was loaded. Check it, and try again.",
+                        )
                     result = await self.app.Orgs.set_owner(req, org, m["email"])
                     return std.redirect_after(
                         result,
@@ -964,44 +1056,45 @@ class _OrgPagesBase(Cell):
         m = _match
         if ops.ne(m["user"], ops.entry(req, "user")) or ops.eq(m["user"], ops.entry(team, "owner")):
             if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
+                _show: Value = self.app.Ui.show(
+                    _view,
+                    ops.typed(["E-mail address"]),
+                    ops.typed([std.typed_display("", m["email"], _view["zone"], _view["words"])]),
+                )
+                _hidden_fields: Value = std.hidden_fields()
+                _items: Value = [
+                    self.app.Ui.text(
+                        _view,
+                        "".join(["This member loses access to ", ops.text(team["name"]), "."]),
+                    )
+                ]
+                _text = f"/orgs/{org}/members/-/remove_member_2"
+                try:
+                    _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                except FAILURES as _error:
+                    _digest_outcome = self.soma_caught(_error)
                 return self.app.Ui.page(
                     _view,
                     "Remove",
                     ops.typed(
                         [
-                            self.app.Ui.show(
-                                _view,
-                                ops.typed(["E-mail address"]),
-                                ops.typed(
-                                    [
-                                        std.typed_display(
-                                            "", m["email"], _view["zone"], _view["words"]
-                                        )
-                                    ]
-                                ),
-                            ),
+                            _show,
                             self.app.Ui.form(
                                 _view,
                                 ops.typed([]),
-                                std.hidden_fields(),
-                                ops.typed(
-                                    [
-                                        self.app.Ui.text(
-                                            _view,
-                                            "".join(
-                                                [
-                                                    "This member loses access to ",
-                                                    ops.text(team["name"]),
-                                                    ".",
-                                                ]
-                                            ),
-                                        )
-                                    ]
-                                ),
+                                _hidden_fields,
+                                ops.typed(_items),
                                 "Remove",
                                 self.app.Ui.address(
-                                    f"/orgs/{org}/members/-/remove_member_2",
-                                    ops.typed({"row_user": row_user}),
+                                    _text,
+                                    ops.typed(
+                                        {
+                                            "row_user": row_user,
+                                            "_args": self.app.Ui.shown_digest(
+                                                req, ops.entry(_digest_outcome, "value")
+                                            ),
+                                        }
+                                    ),
                                 ),
                                 self.app.Ui.place(
                                     _view,
@@ -1043,6 +1136,14 @@ class _OrgPagesBase(Cell):
         m = _match
         if ops.ne(m["user"], ops.entry(req, "user")) or ops.eq(m["user"], ops.entry(team, "owner")):
             if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
+                try:
+                    _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                except FAILURES as _error:
+                    _digest_outcome = self.soma_caught(_error)
+                if self.app.Ui.has_changed(req, ops.entry(_digest_outcome, "value")):
+                    raise ops.rejected(
+                        409, "This has changed since the page was loaded. Check it, and try again."
+                    )
                 result = await self.app.Orgs.remove_member(org, m["email"])
                 return std.redirect_after(
                     result,
@@ -1198,15 +1299,15 @@ class _OrgPagesBase(Cell):
         _rows: list[Value] = std.take(std.drop(_matches, (_page - 1) * 25), 26)
         if ops.eq(_rows, []) and _page > 1:
             return self.app.Ui.earlier_page(_view, "", _page)
-        _items_2: Value = [
+        _items_3: Value = [
             {"label": "E-mail address", "sort": None},
             {"label": "Role", "sort": None},
         ]
         _rows_2: Value = std.take(_rows, 25)
 
         def _step(m: Value) -> Value:
-            _text_4 = "".join([ops.text(m["user"])])
-            _items: Value = [
+            _text_5 = "".join([ops.text(m["user"])])
+            _items_2: Value = [
                 std.typed_display("", m["email"], _view["zone"], _view["words"]),
                 std.typed_display(
                     "",
@@ -1219,12 +1320,17 @@ class _OrgPagesBase(Cell):
                     _view["words"],
                 ),
             ]
-            _chosen_2: Value
+            _chosen_3: Value
             if ops.eq(m["user"], ops.entry(req, "user")) and ops.ne(
                 m["user"], ops.entry(team, "owner")
             ):
                 _text = f"/orgs/{org}/members/-/remove_member"
-                _map: Value = {"row_user": m["user"]}
+                _user: Value = m["user"]
+                try:
+                    _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                except FAILURES as _error:
+                    _digest_outcome = self.soma_caught(_error)
+                _map: Value = {"row_user": _user, "_args": ops.entry(_digest_outcome, "value")}
                 _by_remove_member_opening_outcome: Value
                 try:
                     _remove_member_opening_outcome = ops.succeeded(
@@ -1232,8 +1338,8 @@ class _OrgPagesBase(Cell):
                             soma_rows, org, m["email"]
                         )
                     )
-                except FAILURES as _error:
-                    _remove_member_opening_outcome = self.soma_caught(_error)
+                except FAILURES as _error_2:
+                    _remove_member_opening_outcome = self.soma_caught(_error_2)
                 _outcome = _remove_member_opening_outcome
                 _by_remove_member_opening_outcome = (
                     self.soma_failure(_outcome, "message")
@@ -1241,7 +1347,7 @@ class _OrgPagesBase(Cell):
                     and self.soma_failure(_outcome, "status") < 500
                     else None
                 )
-                _chosen_2 = [
+                _chosen_3 = [
                     self.app.Ui.button(
                         _view,
                         "Leave",
@@ -1251,10 +1357,20 @@ class _OrgPagesBase(Cell):
                     )
                 ]
             else:
-                _chosen: Value
+                _chosen_2: Value
                 if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
                     _text_2 = f"/orgs/{org}/members/-/set_role"
-                    _map_2: Value = {"row_user": m["user"]}
+                    _user_2: Value = m["user"]
+                    try:
+                        _digest_outcome_2 = ops.succeeded(
+                            self.app.Ui.digest(ops.typed([m["email"]]))
+                        )
+                    except FAILURES as _error_3:
+                        _digest_outcome_2 = self.soma_caught(_error_3)
+                    _map_2: Value = {
+                        "row_user": _user_2,
+                        "_args": ops.entry(_digest_outcome_2, "value"),
+                    }
                     _by_set_role_opening_outcome: Value
                     try:
                         _set_role_opening_outcome = ops.succeeded(
@@ -1262,8 +1378,8 @@ class _OrgPagesBase(Cell):
                                 soma_rows, org, m["email"]
                             )
                         )
-                    except FAILURES as _error_2:
-                        _set_role_opening_outcome = self.soma_caught(_error_2)
+                    except FAILURES as _error_4:
+                        _set_role_opening_outcome = self.soma_caught(_error_4)
                     _outcome_2 = _set_role_opening_outcome
                     _by_set_role_opening_outcome = (
                         self.soma_failure(_outcome_2, "message")
@@ -1271,7 +1387,7 @@ class _OrgPagesBase(Cell):
                         and self.soma_failure(_outcome_2, "status") < 500
                         else None
                     )
-                    _sum: Value = [
+                    _items: Value = [
                         self.app.Ui.button(
                             _view,
                             "Change role",
@@ -1279,20 +1395,45 @@ class _OrgPagesBase(Cell):
                             ops.typed(_map_2),
                             ops.typed(_by_set_role_opening_outcome),
                         )
-                    ] + (
-                        [
+                    ]
+                    _chosen: Value
+                    if ops.eq(ops.entry(team, "owner"), ops.entry(req, "user")):
+                        _text_3 = f"/orgs/{org}/members/-/set_owner"
+                        _user_3: Value = m["user"]
+                        try:
+                            _digest_outcome_3 = ops.succeeded(
+                                self.app.Ui.digest(ops.typed([m["email"]]))
+                            )
+                        except FAILURES as _error_5:
+                            _digest_outcome_3 = self.soma_caught(_error_5)
+                        _chosen = [
                             self.app.Ui.button(
                                 _view,
                                 "Make owner",
-                                f"/orgs/{org}/members/-/set_owner",
-                                ops.typed({"row_user": m["user"]}),
+                                _text_3,
+                                ops.typed(
+                                    {
+                                        "row_user": _user_3,
+                                        "_args": ops.entry(_digest_outcome_3, "value"),
+                                    }
+                                ),
                             )
                         ]
-                        if ops.eq(ops.entry(team, "owner"), ops.entry(req, "user"))
-                        else []
-                    )
-                    _text_3 = f"/orgs/{org}/members/-/remove_member_2"
-                    _map_3: Value = {"row_user": m["user"]}
+                    else:
+                        _chosen = []
+                    _sum: Value = _items + _chosen
+                    _text_4 = f"/orgs/{org}/members/-/remove_member_2"
+                    _user_4: Value = m["user"]
+                    try:
+                        _digest_outcome_4 = ops.succeeded(
+                            self.app.Ui.digest(ops.typed([m["email"]]))
+                        )
+                    except FAILURES as _error_6:
+                        _digest_outcome_4 = self.soma_caught(_error_6)
+                    _map_3: Value = {
+                        "row_user": _user_4,
+                        "_args": ops.entry(_digest_outcome_4, "value"),
+                    }
                     _by_remove_member_opening2_outcome: Value
                     try:
                         _remove_member_opening2_outcome = ops.succeeded(
@@ -1300,8 +1441,8 @@ class _OrgPagesBase(Cell):
                                 soma_rows, org, m["email"]
                             )
                         )
-                    except FAILURES as _error_3:
-                        _remove_member_opening2_outcome = self.soma_caught(_error_3)
+                    except FAILURES as _error_7:
+                        _remove_member_opening2_outcome = self.soma_caught(_error_7)
                     _outcome_3 = _remove_member_opening2_outcome
                     _by_remove_member_opening2_outcome = (
                         self.soma_failure(_outcome_3, "message")
@@ -1309,25 +1450,25 @@ class _OrgPagesBase(Cell):
                         and self.soma_failure(_outcome_3, "status") < 500
                         else None
                     )
-                    _chosen = _sum + [
+                    _chosen_2 = _sum + [
                         self.app.Ui.button(
                             _view,
                             "Remove",
-                            _text_3,
+                            _text_4,
                             ops.typed(_map_3),
                             ops.typed(_by_remove_member_opening2_outcome),
                         )
                     ]
                 else:
-                    _chosen = []
-                _chosen_2 = _chosen
-            return {"id": _text_4, "cells": _items, "buttons": _chosen_2}
+                    _chosen_2 = []
+                _chosen_3 = _chosen_2
+            return {"id": _text_5, "cells": _items_2, "buttons": _chosen_3}
 
         _parts = _parts + [
             self.app.Ui.table(
                 _view,
                 "",
-                ops.typed(_items_2),
+                ops.typed(_items_3),
                 ops.typed(std.map(_rows_2, Lambda("m", _step))),
                 "",
                 "asc",
@@ -1453,36 +1594,44 @@ class _OrgPagesBase(Cell):
         if ops.eq(m["user"], ops.entry(req, "user")) and ops.ne(
             m["user"], ops.entry(team, "owner")
         ):
+            _show: Value = self.app.Ui.show(
+                _view,
+                ops.typed(["E-mail address"]),
+                ops.typed([std.typed_display("", m["email"], _view["zone"], _view["words"])]),
+            )
+            _hidden_fields: Value = std.hidden_fields()
+            _items: Value = [
+                self.app.Ui.text(
+                    _view, "".join(["You lose access to ", ops.text(team["name"]), "."])
+                )
+            ]
+            _text = f"/orgs/{org}/members/-/remove_member"
+            try:
+                _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+            except FAILURES as _error:
+                _digest_outcome = self.soma_caught(_error)
             return self.app.Ui.page(
                 _view,
                 "Leave",
                 ops.typed(
                     [
-                        self.app.Ui.show(
-                            _view,
-                            ops.typed(["E-mail address"]),
-                            ops.typed(
-                                [std.typed_display("", m["email"], _view["zone"], _view["words"])]
-                            ),
-                        ),
+                        _show,
                         self.app.Ui.form(
                             _view,
                             ops.typed([]),
-                            std.hidden_fields(),
-                            ops.typed(
-                                [
-                                    self.app.Ui.text(
-                                        _view,
-                                        "".join(
-                                            ["You lose access to ", ops.text(team["name"]), "."]
-                                        ),
-                                    )
-                                ]
-                            ),
+                            _hidden_fields,
+                            ops.typed(_items),
                             "Leave",
                             self.app.Ui.address(
-                                f"/orgs/{org}/members/-/remove_member",
-                                ops.typed({"row_user": row_user}),
+                                _text,
+                                ops.typed(
+                                    {
+                                        "row_user": row_user,
+                                        "_args": self.app.Ui.shown_digest(
+                                            req, ops.entry(_digest_outcome, "value")
+                                        ),
+                                    }
+                                ),
                             ),
                             self.app.Ui.place(
                                 _view,
@@ -1524,31 +1673,41 @@ class _OrgPagesBase(Cell):
                     if _form is not None
                     else std.typed_new_form(m, "FormOfSetRoleInput", _view["zone"])
                 )
+                _show: Value = self.app.Ui.show(
+                    _view,
+                    ops.typed(["E-mail address"]),
+                    ops.typed([std.typed_display("", m["email"], _view["zone"], _view["words"])]),
+                )
+                _errors: Value = _shown["errors"]
+                _hidden_fields: Value = std.hidden_fields(_shown)
+                _items: Value = [self.app.Ui.control(_view, _shown["fields"]["role"])]
+                _text = f"/orgs/{org}/members/-/set_role"
+                try:
+                    _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                except FAILURES as _error:
+                    _digest_outcome = self.soma_caught(_error)
                 return self.app.Ui.page(
                     _view,
                     "Change role",
                     ops.typed(
                         [
-                            self.app.Ui.show(
-                                _view,
-                                ops.typed(["E-mail address"]),
-                                ops.typed(
-                                    [
-                                        std.typed_display(
-                                            "", m["email"], _view["zone"], _view["words"]
-                                        )
-                                    ]
-                                ),
-                            ),
+                            _show,
                             self.app.Ui.form(
                                 _view,
-                                _shown["errors"],
-                                std.hidden_fields(_shown),
-                                ops.typed([self.app.Ui.control(_view, _shown["fields"]["role"])]),
+                                ops.typed(_errors),
+                                _hidden_fields,
+                                ops.typed(_items),
                                 "Save",
                                 self.app.Ui.address(
-                                    f"/orgs/{org}/members/-/set_role",
-                                    ops.typed({"row_user": row_user}),
+                                    _text,
+                                    ops.typed(
+                                        {
+                                            "row_user": row_user,
+                                            "_args": self.app.Ui.shown_digest(
+                                                req, ops.entry(_digest_outcome, "value")
+                                            ),
+                                        }
+                                    ),
                                 ),
                                 self.app.Ui.place(
                                     _view,
@@ -1586,44 +1745,53 @@ class _OrgPagesBase(Cell):
         if ops.ne(m["user"], ops.entry(req, "user")) or ops.eq(m["user"], ops.entry(team, "owner")):
             if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
                 if ops.eq(ops.entry(team, "owner"), ops.entry(req, "user")):
+                    _show: Value = self.app.Ui.show(
+                        _view,
+                        ops.typed(["E-mail address"]),
+                        ops.typed(
+                            [std.typed_display("", m["email"], _view["zone"], _view["words"])]
+                        ),
+                    )
+                    _hidden_fields: Value = std.hidden_fields()
+                    _items: Value = [
+                        self.app.Ui.text(
+                            _view,
+                            "".join(
+                                [
+                                    "You stay an admin. Only the new owner can hand ",
+                                    ops.text(team["name"]),
+                                    " back.",
+                                ]
+                            ),
+                        )
+                    ]
+                    _text = f"/orgs/{org}/members/-/set_owner"
+                    try:
+                        _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                    except FAILURES as _error:
+                        _digest_outcome = self.soma_caught(_error)
                     return self.app.Ui.page(
                         _view,
                         "Make owner",
                         ops.typed(
                             [
-                                self.app.Ui.show(
-                                    _view,
-                                    ops.typed(["E-mail address"]),
-                                    ops.typed(
-                                        [
-                                            std.typed_display(
-                                                "", m["email"], _view["zone"], _view["words"]
-                                            )
-                                        ]
-                                    ),
-                                ),
+                                _show,
                                 self.app.Ui.form(
                                     _view,
                                     ops.typed([]),
-                                    std.hidden_fields(),
-                                    ops.typed(
-                                        [
-                                            self.app.Ui.text(
-                                                _view,
-                                                "".join(
-                                                    [
-                                                        "You stay an admin. Only the new owner can hand ",
-                                                        ops.text(team["name"]),
-                                                        " back.",
-                                                    ]
-                                                ),
-                                            )
-                                        ]
-                                    ),
+                                    _hidden_fields,
+                                    ops.typed(_items),
                                     "Make owner",
                                     self.app.Ui.address(
-                                        f"/orgs/{org}/members/-/set_owner",
-                                        ops.typed({"row_user": row_user}),
+                                        _text,
+                                        ops.typed(
+                                            {
+                                                "row_user": row_user,
+                                                "_args": self.app.Ui.shown_digest(
+                                                    req, ops.entry(_digest_outcome, "value")
+                                                ),
+                                            }
+                                        ),
                                     ),
                                     self.app.Ui.place(
                                         _view,
@@ -1655,44 +1823,45 @@ class _OrgPagesBase(Cell):
         m = _match
         if ops.ne(m["user"], ops.entry(req, "user")) or ops.eq(m["user"], ops.entry(team, "owner")):
             if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
+                _show: Value = self.app.Ui.show(
+                    _view,
+                    ops.typed(["E-mail address"]),
+                    ops.typed([std.typed_display("", m["email"], _view["zone"], _view["words"])]),
+                )
+                _hidden_fields: Value = std.hidden_fields()
+                _items: Value = [
+                    self.app.Ui.text(
+                        _view,
+                        "".join(["This member loses access to ", ops.text(team["name"]), "."]),
+                    )
+                ]
+                _text = f"/orgs/{org}/members/-/remove_member_2"
+                try:
+                    _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                except FAILURES as _error:
+                    _digest_outcome = self.soma_caught(_error)
                 return self.app.Ui.page(
                     _view,
                     "Remove",
                     ops.typed(
                         [
-                            self.app.Ui.show(
-                                _view,
-                                ops.typed(["E-mail address"]),
-                                ops.typed(
-                                    [
-                                        std.typed_display(
-                                            "", m["email"], _view["zone"], _view["words"]
-                                        )
-                                    ]
-                                ),
-                            ),
+                            _show,
                             self.app.Ui.form(
                                 _view,
                                 ops.typed([]),
-                                std.hidden_fields(),
-                                ops.typed(
-                                    [
-                                        self.app.Ui.text(
-                                            _view,
-                                            "".join(
-                                                [
-                                                    "This member loses access to ",
-                                                    ops.text(team["name"]),
-                                                    ".",
-                                                ]
-                                            ),
-                                        )
-                                    ]
-                                ),
+                                _hidden_fields,
+                                ops.typed(_items),
                                 "Remove",
                                 self.app.Ui.address(
-                                    f"/orgs/{org}/members/-/remove_member_2",
-                                    ops.typed({"row_user": row_user}),
+                                    _text,
+                                    ops.typed(
+                                        {
+                                            "row_user": row_user,
+                                            "_args": self.app.Ui.shown_digest(
+                                                req, ops.entry(_digest_outcome, "value")
+                                            ),
+                                        }
+                                    ),
                                 ),
                                 self.app.Ui.place(
                                     _view,

@@ -733,7 +733,16 @@ class Ui(_UiBase):
                 ]
             )
         )
-        return self._field(view, field, [input_, stored])
+        reminder: Value = (
+            std.markup(
+                f"<p class='ui-error'>{std.in_text(self.word(view, 'If you had chosen a file, choose it again.'))}</p>"
+            )
+            if ops.eq(field["kind"], "file")
+            and ops.eq(view["method"], "POST")
+            and ops.entry(field, "error") is None
+            else None
+        )
+        return self._field(view, field, [input_, reminder, stored])
 
     @handler("_is_search", "field: FormField", returns="Bool")
     def _is_search(self, field: FormField) -> bool:
@@ -932,6 +941,37 @@ class Ui(_UiBase):
         ]
         all_: list[Value] = choices + others + []
         if field["multiple"]:
+            texts: list[Value] = [
+                text for text in preempt.paced(field["texts"]) if ops.ne(text, "")
+            ]
+            sent: list[Value] = [
+                value
+                for value in preempt.paced([choice["value"] for choice in preempt.paced(all_)])
+                if std.contains(texts, value)
+            ]
+            _chosen: Value
+            if ops.eq(sent, texts):
+                _chosen = all_
+            else:
+                chosen: list[Value] = std.flatten(
+                    std.map(
+                        texts,
+                        Lambda(
+                            "text",
+                            lambda text: [
+                                choice
+                                for choice in preempt.paced(all_)
+                                if ops.eq(choice["value"], text)
+                            ],
+                        ),
+                    )
+                )
+                _chosen = chosen + [
+                    choice
+                    for choice in preempt.paced(all_)
+                    if not std.contains(texts, choice["value"])
+                ]
+            ordered: list[Value] = _chosen
 
             def _step(choice: Value) -> Value:
                 is_chosen: bool = std.contains(field["texts"], choice["value"])
@@ -943,7 +983,7 @@ class Ui(_UiBase):
                     self._error_id(field),
                 )
 
-            boxes: list[Value] = std.map(all_, Lambda("choice", _step))
+            boxes: list[Value] = std.map(ordered, Lambda("choice", _step))
             return self._field(view, field, self._fieldset(label, boxes))
 
         def _step_2(choice: Value) -> Value:
@@ -1010,7 +1050,7 @@ class Ui(_UiBase):
         known: list[Value] = chosen + choices + []
         field = self._with_labelled_conflict(field, ops.typed(known))
         picked: list[Value] = std.map(
-            [text for text in preempt.paced(std.distinct(field["texts"])) if ops.ne(text, "")],
+            [text for text in preempt.paced(field["texts"]) if ops.ne(text, "")],
             Lambda(
                 "text",
                 lambda text: (
@@ -1034,7 +1074,7 @@ class Ui(_UiBase):
             offered: list[Value] = [choice["value"] for choice in preempt.paced(choices)]
             others: list[Value] = [
                 choice
-                for choice in preempt.paced(picked)
+                for choice in preempt.paced(std.distinct(picked))
                 if not std.contains(offered, choice["value"])
             ]
             return self._selection(view, field, ops.typed(choices + others + []))
@@ -1126,6 +1166,22 @@ class Ui(_UiBase):
             )
         )
 
+    @handler("keys_in", "field: FormField", returns="List<String>")
+    def keys_in(self, field: FormField) -> list[str]:
+        """on keys_in(field: FormField) — ui.cell"""
+        return ops.typed(field["texts"] + self._their_keys(field))
+
+    @handler("_their_keys", "field: FormField", returns="List<String>")
+    def _their_keys(self, field: FormField) -> list[str]:
+        """on _their_keys(field: FormField) — ui.cell"""
+        parts: list[Value] = std.split_limited(
+            _error if (_error := ops.entry(field, "error")) is not None else "", ": ", 2
+        )
+        if ops.eq(ops.entry(field, "code"), "conflict") and len(parts) == 2:
+            return ops.typed(std.split(ops.index(parts, 1), ", "))
+        else:
+            return ops.typed([])
+
     @handler(
         "_with_labelled_conflict",
         "field: FormField",
@@ -1134,12 +1190,7 @@ class Ui(_UiBase):
     )
     def _with_labelled_conflict(self, field: FormField, known: list[FormChoice]) -> FormField:
         """on _with_labelled_conflict(field: FormField, known: List<FormChoice>) — ui.cell"""
-        parts: list[Value] = std.split_limited(
-            _error if (_error := ops.entry(field, "error")) is not None else "", ": ", 2
-        )
-        if ops.ne(ops.entry(field, "code"), "conflict") or len(parts) < 2:
-            return field
-        _split: Value = std.split(ops.index(parts, 1), ", ")
+        _their_keys: Value = self._their_keys(field)
 
         def _step(value: Value) -> Value:
             _label: Value
@@ -1152,12 +1203,32 @@ class Ui(_UiBase):
                 _label = _known["label"]
             return _label if _label is not None else value
 
-        labels: list[Value] = std.map(_split, Lambda("value", _step))
+        labels: list[Value] = std.map(_their_keys, Lambda("value", _step))
+        if len(labels) == 0:
+            return field
         return ops.typed(
             std.with_(
                 field,
                 "error",
-                f"{ops.text(ops.index(parts, 0))}: {ops.text(std.join(labels, ', '))}",
+                "".join(
+                    [
+                        ops.text(
+                            ops.index(
+                                std.split(
+                                    (
+                                        _error
+                                        if (_error := ops.entry(field, "error")) is not None
+                                        else ""
+                                    ),
+                                    ": ",
+                                ),
+                                0,
+                            )
+                        ),
+                        ": ",
+                        ops.text(std.join(labels, ", ")),
+                    ]
+                ),
             )
         )
 
@@ -1259,9 +1330,8 @@ class Ui(_UiBase):
             else None
         )
         style: str = "ui-danger" if is_dangerous else "ui-primary"
-        leave: Value = (
-            self.link(self.word(view, "Cancel"), ops.typed(cancel)) if cancel is not None else None
-        )
+        way_out = self.word(view, "Back" if ops.eq(submit, "Cancel") else "Cancel")
+        leave: Value = self.link(way_out, ops.typed(cancel)) if cancel is not None else None
         return std.markup(
             "".join(
                 [
@@ -1375,6 +1445,37 @@ class Ui(_UiBase):
                     std.in_text(content),
                     "</form>",
                 ]
+            )
+        )
+
+    @handler("digest", "arguments: List<Any>", returns="String")
+    def digest(self, arguments: list[Value]) -> str:
+        """on digest(arguments: List<Any>) — ui.cell"""
+        return ops.typed(std.slice(std.sha256(ops.text(arguments)), 0, 12))
+
+    @handler("shown_digest", "req: Request", "current: String?", returns="Any")
+    def shown_digest(self, req: Value, current: str | None = None) -> Value:
+        """on shown_digest(req: Request, current: String?) — ui.cell"""
+        if ops.eq(ops.entry(req, "method"), "GET"):
+            return (
+                _args
+                if (_args := ops.index(ops.entry(req, "query"), "_args")) is not None
+                else current
+            )
+        else:
+            return current
+
+    @handler("has_changed", "req: Request", "current: String?", returns="Bool")
+    def has_changed(self, req: Value, current: str | None = None) -> bool:
+        """on has_changed(req: Request, current: String?) — ui.cell"""
+        return ops.typed(
+            ops.ne(
+                (
+                    _args
+                    if (_args := ops.index(ops.entry(req, "query"), "_args")) is not None
+                    else current
+                ),
+                current,
             )
         )
 
