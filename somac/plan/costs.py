@@ -583,7 +583,8 @@ class _QueryCost:
     def cost(self) -> Cost:
         pipeline, route = self._case.pipeline, self._route
         total = self._reads()
-        if self._is_streamed() and total.growth and (route.sorts or self._plan.order == ()):
+        is_paged = route.sorts or self._plan.order == () or self._plan.sorts_keys(route)
+        if self._is_streamed() and total.growth and is_paged and not route.races:
             text = f"grows with the rows of {self._slot[1].name} that it streams"
             total = _unbounded(Growth.KEY, text, self._read)
         if not total.growth:

@@ -106,8 +106,8 @@ _BUILTINS = {
     **dict.fromkeys(("any", "all"), _Builtin((1,), _steps("filter", "exists"))),
     **dict.fromkeys(("map", "pluck"), _Builtin((1,), _steps("map"))),
     **dict.fromkeys(("sum_by", "avg_by", "min_by", "max_by"), _Builtin((1,), _steps("fold"))),
-    "stream_csv": _Builtin((0, 1, 2), _steps("search")),  # for the order of an index
-    "stream_jsonl": _Builtin((0, 1), _steps("search")),
+    "stream_csv": _Builtin((0, 1, 2), _steps("stream")),
+    "stream_jsonl": _Builtin((0, 1), _steps("stream")),
     "filter": _Builtin((1,), _steps("filter")),
     "filter_by": _Builtin((2, 3), _steps("filter")),
     "find": _Builtin((1,), _steps("filter", "take")),

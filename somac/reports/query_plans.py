@@ -112,6 +112,10 @@ def _alternatives(program: Program, cases: list[Case]) -> Iterator[str]:
 
 def _lines(program: Program, case: Case, plan: Plan) -> Iterator[str]:
     yield _selection(case, plan)
+    if plan.sorts_keys(plan.routes[0]):
+        yield "after sorting their keys" + (
+            "" if plan.order == () else ", which reads them once more"
+        )
     if plan.routes[0].races:
         yield f"unless there are fewer rows{selection_text(case, plan.routes[1].accesses)}"
     yield from _narrowing(case, plan) if plan.fold is None else _groups(case, plan.fold)

@@ -317,6 +317,7 @@ StepName = Literal[
     "tally",
     "fold",
     "search",
+    "stream",
 ]
 
 
@@ -326,7 +327,7 @@ class Step(NamedTuple):
     * "filter", "sort", "reverse", "map", "flatten", "drop" and "take" pass items on. "whole" is
       any other operation that needs all of them first.
     * "count", "exists", "distinct", "tally" (a count per value) and "fold" end a pipeline.
-      So does "search", a loop that may stop early.
+      So do "search", a loop that may stop early, and "stream", a download.
 
     `columns` are those that it sorts by, maps to or groups by, if an index can have them.
     An `untyped` sort derives its order from the values. `any_order` means that the order of the

@@ -168,6 +168,7 @@ class Plan:
     * `order` are the columns of its sorts, or None if an index cannot have them. `tie` follows.
     * `leading_order` are those of them that precede the first which an index cannot have.
     * `key_order` are trailing columns of an index that has the selected rows in the order of `tie`.
+    * A download without a limit `streams_all` rows of its ranges, so it reads the narrowest ones.
     * `routes` are tried in turn while indexes are unusable. The last one is a scan.
     * `groups` is a range whose distinct keys give the result without reading rows.
     * `fold` gives the result from index entries.
@@ -192,6 +193,10 @@ class Plan:
             and all(step.name in ("map", "flatten", "filter") for step in self.tail[:-1])
         )
         self.stops_early = self.goal in ("page", "exists") and not self.any_order
+        # The order of an untyped sort depends on all values, so it cannot be applied to keys.
+        self.streams_all = Step("stream") in self.tail and not any(
+            step.name == "take" or step.untyped for step in steps
+        )
         self.ignores_sorts = self.any_order or self.goal in ("count", "exists")
         self._read_order(() if self.ignores_sorts else steps[: self.head])
         self.grouped = self._grouped_column()
@@ -229,14 +234,16 @@ class Plan:
     def _routes(self) -> Iterator[Route]:
         narrowest = self._route(None)
         if self.order and self.stops_early and (found := self._sorted_route()):
-            yield found._replace(sorts=True, races=_is_wider(found, narrowest))
-            if _is_wider(found, narrowest) and narrowest:
+            races = _is_wider(found, narrowest)
+            if not (races and self.streams_all):
+                yield found._replace(sorts=True, races=races)
+            if races and narrowest:
                 yield narrowest
         if self.key_order != self.tie and (found := self._route(self.key_order)):
             yield found
         if not self.any_order and (found := self._route(self.tie)):
             races = _is_wider(found, narrowest)
-            if not races or (self.order == () and self.stops_early):
+            if not races or (self.order == () and self.stops_early and not self.streams_all):
                 yield found._replace(races=races)
         if narrowest is not None:
             yield narrowest
@@ -308,6 +315,10 @@ class Plan:
         if tail == ["count"]:
             return self.counts_entries(route)
         return tail in ([], ["exists"]) or (tail == ["take"] and route.order is not None)
+
+    def sorts_keys(self, route: Route) -> bool:
+        """Return whether a download lists the keys of a route, and sorts them instead of rows."""
+        return self.streams_all and route.order is None and not route.searches
 
     @property
     def log_route(self) -> Route:
@@ -524,7 +535,7 @@ def _goal(names: Sequence[StepName]) -> Goal:
         case [*earlier, "count" | "exists" as last] if set(earlier) <= {"map"}:
             return last
     for name in names:
-        if name in ("take", "exists", "search"):
+        if name in ("take", "exists", "search", "stream"):
             return "page"
         if name not in ("map", "filter", "flatten", "drop"):
             return "fold"

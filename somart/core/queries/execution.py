@@ -30,6 +30,7 @@ from ..storage.index_ranges import IndexUnusable
 from ..storage.interface import ALL
 from ..storage.listed_cursor import ListedCursor, can_rows_move
 from ..storage.narrowing import Substrings
+from ..storage.rows import Key
 from ..txn import preempt
 from ..txn.slots.prepared_queries import PreparedQuery, PreparedRoute
 from ..txn.slots.range_selectors import Operands, Ranges
@@ -247,7 +248,7 @@ class Execution:
         has_keys = route.searches_one_range and not self._is_fallback
         if has_keys or (route.searches and not is_fetched):
             return await self._search(route, ranges)
-        if self.pause is not None and self._lists_keys(ranges):
+        if self._lists_keys(route, ranges):
             ranges = ranges._replace(exact=False)  # a row may change after its key was listed
         only_counts = plan.goal in ("count", "exists")
         stream = await self._rows(route, ranges, values=not (only_counts and ranges.exact))
@@ -261,11 +262,18 @@ class Execution:
         if route.has_index and self._tail and self._tail[-1] in _OF_NO_ITEMS and self._is_untyped():
             await stream.fill(1)  # even an empty page fails if the index has unusable values
         sorts = [SortStage(self._sort_keys())] if route.needs_sort else []
+        if route.sorts_keys and self._lists_keys(route, ranges):
+            sorts = []
         return await through(stream, [*sorts, *self._tail])
 
-    def _lists_keys(self, ranges: Ranges) -> bool:
-        """Return whether updates between the pages could make a cursor miss or repeat a row."""
-        return not self._table.log and can_rows_move(ranges.parts)
+    def _lists_keys(self, route: PreparedRoute, ranges: Ranges) -> bool:
+        """Return whether a download takes all its keys first, and then looks up their rows.
+
+        It does so to sort them, or if updates could make a cursor miss or repeat a row.
+        """
+        if self.pause is None or self._table.log:
+            return False
+        return route.sorts_keys or can_rows_move(ranges.parts)
 
     def _is_untyped(self) -> bool:
         columns = (column for clause in self._plan.clauses for column, _ in clause)
@@ -289,8 +297,9 @@ class Execution:
             if is_plain and self.pause is None:
                 return self._beside_joins(self._local_scan(), ranges)
         has_values = values or bool(policy and policy.needs_values())
-        if self.pause is not None and self._lists_keys(ranges):
-            keys = route.cursor(ranges, values=False)
+        is_listed = self._lists_keys(route, ranges)
+        if is_listed:
+            keys = await self._listed_keys(route, ranges)
             cursor = cast("Cursor", ListedCursor(CURRENT.get(), self._table, keys))
         else:
             cursor = route.cursor(ranges, has_values)
@@ -303,7 +312,7 @@ class Execution:
         else:
             cursor = policy.cursor(cursor, self._table, has_values) if policy else cursor
             next_rows = partial(query.page, cursor)
-        if route.needs_key_sort:
+        if route.needs_key_sort and not (is_listed and route.sorts_keys):
             return Stream(await self._in_key_order(next_rows, values, ranges.exact))
 
         async def read(most: int) -> Items:
@@ -313,19 +322,47 @@ class Execution:
 
         return Paged(read)
 
+    async def _listed_keys(self, route: PreparedRoute, ranges: Ranges) -> list[Key]:
+        """Return all keys of a download from one read, in the query's order if it `sorts_keys`."""
+        keys = [key for key, _ in await fetched(route.cursor(ranges, values=False).read)]
+        if not route.sorts_keys:
+            return keys
+        keys = sorted(set(keys), key=self._query.key_rank, reverse=self._plan.backwards)
+        return await self._sorted_keys(keys) if route.needs_sort else keys
+
+    async def _sorted_keys(self, keys: list[Key]) -> list[Key]:
+        """Sort the keys of the rows that pass the filters, holding one page of rows at a time."""
+        assert self.pause is not None
+        cursor = cast("Cursor", ListedCursor(CURRENT.get(), self._table, keys))
+        if self._policy:
+            cursor = self._policy.cursor(cursor, self._table, True)
+        sorter, has_more = Sorter(self._sort_keys()), True
+        while has_more:
+            await self.pause()
+            page = await self._query.page(cursor, limits.ROWS_PER_PAGE)
+            has_more = len(page) >= limits.ROWS_PER_PAGE
+            values = self._items(page, self._query.part != "keys")
+            items = dict(zip([key for key, _ in page], values, strict=True))
+            passed = await self._passing(list(items), items)
+            await sorter.add([items[key] for key in passed], passed)
+        return await sorter.rows()
+
     def _raced_rows(
         self, route: PreparedRoute, ranges: Ranges, cursor: Cursor, has_values: bool
     ) -> Stream:
         """Return a cursor's visible rows. Its rivals keep step with the hidden ones too."""
         rival = self._rival() if route.races else None
+        least = limits.QUERY_PROBE_KEYS
+        if self.pause is not None:  # a download cannot change its route after its first page
+            least *= needed_items(self._tail) or limits.QUERY_PROBE_KEYS
 
         async def read(most: int) -> Items:
             nonlocal rival
             if rival is not None:
-                await fetched(rival.read, max(most, limits.QUERY_PROBE_KEYS))
+                await fetched(rival.read, max(most, least))
                 if rival.done:
                     raise IndexUnusable
-                rival = None if self.pause else rival  # its rows would be sorted in memory
+                rival = None if self.pause else rival
             return await self._query.page(cursor, most)
 
         rows = self._beside_joins(Paged(read), ranges)
@@ -369,15 +406,20 @@ class Execution:
         """Return the keys of the items that pass the filters and may be on the page."""
         keys = sorted(items, reverse=self._plan.backwards)
         if not exact:
-            for stage in self._filters():
-                results = await applied(stage.test, [items[key] for key in keys])
-                keys = [key for key, result in zip(keys, results, strict=True) if truthy(result)]
+            keys = await self._passing(keys, items)
         needed = needed_items(self._tail)
         if needed is None or any(stage.step.untyped for stage in self._head):
             return keys
         sorter = Sorter(self._sort_keys(), needed)
         await sorter.add([items[key] for key in keys], keys)
         return await sorter.rows()
+
+    async def _passing(self, keys: list[Value], items: dict[Value, Value]) -> list[Value]:
+        """Return those of some keys whose items pass the filters."""
+        for stage in self._filters():
+            results = await applied(stage.test, [items[key] for key in keys])
+            keys = [key for key, result in zip(keys, results, strict=True) if truthy(result)]
+        return keys
 
     def _rival(self) -> Cursor:
         """Return a cursor over the keys of the next route, to find out whether they are few."""

@@ -158,7 +158,7 @@ class LazyQuery:
         stages = tuple(map(waiting_for_files, self._stages)) if has_files() else self._stages
         rows = LazyQuery(self._source, self._part, stages, policies=self._policies)
         download = Download(builtin, filename, options, fields, columns or fields)
-        return streamed_response(rows._then(FinalStage(Step("search")))._stream, download)
+        return streamed_response(rows._then(FinalStage(Step("stream")))._stream, download)
 
     async def _stream(self, pause: Pause | None = None) -> Stream:
         if not self._part:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from .cursor import Cursor, Row
+from .cursor import Row
 from .fetching import gather
 from .index_ranges import IndexRange
 from .indexes import IndexColumn
@@ -29,28 +29,25 @@ def _is_of_key(column: IndexColumn) -> bool:
 
 
 class ListedCursor:
-    """Takes all keys of a `Cursor` in one read, and then looks up their rows page by page.
+    """Looks up the rows of some keys page by page.
 
     A row that is updated meanwhile is returned once, at its old position, and may no longer be in
     the ranges. Reads can be repeated after `NotFetched`.
     """
 
-    def __init__(self, reader: Reader, table: TableHandle, keys: Cursor) -> None:
+    def __init__(self, reader: Reader, table: TableHandle, keys: list[Key]) -> None:
         self._get = partial(reader.get, table)
-        self._cursor = keys
-        self._keys: list[Key] = []
+        self._keys = keys
         self._position = 0
         self._rows: list[Row] = []
 
     @property
     def done(self) -> bool:
         """Whether it is known that no rows are left."""
-        return self._cursor.done and self._position == len(self._keys) and not self._rows
+        return self._position == len(self._keys) and not self._rows
 
     def read(self, most: int | None = None) -> list[Row]:
         """Return the next `most` rows that still exist, or all. Only the last result is shorter."""
-        if not self._cursor.done:
-            self._keys = [key for key, _ in self._cursor.read()]
         most = most or len(self._keys)
         while keys := self._keys[self._position : self._position + most - len(self._rows)]:
             entries = gather([partial(self._get, key) for key in keys])

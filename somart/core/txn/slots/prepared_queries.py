@@ -55,6 +55,7 @@ class PreparedRoute:
         has_repeats = route.repeats and plan.goal != "exists"
         self.needs_key_sort = route.order is None and (has_repeats or not plan.any_order)
         self.needs_sort = not (route.sorts or plan.order == ())
+        self.sorts_keys = plan.sorts_keys(route)
         self._table, self._ties = table, route.ties
         backwards = route.backwards or (plan.backwards and not route.indexes)
         self._backwards = backwards and not self.needs_key_sort
