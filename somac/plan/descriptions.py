@@ -15,7 +15,7 @@ from somart.core.model.index_spec import (
     Column,
     parse_index,
 )
-from somart.core.model.query_plan import Access, Plan
+from somart.core.model.query_plan import Access, Plan, Route
 from somart.core.model.row_expression import GROUP_KEY, Tree, tree_of
 
 from ..frontend import nodes as n
@@ -50,7 +50,7 @@ def extent_of(case: Case, plan: Plan) -> Extent:
     is_ordered = route.sorts or (plan.order == () and route.order is not None)
     if plan.goal in ("page", "exists") and (is_ordered or plan.any_order):
         is_plain = all(step.name in ("map", "drop", "take", "exists") for step in plan.tail)
-        is_exact = route.exact and not case.unplanned
+        is_exact = route.exact and not (case.unplanned or route.tests_entries)
         return Extent.FIRST if is_exact and is_plain and not route.races else Extent.UNTIL_FULL
     return full_extent(plan)
 
@@ -111,6 +111,13 @@ def selection_text(case: Case, accesses: tuple[Access, ...] | None) -> str:
     )
     texts = dict.fromkeys(clauses)
     return f" with {' or '.join(texts)}" if texts and all(texts) else ""
+
+
+def tests_text(case: Case, route: Route) -> str:
+    """Return the comparisons that the store makes on the entries of a route."""
+    pairs = zip(route.accesses or (), case.clauses, strict=False)
+    texts = (_comparison_text(*clause[at]) for access, clause in pairs for at in access.tested)
+    return " and ".join(dict.fromkeys(texts))
 
 
 def _argument(operand: Term) -> Term:

@@ -19,7 +19,7 @@ from ..frontend.program import Program, slots_of
 from ..frontend.source import Span
 from ..plan.code import text_of
 from ..plan.columns import is_spread
-from ..plan.descriptions import Extent, column_text, extent_of, selection_text
+from ..plan.descriptions import Extent, column_text, extent_of, selection_text, tests_text
 from ..plan.pipelines import Pipeline, Run
 from ..plan.program_plans import Case, plans_of
 from ..resolve.access.tenants import tenant_code
@@ -144,6 +144,8 @@ def _groups(case: Case, fold: Fold) -> Iterator[str]:
 
 def _narrowing(case: Case, plan: Plan) -> Iterator[str]:
     """Describe how the store skips rows of the ranges."""
+    if plan.routes[0].tests_entries and plan.groups is None:
+        yield f"testing {tests_text(case, plan.routes[0])} on the index entries"
     route = plan.routes[plan.routes[0].races]
     if route.searches:
         yield f"intersecting the keys of the words, and {_search_form(case, plan, route)}"

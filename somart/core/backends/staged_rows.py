@@ -236,8 +236,8 @@ class StagedRows:
         sql = f"""select entry, kind, content from {name} cross join {self._names[table]}
             using (position) where entry >= ? and entry < ? and {_LIVE}
             order by entry {"desc" if wanted.backwards else ""} limit coalesce(?, -1)"""
-        limit = wanted.limit if wanted.lists_entries else None
-        rows = self._run(sql, (wanted.low, wanted.high, limit))
+        limit = wanted.limit if wanted.lists_entries and not wanted.tests else None
+        rows = (x for x in self._run(sql, (wanted.low, wanted.high, limit)) if wanted.has(x[0]))
         return wanted.page((wanted.match(x, TableEntry(decode(*row))) for x, *row in rows), 0)
 
     def count(self, table: TableHandle, local: bool = False) -> int:

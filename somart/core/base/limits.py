@@ -802,6 +802,12 @@ SEARCH_RARE_ENTRIES = 256
 INTERSECTED_RANGES = 32
 """The items of a List whose ranges a store intersects. The query tests rows for any others."""
 
+QUERY_RIVAL_KEYS = 256
+"""With fewer matches, a page sorts them instead of testing the entries of the index of its order.
+
+Testing an entry costs a small fraction of reading a row, but rare matches lie far apart.
+"""
+
 QUERY_PROBE_KEYS = 32
 """The least that a query reads at a time when it cannot know how many rows it needs."""
 

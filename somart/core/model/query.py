@@ -7,7 +7,7 @@ describe a pipeline in these terms, the one to plan it and the other to find tha
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
-from functools import reduce
+from functools import lru_cache, reduce
 from typing import Any, Final, Generic, Literal, NamedTuple, TypeAlias, TypeVar
 
 T = TypeVar("T")
@@ -17,6 +17,7 @@ Columns = tuple[str, ...]
 
 KEY, INT_KEY, TUPLE_KEY = "|key:String", "|key|int:Int", "|key:List"
 """The columns of a whole key. No index has `TUPLE_KEY`."""
+WHOLE_KEYS = frozenset((KEY, INT_KEY))
 DESCENDING = " desc"
 SEARCH_WORDS = "search_words"
 """The function in the expression of a column that has the words of some fields."""
@@ -408,6 +409,23 @@ def undirected(column: str) -> str:
 def opposite(columns: Iterable[str]) -> Columns:
     """Return the columns of the reverse order."""
     return tuple(undirected(c) if c.endswith(DESCENDING) else c + DESCENDING for c in columns)
+
+
+def carried_columns(columns: Columns) -> Columns:
+    """Return the columns of an index that follow the row's key, and so do not affect its order."""
+    for at, column in enumerate(columns):
+        if undirected(column) in WHOLE_KEYS:
+            return columns[at + 1 :]
+    return ()
+
+
+@lru_cache(maxsize=1024)  # The planner compares each index with each clause.
+def ordering_columns(columns: Columns) -> Columns:
+    """Return the columns of an index as they would be if it carried none."""
+    if not (carried := carried_columns(columns)):
+        return columns
+    *leading, key = columns[: -len(carried)]
+    return (*leading,) if key == KEY else (*leading, key)  # ties are in the order of `KEY` anyway
 
 
 def is_state(column: str) -> bool:

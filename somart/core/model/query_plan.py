@@ -11,6 +11,7 @@ from functools import cached_property, lru_cache
 from itertools import takewhile
 from typing import Literal, NamedTuple
 
+from ..base import limits
 from .query import (
     ALL_EQUAL,
     ALL_PREFIXES,
@@ -34,10 +35,12 @@ from .query import (
     StepName,
     has_items,
     head_length,
+    is_computed,
     is_searched,
     is_state,
     is_untyped,
     opposite,
+    ordering_columns,
     undirected,
 )
 from .row_expression import GROUP_KEY, column_tree, packed_column
@@ -70,7 +73,8 @@ class Access(NamedTuple):
     `equal`, `bounds` and `checked` are positions in the clause; -1 is a checked column that it does
     not compare. An `exact` range has only rows that satisfy the clause. `hides_errors` means that
     an untyped comparison could fail for a row outside the range. If it bounds the items of a List,
-    it `repeats` a row for each of them that is in the range.
+    it `repeats` a row for each of them that is in the range. The store skips the entries that fail
+    the `tested` comparisons, which are of later columns.
     """
 
     index: Index | None  # type: ignore[assignment]
@@ -80,6 +84,7 @@ class Access(NamedTuple):
     exact: bool = False
     hides_errors: bool = False
     repeats: bool = False
+    tested: Positions = ()
 
     @property
     def used(self) -> set[int]:
@@ -126,6 +131,11 @@ class Route(NamedTuple):
     def repeats(self) -> bool:
         """Whether one of its ranges may have several entries of a row."""
         return any(access.repeats for access in self.accesses or ())
+
+    @property
+    def tests_entries(self) -> bool:
+        """Whether the store may visit more entries than it returns."""
+        return any(access.tested for access in self.accesses or ())
 
     @property
     def searches(self) -> bool:
@@ -280,7 +290,7 @@ class Plan:
             can_count = self.goal == "count" and one.index is not None
             few_values = sum(clause[at].column.endswith((":Bool", ":Variant")) for at in one.equal)
             size = sum(map(len, one.index or ()))
-            return one.merit, not one.hides_errors, can_count, -few_values, -size
+            return one.merit, not one.hides_errors, len(one.tested), can_count, -few_values, -size
 
         return max(filter(None, options), key=rank, default=None)
 
@@ -316,6 +326,11 @@ class Plan:
             return self.counts_entries(route)
         return tail in ([], ["exists"]) or (tail == ["take"] and route.order is not None)
 
+    @property
+    def probe_keys(self) -> int:
+        """The least number of keys that a race reads from the second route."""
+        return limits.QUERY_RIVAL_KEYS if self.routes[0].tests_entries else limits.QUERY_PROBE_KEYS
+
     def sorts_keys(self, route: Route) -> bool:
         """Return whether a download lists the keys of a route, and sorts them instead of rows."""
         return self.streams_all and route.order is None and not route.searches
@@ -334,6 +349,7 @@ class Plan:
             len({access.index for access in route.accesses}) > 1
             or not route.indexes
             or route.repeats
+            or (route.tests_entries and len(self.clauses) > 1)  # their overlap is no range
         ):
             return False
         is_single = len(self.clauses) == 1 and all(op != IN for _, op in self.clauses[0])
@@ -440,7 +456,7 @@ class Plan:
             access = _index_access(index, clause, None)
             is_alike = index.columns[-1] == ideal[0].columns[-1]
             if is_alike and access and len({*access.used, *tested}) == len(clause):
-                return Fold(access, tested)
+                return Fold(access._replace(tested=()), tested)
         return None
 
     # --- the indexes that would help --------------------------------------------------------------
@@ -603,8 +619,9 @@ def _table_access(key: Columns, clause: Criteria, order: Columns | None) -> Acce
 
 
 def _index_access(index: Index, clause: Criteria, order: Columns | None) -> Access | None:
-    start = len(index.columns) - len(order or ())
-    if order is not None and (start < 0 or index.columns[start:] != order):
+    ordering = ordering_columns(index.columns)
+    start = len(ordering) - len(order or ())
+    if order is not None and (start < 0 or ordering[start:] != order):
         return None
     equal, bounds = _range(index.columns, clause)
     free = index.columns[len(equal) :]
@@ -619,8 +636,27 @@ def _index_access(index: Index, clause: Criteria, order: Columns | None) -> Acce
     for column in index.checked:
         checked.append(next((at for at in rest if clause[at].column == column), -1))
         rest = [at for at in rest if at != checked[-1]]
-    exact = len({*equal, *bounds}) == len(clause)
-    return Access(index, equal, bounds, tuple(checked), exact, bool(rest), repeats)
+    tested = () if rest else _tested(index.columns, clause, equal, bounds)
+    exact = len({*equal, *bounds, *tested}) == len(clause)
+    return Access(index, equal, bounds, tuple(checked), exact, bool(rest), repeats, tested)
+
+
+def is_testable(criterion: Criterion) -> bool:
+    """Return whether a store can make a comparison on an index entry that has its column."""
+    column, op = criterion
+    is_plain = not (is_untyped(column) or has_items(column) or is_state(column))
+    is_stored = column != TUPLE_KEY and not is_computed(column)
+    return op in (EQUAL, UNEQUAL, IN, *BOUNDS) and is_plain and is_stored
+
+
+def _tested(columns: Columns, clause: Criteria, equal: Positions, bounds: Positions) -> Positions:
+    """Return the comparisons that a range leaves, and that the store can make on its entries."""
+    free = set(map(undirected, columns[len(equal) :]))
+    unused = [at for at, x in enumerate(clause) if x.column in free and at not in equal + bounds]
+    # The stores read ranges of states, and the keys of a search, in ways that have no tests.
+    if not unused or is_state(columns[0]) or any(is_searched(x.column) for x in clause):
+        return ()
+    return tuple(at for at in unused if is_testable(clause[at]))
 
 
 def _ideal_index(clause: Criteria, order: Columns, declared: Sequence[Index]) -> Index:

@@ -352,9 +352,9 @@ class Execution:
     ) -> Stream:
         """Return a cursor's visible rows. Its rivals keep step with the hidden ones too."""
         rival = self._rival() if route.races else None
-        least = limits.QUERY_PROBE_KEYS
+        least = self._plan.probe_keys
         if self.pause is not None:  # a download cannot change its route after its first page
-            least *= needed_items(self._tail) or limits.QUERY_PROBE_KEYS
+            least += limits.QUERY_PROBE_KEYS * (needed_items(self._tail) or limits.ROWS_PER_PAGE)
 
         async def read(most: int) -> Items:
             nonlocal rival

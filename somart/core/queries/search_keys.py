@@ -111,7 +111,8 @@ class KeyOrder:
     def _rank(self, index: Index, entry: bytes) -> bytes:
         """Return the part of an entry that orders it. Values that are truncated alike tie."""
         rank = b""
-        for part in index.parts(entry)[-len(self._route.order or ()) :][: self._width]:
+        start = index.ordering - len(self._route.order or ())
+        for part in index.parts(entry)[start : start + self._width]:
             rank += part[: self._room]
             if len(part) > self._room:
                 break

@@ -30,7 +30,7 @@ _POSITION, _ROW = itemgetter(0, 1), itemgetter(1, 2)
 class Cursor:
     """A resumable read of the rows in several ranges of one table.
 
-    Index ranges are merged in the order of their last `order` columns, and then by ascending key.
+    Index ranges are merged by the last `order` of their ordering columns, and then by key.
     `backwards` reverses those columns, except for the last `ties` of them. Each row appears once.
     A range whose entries are not in that order is read whole.
     If `order` is None, each range is read in turn, in the order of its entries.
@@ -142,10 +142,11 @@ class _IndexStream:
         self._is_merged = is_merged
         self._reader, self._table, self._wanted = reader, table, wanted
         self._is_ordered = order is not None
-        self._first = len(wanted.index.columns) - (order or 0)
-        self._columns = wanted.index.columns[self._first :]
+        self._end = wanted.index.ordering
+        self._first = self._end - (order or 0)
+        self._columns = wanted.index.columns[self._first : self._end]
         is_whole = self._is_ordered and wanted.fixed < self._first
-        self._reversed = len(wanted.index.columns) - ties if wanted.backwards else 0
+        self._reversed = self._end - ties if wanted.backwards else 0
         if wanted.backwards and wanted.fixed >= self._reversed:
             wanted = wanted._replace(backwards=False)
         self.rest = [(wanted, is_whole)]
@@ -220,13 +221,15 @@ class _IndexStream:
             return None
         if not self._is_merged and max(map(len, entries)) <= index.room:
             return repeat(b"")
+        if index.carried:  # those columns are no part of a sort key
+            return None
         start = sum(map(len, index.parts(entries[0])[: self._first]))
         sort_keys = [entry[start : entry.rfind(SEPARATOR)] for entry in entries]
         return sort_keys if max(map(len, sort_keys)) <= index.room else None  # or truncated
 
     def _with_sort_key(self, entry: bytes, row: Any) -> tuple[bytes, Key, Any]:
         key, found = key_of(entry), b""
-        parts = self._wanted.index.parts(entry)[self._first :]
+        parts = self._wanted.index.parts(entry)[self._first : self._end]
         for at, (column, part) in enumerate(zip(self._columns, parts, strict=True), self._first):
             if len(part) > column.room:
                 value = _value(column, part, key, row or self._reader.get(self._table, key))

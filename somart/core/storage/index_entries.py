@@ -46,9 +46,12 @@ class SortedEntries:
 
     def entries(self, wanted: IndexRange) -> list[bytes]:
         found = self._sorted.irange(wanted.low, wanted.high, (True, False), wanted.backwards)
-        return list(islice(found, wanted.limit))
+        return list(islice(wanted.passing(found), wanted.limit))
 
     def count(self, wanted: IndexRange) -> int:
+        if wanted.tests:
+            within = self._sorted.irange(wanted.low, wanted.high, (True, False))
+            return sum(1 for _ in wanted.passing(within))
         find = self._sorted.bisect_left
         return max(0, int(find(wanted.high) - find(wanted.low)))
 

@@ -11,6 +11,7 @@ from typing import Any, Literal, NamedTuple
 from ..base import limits
 from ..values import Value
 from ..values.string_order import ends_in_microseconds
+from .entry_tests import EntryTest, passing
 from .index_encoders import prefix_encoder
 from .index_folds import Ranking
 from .index_keys import (
@@ -78,6 +79,7 @@ class IndexRange(NamedTuple):
     * `among`: restricts `keys` to the entries of these rows, which come from a `key_set`.
     * `matching`: does the same for a `key_set` of which the store has given only the size.
     * `ranking`: restricts a `fold` to its first groups.
+    * `tests`: restrict `rows`, `keys` and a `count` to the entries that pass them.
     """
 
     index: Index  # type: ignore[assignment]
@@ -93,6 +95,7 @@ class IndexRange(NamedTuple):
     among: frozenset[str] | None = None
     matching: IndexRange | None = None
     ranking: Ranking | None = None
+    tests: tuple[EntryTest, ...] = ()
     form: Form = "rows"
     limit: int | None = None
     backwards: bool = False
@@ -103,7 +106,15 @@ class IndexRange(NamedTuple):
 
     def reading(self, form: Form, limit: int | None = None, backwards: bool = False) -> IndexRange:
         """Return a request for this range."""
-        return _range_of((*self[:13], form, limit and min(limit, 1 << 62), backwards))
+        return _range_of((*self[:14], form, limit and min(limit, 1 << 62), backwards))
+
+    def passing(self, entries: Iterable[bytes]) -> Iterable[bytes]:
+        """Return those of some entries within its bounds that pass its tests, lazily."""
+        return passing(self.index, self.tests, entries) if self.tests else entries
+
+    def has(self, entry: bytes) -> bool:
+        """Return whether an entry is within its bounds and passes its tests."""
+        return self.low <= entry < self.high and any(self.passing([entry]))
 
     @property
     def intersects_links(self) -> bool:
@@ -127,6 +138,11 @@ class IndexRange(NamedTuple):
 
     def after(self, entry: bytes) -> IndexRange:
         """Return what follows an entry in its direction."""
+        if carried := self.index.carried:  # an update of those must not bring the row back
+            start = b"".join(self.index.parts(entry)[:-carried])
+            if self.backwards:
+                return self._replace(high=max(start, self.low))
+            return self._replace(low=min(successor(start), self.high))
         return self._replace(high=entry) if self.backwards else self._replace(low=entry + b"\0")
 
     def through(self, entry: bytes) -> IndexRange:
@@ -210,10 +226,7 @@ def select(
         forbidden |= _forbidden(column, op, kind) << column.shift
         if column.compute:
             forbidden |= OTHER << column.shift
-        if kind == OTHER or (
-            kind == VARIANT and (value.items or value.fields or not column.declared)
-        ):
-            exact = False
+        exact = exact and _is_determined(column, value, kind)
         if number < len(equal):
             prefix += column.encode(value)[0]
         elif number < len(index.columns):
@@ -224,6 +237,47 @@ def select(
             high = FIRST  # no comparison with NaN holds
     low, high = prefix + low, prefix + max(low, high)
     return IndexRange(index, low, high, len(equal), tuple(conditions), forbidden, exact, machine)
+
+
+def tested(wanted: IndexRange, number: int, op: str, value: Value) -> IndexRange:
+    """Return a range without the entries whose column `number` fails a comparison.
+
+    Besides those of a `ColumnTest`, the operator may be `!=` or `in`. Raises IndexUnusable.
+    """
+    column, conditions = wanted.index.columns[number], wanted.conditions
+    if op == "in" and type(value) is not list:
+        raise IndexUnusable
+    is_listing = op in ("==", "in") or (op == "!=" and value is not None)
+    forbidden = wanted.forbidden
+    ends: set[tuple[bytes, bytes]] = set()
+    operands = value if op == "in" else [value]
+    for operand in operands:
+        encoded, kind = encode_value(operand)
+        forbidden |= _forbidden(column, "==" if is_listing else op, kind) << column.shift
+        is_truncated = not is_listing and len(encoded) > column.room
+        if is_truncated or not _is_determined(column, operand, kind):
+            return wanted._replace(exact=False)  # only the rows can decide
+        if kind == FLOAT and operand != operand:
+            continue  # no comparison with NaN holds
+        if is_listing:
+            part = column.encode(operand)[0]
+            ends.add((part, successor(part)))
+        else:
+            ends.add(_interval(column, op, encoded, kind))
+    edges = [edge for low, high in sorted(ends) if low < high for edge in (low, high)]
+    if op == "!=" and is_listing:
+        edges.insert(0, b"")  # which exchanges the intervals and their gaps
+    elif op != "in":
+        conditions += ((number, op, value),)
+    test = EntryTest(number, tuple(edges), edges[0] if op == "==" and edges else b"")
+    return wanted._replace(conditions=conditions, forbidden=forbidden, tests=(*wanted.tests, test))
+
+
+def _is_determined(column: IndexColumn, value: Value, kind: int) -> bool:
+    """Return whether the encoding of an operand tells which values of a column equal it."""
+    if kind == VARIANT:
+        return bool(column.declared) and not (value.items or value.fields)
+    return kind != OTHER
 
 
 def intersected(

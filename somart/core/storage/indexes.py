@@ -28,6 +28,7 @@ from ..model.index_spec import (
     Step,
     parse_index,
 )
+from ..model.query import carried_columns, ordering_columns
 from ..model.row_expression import subtrees, tree_of
 from ..values import Value, text
 from ..values.scalars import PRIMITIVES, SCALARS
@@ -141,6 +142,8 @@ class Index:
     the state of an entity without a row there.
     `fields` are the fields of a row that it reads, or None if it reads more of a row.
     Unless it `reads_values`, a `RowHeader` can stand for a row.
+    Its first `ordering` columns and the rows' keys order its entries. The last `carried` ones
+    serve only the tests of a range.
     It has a `packing` if the store can fold its entries.
     """
 
@@ -163,6 +166,8 @@ class Index:
         self.room = max(HASH_BYTES, min(limits.INDEX_VALUE_BYTES, share))
         self.all_columns = [IndexColumn(column, n, self.room) for n, column in enumerate(every)]
         self.columns = self.all_columns[: len(spec.columns)]
+        texts = tuple(column.text for column in self.columns)
+        self.ordering, self.carried = len(ordering_columns(texts)), len(carried_columns(texts))
         self.has_items = ITEMS in names
         self.is_computed = EXPRESSION in names
         last = spec.columns[-1]

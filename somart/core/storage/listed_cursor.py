@@ -18,7 +18,8 @@ def can_rows_move(ranges: Sequence[IndexRange | KeyRange]) -> bool:
     for part in ranges:
         if isinstance(part, IndexRange):
             # A row that changes a fixed column leaves its range, but may enter another one.
-            ordering = part.index.columns[part.fixed if len(ranges) == 1 else 0 :]
+            start = part.fixed if len(ranges) == 1 else 0
+            ordering = part.index.columns[start : part.index.ordering]
             if not all(map(_is_of_key, ordering)):
                 return True
     return False

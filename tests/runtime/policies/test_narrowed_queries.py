@@ -292,7 +292,7 @@ FAULTS = {
     "the server compares too little": (
         "postgres",
         INTERSECTIONS[0],
-        (narrowed_ranges._EntryQuery, "_suffix", lambda _, __, alias: f"{alias}.owner"),
+        (narrowed_ranges.EntryQuery, "_suffix", lambda _, __, alias: f"{alias}.owner"),
     ),
     "new links are ignored": ("node", WRITES[0], (IndexRange, "intersects_links", False)),
     "a policy that fails for some rows is exact": (

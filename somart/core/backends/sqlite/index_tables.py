@@ -8,11 +8,12 @@ entries suppresses that, so an older release or `sqlite3` cannot leave an index 
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import cache
-from itertools import product
+from itertools import islice, product
+from operator import itemgetter
 from typing import Any, Protocol
 from unicodedata import unidata_version
 
@@ -89,6 +90,9 @@ class SqlIndex:
 
     def entries(self, wanted: IndexRange) -> list[bytes]:
         with self.file.reading(self) as source:
+            if wanted.tests:
+                with closing(self._passing(source, wanted)) as entries:
+                    return list(islice(entries, wanted.limit))
             direction = "DESC" if wanted.backwards else ""
             sql = f"SELECT entry FROM {source} ORDER BY entry {direction} LIMIT ?"
             found = self.file.run(sql, (wanted.low, wanted.high, wanted.limit or -1))
@@ -96,9 +100,22 @@ class SqlIndex:
 
     def count(self, wanted: IndexRange, without: Collection[Key]) -> int:
         with self.file.reading(self) as source:
-            ((total,),) = self.file.run(f"SELECT count(*) FROM {source}", (wanted.low, wanted.high))
+            if wanted.tests:
+                total = sum(1 for _ in self._passing(source, wanted))
+            else:
+                sql = f"SELECT count(*) FROM {source}"
+                ((total,),) = self.file.run(sql, (wanted.low, wanted.high))
             hidden = (entry for key in without for entry in self.entries_of(key, self.file.row))
-            return int(total) - sum(wanted.low <= entry < wanted.high for entry in hidden)
+            return int(total) - sum(map(wanted.has, hidden))
+
+    def _passing(self, source: str, wanted: IndexRange) -> Generator[bytes]:
+        """Yield the entries of a range with tests. SQLite skips those that lack an equal value."""
+        parts = [test.part for test in wanted.tests if test.part]
+        searches = "".join(" AND instr(entry, ?)" for _ in parts)
+        direction = "DESC" if wanted.backwards else ""
+        sql = f"SELECT entry FROM {source}{searches} ORDER BY entry {direction}"
+        with closing(self.file.run(sql, (wanted.low, wanted.high, *parts))) as found:
+            yield from wanted.passing(map(itemgetter(0), found))
 
 
 class IndexTables:

@@ -74,15 +74,36 @@ class RangeSelectors:
         assert access.index is not None
         bounds = [clause[at] for at in access.bounds]
         checked = [_NOT_COMPARED if at < 0 else clause[at] for at in access.checked]
-        return self._indexes[access.index].selector(
+        index = self._indexes[access.index]
+        select = index.selector(
             [*(clause[at].operand for at in access.equal), *more],
             [(q.UNIT_TESTS.get(x.op, x.op), x.operand) for x in bounds],
             [(q.EQUAL if x.op == q.UNEQUAL else x.op, x.operand) for x in checked],
         )
+        if not access.tested:
+            return select
+        tests = [
+            (number, q.UNIT_TESTS.get(x.op, x.op), x.operand)
+            for number, x in tested_columns(access, clause)
+        ]
+
+        def select_tested(operands: Operands) -> IndexRange:
+            wanted = select(operands)
+            for number, op, at in tests:
+                wanted = index.tested(wanted, number, op, operands[at])
+            return wanted
+
+        return select_tested
 
     def _of_keys(self, clause: list[q.Comparison[int]], exact: bool, operands: Operands) -> Ranges:
         bounds, is_complete = self._key_bounds(q.bound(clause, operands))
         return Ranges(bounds.ranges(), exact, not is_complete)
+
+
+def tested_columns(access: Access, clause: q.Clause) -> list[tuple[int, q.Comparison[Any]]]:
+    """Return the comparisons that an access tests, each with the number of its column."""
+    columns = [q.undirected(column) for column in access.index.columns] if access.index else []
+    return [(columns.index(clause[at].column), clause[at]) for at in access.tested]
 
 
 def _intersecting(

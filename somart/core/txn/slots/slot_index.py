@@ -8,7 +8,14 @@ from typing import TYPE_CHECKING
 from ...model.index_spec import EXPRESSION, STATE, Column, IndexSpec
 from ...model.row_expression import tree_of
 from ...storage.index_expressions import revision_of
-from ...storage.index_ranges import ColumnTest, IndexRange, IndexUnusable, prefix_selector, select
+from ...storage.index_ranges import (
+    ColumnTest,
+    IndexRange,
+    IndexUnusable,
+    prefix_selector,
+    select,
+    tested,
+)
 from ...storage.indexes import index_of
 from ...storage.interface import Store, TableHandle
 from ...values import Value
@@ -60,6 +67,13 @@ class SlotIndex:
         if self.index is None or bounds or checked or self.spec.columns[0].has(STATE):
             return general
         return prefix_selector(self.index, equal, general)
+
+    def tested(self, wanted: IndexRange, number: int, op: str, value: Value) -> IndexRange:
+        """See `index_ranges.tested`."""
+        # The owners of an eventual shard may have different versions of a row, so they send all.
+        if self._table.remote and not self._table.strong:
+            return wanted._replace(exact=False)
+        return tested(wanted, number, op, value)
 
     def select(
         self,

@@ -8,16 +8,19 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from collections.abc import Sequence
 from functools import cache
 from typing import NamedTuple
 
 from ....core.base import limits
+from ....core.storage.entry_tests import EntryTest
 from ....core.storage.index_keys import successor
 from ....core.storage.indexes import HASH_BYTES, Index
 from ....core.storage.narrowing import Intersection, Substring, Substrings, probe_sizes
 from ..layout.index_schema import NO_VALUE
 from ..layout.schema import VISIBLE
 from ..layout.table import PostgresTable
+from .entry_tests import TestSql, passes
 
 _ID_BYTES = 8
 """The length of the index's id, with which an entry and its owner begin."""
@@ -71,29 +74,36 @@ def key_query(page: Page) -> str:
     return page.query("key", f"soma.rows r where table_id = {page.table.id} and {within}", "key")
 
 
-def index_query(page: Page, index: Index, others: Intersection | None, empty_range: str) -> str:
-    """Return the query for a page of an index.
+class EntryQuery:
+    """Builds the query for a range of an index, in which `e` is one of its entries."""
 
-    Reading `empty_range` first gives the index's markers and pending rows.
-    """
-    entries = _EntryQuery(page, index, others)
-    if page.among is not None:
-        query = entries.of_keys(len(page.among))
-    elif others and others.own:
-        query = entries.from_shortest(others)
-    else:
-        query = entries.in_order("true")
-    return f"select * from soma.query('{empty_range}', true) union all ({query})"
-
-
-class _EntryQuery:
-    """Builds the parts of `index_query`, in which `e` is an entry of the page's range."""
-
-    def __init__(self, page: Page, index: Index, others: Intersection | None) -> None:
+    def __init__(
+        self, page: Page, index: Index, others: Intersection | None, tests: Sequence[EntryTest]
+    ) -> None:
         self._page, self._index, self._others = page, index, others
         self._id = page.table.indexes[index].id
         self._low = bytes_literal(self._id + page.low)
         self._high = bytes_literal(self._id + page.high)
+        self._within = f"e.entry >= {self._low} and e.entry < {self._high}"
+        if tests:
+            self._within += f" and {passes(index, list(map(_test_sql, tests)), 'e.entry')}"
+        self._row = f"""select * from soma.rows
+            where table_id = {page.table.id} and key = substr(e.owner, {_ID_BYTES + 1})"""
+
+    def page(self) -> str:
+        """Return the query for the rows or keys."""
+        if self._page.among is not None:
+            return self.of_keys(len(self._page.among))
+        if self._others and self._others.own:
+            return self.from_shortest(self._others)
+        return self.in_order("true")
+
+    def count(self) -> str:
+        """Return the query for the number of entries. It needs rows only if they can expire."""
+        source = f"soma.entries e where {self._within}"
+        if now := self._page.now:
+            source += f" and (select expires not between 1 and {now} from ({self._row}) r)"
+        return f"select ''::bytea, count(*), {NO_VALUE} from {source}"
 
     def in_order(self, test: str) -> str:
         """Return the query that reads the page's own range, if `test` holds."""
@@ -142,11 +152,8 @@ class _EntryQuery:
             union all ({self._query(partners, "true", "suffix")})"""
 
     def _query(self, entries: str, test: str, order: str) -> str:
-        row = f"""select * from soma.rows
-            where table_id = {self._page.table.id} and key = substr(e.owner, {_ID_BYTES + 1})"""
-        within = f"e.entry >= {self._low} and e.entry < {self._high}"
-        tests = " and ".join([test, within, *self._occurs_in_others()])
-        source = f"{entries}, lateral ({row} limit 1) r where {tests}"
+        tests = " and ".join([test, self._within, *self._occurs_in_others()])
+        source = f"{entries}, lateral ({self._row} limit 1) r where {tests}"
         return self._page.query(f"substr(e.entry, {_ID_BYTES + 1})", source, order)
 
     def _occurs_in_others(self) -> list[str]:
@@ -178,6 +185,11 @@ class _EntryQuery:
         return (
             f"soma.entries where entry >= {low} and entry < {low} || {bytes_literal(bytes([255]))}"
         )
+
+
+def _test_sql(test: EntryTest) -> TestSql:
+    edges = f"array[{', '.join(map(bytes_literal, test.edges))}]::bytea[]"
+    return TestSql(test.column, edges, bytes_literal(test.part) if test.part else "")
 
 
 def _has_substrings(substrings: Substrings) -> str:

@@ -11,6 +11,7 @@ from hashlib import sha256
 from typing import Any, NamedTuple, Self, cast
 
 from ....core.base import limits
+from ....core.storage.entry_tests import EntryTest, passing
 from ....core.storage.index_folds import Ranking
 from ....core.storage.index_ranges import Form, IndexPage, IndexRange, Match
 from ....core.storage.indexes import FIRST, MARKER, SEPARATOR, Index, flags_of, index_key_of, key_of
@@ -22,7 +23,7 @@ from ..layout.schema import VISIBLE
 from ..layout.table import PostgresTable, RowId, Write
 from .folds import fold_query
 from .key_sets import decode_key_set, key_set_query, matching_query
-from .narrowed_ranges import Page, index_query, key_query
+from .narrowed_ranges import EntryQuery, Page, key_query
 
 _PENDING, _INCOMPLETE, _STATE = b"\0", b"\xfe", b"\xff"
 
@@ -34,7 +35,8 @@ class Request(NamedTuple):
     """A `soma.range` of an index or, without `index_id`, of a table's keys. See `IndexRange`.
 
     Rows that have expired by `now` are left out. So are those that fail an `intersection` in its
-    `index`, that lack `substrings`, or whose keys are not `among` some or `matching` a key set.
+    `index`, that fail `tests`, that lack `substrings`, or whose keys are not `among` some or
+    `matching` a key set.
     """
 
     form: str
@@ -51,11 +53,13 @@ class Request(NamedTuple):
     among: frozenset[str] | None = None
     matching: IndexRange | None = None
     ranking: Ranking | None = None
+    tests: tuple[EntryTest, ...] = ()
 
     @property
     def is_narrowed(self) -> bool:
         """Whether it skips rows for more than their positions, so that any write may change it."""
-        return bool(self.substrings or self.intersection or self.matching) or self.among is not None
+        has_conditions = self.tests or self.substrings or self.intersection or self.matching
+        return bool(has_conditions) or self.among is not None
 
     def __str__(self) -> str:
         now = 0 if self.table.rules.ttl is None else self.now
@@ -74,7 +78,10 @@ class Request(NamedTuple):
             return matching_query(page, self.index_id, self.matching, self.empty_range())
         if self.index is None:
             return key_query(page)
-        return index_query(page, self.index, self.intersection, self.empty_range())
+        entries = EntryQuery(page, self.index, self.intersection, self.tests)
+        query = entries.count() if self.form == "count" else entries.page()
+        # The empty range gives the index's markers and pending rows.
+        return f"select * from soma.query('{self.empty_range()}', true) union all ({query})"
 
     def empty_range(self) -> str:
         """Return the query for only the markers and the pending rows of its index."""
@@ -86,7 +93,9 @@ class Request(NamedTuple):
         return self._replace(low=last) if self.backwards else self._replace(high=last + b"\0")
 
     def has(self, position: bytes) -> bool:
-        return self.low <= position < self.high
+        if not self.low <= position < self.high:
+            return False
+        return not (self.index and self.tests) or any(passing(self.index, self.tests, [position]))
 
     def hides(self, row: TableEntry | None) -> bool:
         return row is not None and 0 < row.expires <= self.now
@@ -111,6 +120,8 @@ def index_request(table: PostgresTable, wanted: IndexRange, now: int) -> Request
         return request._replace(matching=wanted.matching._replace(conditions=()))
     if wanted.among is not None:
         return request._replace(index=wanted.index, among=wanted.among)
+    if wanted.tests:
+        request = request._replace(index=wanted.index, tests=wanted.tests)
     # The server sends the states of a page only for an ordinary range.
     if (wanted.intersection or wanted.substrings) and wanted.lists_entries and not wanted.machine:
         return request._replace(

@@ -3,28 +3,32 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Sequence
+from operator import attrgetter
+from typing import Any, NamedTuple
 
 from ....core.errors import SomaError
 from ....core.model import query as q
 from ....core.model.index_spec import parse_index
 from ....core.model.query_plan import Access
 from ....core.model.stored_types import TypeName
-from ....core.storage.index_ranges import IndexRange, select
+from ....core.storage.entry_tests import EntryTest
+from ....core.storage.index_ranges import IndexRange, IndexUnusable, select, tested
 from ....core.storage.indexes import FIRST, Index
+from ....core.txn.slots.range_selectors import tested_columns
 from ....core.txn.slots.slot import Slot
 from ....core.values import Value, text
 from ....core.values.tuple_keys import encode_key
+from ..cached.entry_tests import TestSql, passes
 from ..cached.folds import prefix_of
 from ..cached.ranges import key_request
 from ..connections.connection import byteas
 from ..layout.table import PostgresTable
 from . import expressions as x
 from .expressions import Sql
-from .facts import Ranges
+from .facts import Ranges, names_of
 from .given import Call
-from .scopes import BYTEAS, Parameters, Scope
+from .scopes import BYTEA, BYTEAS, Parameters, Scope
 
 _HIGHEST, _END = x.constant(chr(sys.maxunicode).encode()), x.constant(b"\xff")
 MOST_RANGES = 256
@@ -69,6 +73,37 @@ class Bounds:
 
     def ranges(self, access: Access, clause: q.Clause, test: str) -> Ranges:
         """Return the ranges of an access, of which none is read unless `test` holds."""
+        ranges = self._untested(access._replace(tested=()), clause, test)
+        return self._tested(ranges, access, clause) if has_given_tests(access, clause) else ranges
+
+    def _tested(self, ranges: Ranges, access: Access, clause: q.Clause) -> Ranges:
+        """Add the tests of an access, whose operands the call determines."""
+        index, compared = self._bound.index_of(access), tested_columns(access, clause)
+        assert index is not None
+
+        def tests(call: Call) -> tuple[EntryTest, ...]:
+            wanted = IndexRange(index)
+            for number, (_, op, operand) in compared:
+                value = operand and operand.of(call)
+                wanted = tested(wanted, number, q.UNIT_TESTS.get(op, op), value)
+            if not wanted.exact:  # the query will not request this range
+                raise IndexUnusable
+            return wanted.tests
+
+        def parameter(at: int, field: str, encode: Callable[[Any], bytes], sql: str) -> str:
+            meaning = index, *compared, at, field
+            return self._parameters.add(meaning, lambda call: encode(tests(call)[at]), sql)
+
+        in_sql = []
+        for at, (number, comparison) in enumerate(compared):
+            edges = parameter(at, "edges", lambda test: byteas(test.edges).packed, BYTEAS)
+            is_equality = comparison.op == q.EQUAL
+            part = parameter(at, "part", attrgetter("part"), BYTEA) if is_equality else ""
+            in_sql.append(TestSql(number, edges, part))
+        name = self._parameters.add((index, *compared), lambda call: names_of(tests(call))[0])
+        return ranges._replace(passes=passes(index, in_sql, "entry"), tests_name=name)
+
+    def _untested(self, access: Access, clause: q.Clause, test: str) -> Ranges:
         used = [clause[at] for at in access.used]
         listed = next((at for at in access.equal if clause[at].op == q.IN), None)
         if not used:
@@ -229,6 +264,13 @@ class Bounds:
             high = _END if op[0] == ">" else key if op == "<" else high
             ends.append((x.constant(b"") if op[0] == "<" else rf"{low} || '\x00'", high))
         return Ranges(*_intersection(ends or [(x.constant(b""), _END)]), x.constant(b""))
+
+
+def has_given_tests(access: Access, clause: q.Clause) -> bool:
+    """Return whether an access has tests, and the statement can apply them. Else the node does."""
+    return bool(access.tested) and not any(
+        isinstance(clause[at].operand, Sql) for at in access.tested
+    )
 
 
 def _intersection(ends: list[tuple[str, str]]) -> tuple[str, str]:

@@ -10,8 +10,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
+from hashlib import sha256
 from typing import Any, NamedTuple
 
+from ....core.storage.entry_tests import EntryTest
 from ....core.storage.index_folds import Ranking, Total, ranking_of
 from ....core.storage.rows import TableEntry
 from ..cached.folds import RankingSql, totals_query
@@ -38,6 +40,7 @@ class Facts:
     `rows` and `presence` have the forms of `rows.py`. `fences` has the decoder of each fence.
     `has_untyped_rows` is set once a row has been decoded without a test of its type.
     `pages` has the end, the limit and the positions of each range, by its direction and its start.
+    There and in `counts`, the name of a range ends with `names_of` its tests.
     `merges` has the limit and the first entries of several ranges, by their ends and prefixes.
     Those entries lack the prefixes.
     `groups` has the matches of a range by their form.
@@ -59,9 +62,9 @@ class Facts:
         self.rows: dict[PostgresTable, dict[bytes, bytes]] = defaultdict(dict)
         self.presence: dict[PostgresTable, dict[bytes, bytes]] = defaultdict(dict)
         self.has_untyped_rows = False
-        self.pages: dict[tuple[Subject, bool], dict[bytes, list[Any]]] = defaultdict(dict)
+        self.pages: dict[tuple[Any, ...], dict[bytes, list[Any]]] = defaultdict(dict)
         self.merges: dict[Subject, dict[frozenset[Any], tuple[int, list[bytes]]]] = {}
-        self.counts: dict[Subject, dict[tuple[bytes, bytes], int]] = defaultdict(dict)
+        self.counts: dict[Subject, dict[tuple[bytes, ...], int]] = defaultdict(dict)
         self.groups: dict[tuple[Subject, str, bytes, bytes], list[tuple[bytes, int]]] = {}
         self.totals: dict[tuple[Subject, bytes, bytes, bytes, Ranking | None], list[Total]] = {}
         self.key_sets: dict[KeySetName, frozenset[str] | int] = {}
@@ -72,12 +75,25 @@ class Ranges(NamedTuple):
     """One range from `low` to `high` or, with a `source` for a `from` clause, one for each row.
 
     All positions in a range start with `prefix`. A range without a `low` is not read.
+    Its entries must satisfy `passes`, which is the condition of the tests that `tests_name` names.
     """
 
     low: str
     high: str
     prefix: str = "''::bytea"
     source: str = ""
+    passes: str = ""
+    tests_name: str = ""
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The SQL for `names_of` its tests."""
+        return (self.tests_name,) if self.passes else ()
+
+
+def names_of(tests: tuple[EntryTest, ...]) -> tuple[bytes, ...]:
+    """Return what a fact about a range with these tests has at the end of its name."""
+    return (sha256(repr(tests).encode()).digest(),) if tests else ()
 
 
 class RangeFacts:
@@ -99,6 +115,8 @@ class RangeFacts:
         else:
             low, high = f"{self._id} || {ranges.low}", f"{self._id} || {ranges.high}"
             source = f"soma.entries where entry >= {low} and entry < {high}"
+            if ranges.passes:
+                source += f" and {ranges.passes}"
             is_live = f"(select {is_live} from {rows} and key = substr(owner, 9))"
         return f"from {source} and {is_live}" if self._now else f"from {source}"
 
@@ -116,28 +134,26 @@ class RangeFacts:
         self._send_counts(ranges, f"(select count(*) {self._within(ranges)})")
 
     def _send_counts(self, ranges: Ranges, number: str) -> None:
-        def receive(
-            facts: Facts, lows: list[bytes], highs: list[bytes], sizes: list[bytes]
-        ) -> None:
-            ends = zip(lows, highs, strict=True)
+        def receive(facts: Facts, sizes: list[bytes], *columns: list[bytes]) -> None:
+            ends = zip(*columns, strict=True)
             facts.counts[self._subject].update(zip(ends, map(int.from_bytes, sizes), strict=True))
 
-        output = Output((ranges.low, ranges.high, f"int8send({number})"), receive)
+        output = Output((f"int8send({number})", ranges.low, ranges.high, *ranges.names), receive)
         self._scope.send(output.for_each(f"from {ranges.source}") if ranges.source else output)
 
     def page(self, ranges: Ranges, limit: str, backwards: bool = False) -> str:
         """Fetch the first positions of each range. Return an array of all their keys."""
 
         def receive(facts: Facts, *columns: list[Any]) -> None:
-            pages = facts.pages[self._subject, backwards]
-            for low, high, most, positions in zip(*columns, strict=True):
+            for low, high, most, positions, *names in zip(*columns, strict=True):
                 if low is not None and high is not None:
                     page = high, int.from_bytes(most), sorted(unpacked(positions))
+                    pages = facts.pages[self._subject, backwards, *names]
                     pages.setdefault(low, []).append(page)
 
         def output(positions: str) -> Output:
-            ends = ranges.low, ranges.high
-            return Output((*ends, f"int8send({limit})", f"array_send({positions})"), receive)
+            found = f"int8send({limit})", f"array_send({positions})"
+            return Output((ranges.low, ranges.high, *found, *ranges.names), receive)
 
         at, key, order = "substr(entry, 9)", "substr(owner, 9)", "entry"
         if self._index is None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ....core.base import limits
@@ -11,7 +11,7 @@ from ....core.model.query_plan import Access, Plan, Route, intersected_column, s
 from ....core.storage.index_folds import ALL_GROUPS, ranking_of
 from ..cached.folds import RankingSql
 from ..layout.table import PostgresTable
-from .bounds import Bounds, BoundSlot, Given
+from .bounds import Bounds, BoundSlot, Given, has_given_tests
 from .facts import RangeFacts, Ranges
 from .given import Call
 from .scopes import Parameters, Scope
@@ -75,8 +75,7 @@ class QueryFetch:
         return self._whole(_WHOLE, (), str(self._most))
 
     def _whole(self, access: Access, clause: q.Clause, limit: str) -> Keys:
-        keys = self._facts(access).page(self._ranges(access, clause), limit)
-        return Keys(f"case when cardinality({keys}) < {limit} then {keys} end")
+        return _if_complete(self._facts(access).page(self._ranges(access, clause), limit), limit)
 
     def keys(self, steps: tuple[q.Step, ...], clauses: q.Clauses, demand: Demand) -> Iterator[Keys]:
         """Fetch what the plan reads, and yield the keys of the rows that it needs."""
@@ -95,16 +94,32 @@ class QueryFetch:
             for access, clause in _accesses(routes[0], clauses):
                 if access.index is None:
                     self._facts(access).size()
+                elif access.tested and not has_given_tests(access, clause):
+                    self._facts(access).page(self._ranges(access, clause), str(self._most))
                 else:
                     self._facts(access).count(self._ranges(access, clause))
         elif plan.searches_one_range(routes[0]):
             yield from self._search(plan, clauses, demand)
         else:
-            for access, clause in _accesses(routes[0], clauses):
-                yield self._page(plan, routes[0], access, clause, demand)
-            if routes[0].races:
-                for access, clause in _accesses(routes[1], clauses):
-                    yield self._whole(access, clause, self._limit(demand, limits.QUERY_PROBE_KEYS))
+            yield from self._pages(plan, routes, clauses, demand)
+
+    def _pages(
+        self, plan: Plan, routes: Sequence[Route], clauses: q.Clauses, demand: Demand
+    ) -> Iterator[Keys]:
+        """Fetch a page of the first route, and the rows of its rival if those are few."""
+        fetch, sizes = self, []
+        rivals = _accesses(routes[1], clauses) if routes[0].races else []
+        for access, clause in rivals:
+            limit = self._limit(demand, plan.probe_keys)
+            keys = self._facts(access).page(self._ranges(access, clause), limit)
+            sizes.append(f"coalesce(cardinality({keys}), 0)")
+            yield _if_complete(keys, limit)
+        if sizes and routes[0].tests_entries:  # few matches would take it through the whole index
+            has_many = f"{' + '.join(sizes)} >= {min(plan.probe_keys, self._most)}"
+            test = " and ".join(filter(None, [self._test, has_many]))
+            fetch = QueryFetch(self._bound, self._scope, self._parameters, test, self._most)
+        for access, clause in _accesses(routes[0], clauses):
+            yield fetch._page(plan, routes[0], access, clause, demand)
 
     def _search(self, plan: Plan, clauses: q.Clauses, demand: Demand) -> Iterator[Keys]:
         """Fetch what `Execution._search` reads first."""
@@ -165,8 +180,9 @@ class QueryFetch:
         is_exact = route.exact and not rejects and not (access.index is None and access.used)
         is_exact = is_exact and not route.backwards  # which leaves ties in the other order
         ranges = self._ranges(access, clause)
+        is_exact = is_exact and bool(ranges.passes or not access.tested)
         limit = self._limit(demand, 0 if is_exact else _SPARE_ROWS, grows=not is_narrowed)
-        is_listed = is_exact and access.index is not None
+        is_listed = is_exact and access.index is not None and not access.tested
         if ranges.source and not backwards and _is_one_merge(plan, route, access):
             return Keys(self._facts(access).merged(ranges, limit), is_exact, is_listed)
         keys = self._facts(access).page(ranges, limit, backwards)
@@ -204,13 +220,17 @@ class QueryFetch:
             yield Keys(keys)
 
 
+def _if_complete(keys: str, limit: str) -> Keys:
+    return Keys(f"case when cardinality({keys}) < {limit} then {keys} end")
+
+
 def _is_one_merge(plan: Plan, route: Route, access: Access) -> bool:
     """Return whether a route's rows are those of one access, merged by what follows its values."""
     if access.index is None or plan.any_order or len(route.accesses or ()) != 1:
         return False
     columns = access.index.columns
-    is_in_order = len(access.equal) + len(route.order or ()) == len(columns)
-    return is_in_order and not any(map(q.has_items, columns))
+    is_in_order = len(access.equal) + len(route.order or ()) == len(q.ordering_columns(columns))
+    return is_in_order and not access.tested and not any(map(q.has_items, columns))
 
 
 def _accesses(route: Route, clauses: q.Clauses) -> list[tuple[Access, q.Clause]]:

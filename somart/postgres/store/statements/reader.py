@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import NoReturn
 
 from ....core.model.migration_spec import FENCE
+from ....core.storage.entry_tests import EntryTest, passing
 from ....core.storage.index_ranges import IndexPage, IndexRange, Match
 from ....core.storage.indexes import SEPARATOR
 from ....core.storage.interface import ALL, KeyRange
@@ -17,7 +18,7 @@ from ..cached.ranges import key_request
 from ..layout.table import PostgresTable
 from ..reads.fetcher import Fetcher
 from ..reads.reader import NodeTable, PostgresReader
-from .facts import Facts, KeySetName
+from .facts import Facts, KeySetName, names_of
 from .rows import UNREAD, entry_of
 from .scopes import Subject
 from .tables import FetchedRows
@@ -105,12 +106,18 @@ class StatementReader(PostgresReader):
         return [self._entry(table, table.decode_key(key), rows.get(key)) for key in keys]
 
     def _positions(
-        self, subject: Subject, low: bytes, high: bytes, limit: int | None, backwards: bool
+        self,
+        subject: Subject,
+        low: bytes,
+        high: bytes,
+        limit: int | None,
+        backwards: bool,
+        tests: tuple[EntryTest, ...] = (),
     ) -> list[bytes]:
         """Return the first or last positions of a range in ascending order."""
         if limit == 0 or low >= high:
             return []
-        for start, end, positions in self._complete_parts(subject, low, backwards):
+        for start, end, positions in self._complete_parts(subject, low, backwards, tests):
             within = positions[bisect_left(positions, low) : bisect_left(positions, high)]
             has_start, has_end = start <= low, high <= end
             if limit and len(within) >= limit and (has_end if backwards else has_start):
@@ -120,11 +127,11 @@ class StatementReader(PostgresReader):
         self.abandon()
 
     def _complete_parts(
-        self, subject: Subject, likely: bytes, backwards: bool
+        self, subject: Subject, likely: bytes, backwards: bool, tests: tuple[EntryTest, ...]
     ) -> Iterator[tuple[bytes, bytes, list[bytes]]]:
         """Yield the ranges of which all positions are known, first any that start at `likely`."""
         for is_reversed in (backwards, not backwards):
-            pages = self._facts.pages[subject, is_reversed]
+            pages = self._facts.pages[subject, is_reversed, *names_of(tests)]
             for low in (low for starts in ((likely,), pages) for low in starts):
                 for high, limit, positions in pages.get(low, ()):
                     if len(positions) < limit:
@@ -133,6 +140,9 @@ class StatementReader(PostgresReader):
                         yield positions[0], high, positions
                     elif positions:
                         yield low, positions[-1] + b"\0", positions
+        if tests and (index := subject[1]):  # the statement may have lacked their operands
+            for low, high, positions in self._complete_parts(subject, likely, backwards, ()):
+                yield low, high, list(passing(index, tests, positions))
 
     def _stored_keys(self, table: PostgresTable, wanted: KeyRange) -> list[bytes]:
         if wanted.among is not None:
@@ -152,9 +162,13 @@ class StatementReader(PostgresReader):
         keys = self._stored_keys(table, wanted)
         return list(zip(map(table.decode_key, keys), self._listed_rows(table, keys), strict=True))
 
-    def _count(self, subject: Subject, low: bytes, high: bytes) -> int:
-        number = self._facts.counts[subject].get((low, high))
-        return len(self._positions(subject, low, high, None, False)) if number is None else number
+    def _count(
+        self, subject: Subject, low: bytes, high: bytes, tests: tuple[EntryTest, ...] = ()
+    ) -> int:
+        number = self._facts.counts[subject].get((low, high, *names_of(tests)))
+        if number is None:
+            return len(self._positions(subject, low, high, None, False, tests))
+        return number
 
     def count(self, table: NodeTable, local: bool = False) -> int:
         if not isinstance(table, PostgresTable):
@@ -173,7 +187,8 @@ class StatementReader(PostgresReader):
         if (flags := self._facts.flags.get(subject)) is None:
             self.abandon()
         if wanted.form == "count":
-            return IndexPage([(b"", self._count(subject, wanted.low, wanted.high))], flags)
+            number = self._count(subject, wanted.low, wanted.high, wanted.tests)
+            return IndexPage([(b"", number)], flags)
         if wanted.form == "key_set":
             keys = self._facts.key_sets.get(_key_set_name(table, wanted))
             if keys is None or (isinstance(keys, int) and (wanted.limit or keys) >= keys):
@@ -205,7 +220,9 @@ class StatementReader(PostgresReader):
         if not wanted.lists_entries:
             groups = self._facts.groups.get((subject, wanted.form, wanted.low, wanted.high))
             return self.abandon() if groups is None else groups[: wanted.limit]
-        entries = self._positions(subject, wanted.low, wanted.high, wanted.limit, wanted.backwards)
+        entries = self._positions(
+            subject, wanted.low, wanted.high, wanted.limit, wanted.backwards, wanted.tests
+        )
         entries = entries[::-1] if wanted.backwards else entries
         if wanted.form == "keys":
             return [(entry, None) for entry in entries]

@@ -13,7 +13,7 @@ from ....core.txn.prefetch.row_decoder import RowDecoder
 from ....core.values import Value
 from ..cached.folds import prefix_of
 from ..layout.table import PostgresTable
-from .facts import Facts
+from .facts import Facts, names_of
 from .rows import UNREAD, entry_of
 
 
@@ -55,20 +55,22 @@ class FetchedRows:
         subject = self._table, wanted.index
         if self._facts.flags.get(subject) != 0:
             return None
-        return self._facts.counts[subject].get((wanted.low, wanted.high))
+        return self._facts.counts[subject].get((wanted.low, wanted.high, *names_of(wanted.tests)))
 
     def listing(self, ranges: Sequence[IndexRange], order: int | None) -> Listing | None:
-        if not ranges or any(type(wanted) is not IndexRange for wanted in ranges):
+        if not ranges or any(type(wanted) is not IndexRange or wanted.tests for wanted in ranges):
             return None
         first, index = ranges[0], ranges[0].index
         flags = self._facts.flags.get((self._table, index))
         if flags is None or any(x.forbidden & flags or x.index is not index for x in ranges):
             return None
-        start = len(index.columns) - (order or 0)
+        start = index.ordering - (order or 0)
         is_sorted = order is None or first.fixed >= start
         if not is_sorted or any(column.has_items for column in index.columns[first.fixed :]):
             return None
-        if flags and not all(is_sortable(column, flags) for column in index.columns[start:]):
+        if flags and not all(
+            is_sortable(column, flags) for column in index.columns[start : index.ordering]
+        ):
             return None
         return self._merged(ranges, order) or (None if ranges[1:] else self._page(first))
 
@@ -82,9 +84,7 @@ class FetchedRows:
     def _merged(self, ranges: Sequence[IndexRange], order: int | None) -> Listing | None:
         index = ranges[0].index
         merges = self._facts.merges.get((self._table, index))
-        if not merges or any(
-            wanted.fixed != len(index.columns) - (order or 0) for wanted in ranges
-        ):
+        if not merges or any(wanted.fixed != index.ordering - (order or 0) for wanted in ranges):
             return None
         ends = {(wanted.low, wanted.high, prefix_of(wanted)) for wanted in ranges}
         limit, suffixes = merges.get(frozenset(ends), (0, []))
