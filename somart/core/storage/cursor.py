@@ -221,7 +221,8 @@ class _IndexStream:
             return None
         if not self._is_merged and max(map(len, entries)) <= index.room:
             return repeat(b"")
-        if index.carried:  # those columns are no part of a sort key
+        # Carried columns follow a key, so they decide nothing. That key must order other rows too.
+        if index.ordering + index.carried < len(index.columns):
             return None
         start = sum(map(len, index.parts(entries[0])[: self._first]))
         sort_keys = [entry[start : entry.rfind(SEPARATOR)] for entry in entries]

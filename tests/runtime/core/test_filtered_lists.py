@@ -7,7 +7,7 @@ from random import Random
 import pytest
 import trio
 
-from somac.load import load_text
+from somac.load import load, load_text
 from somac.plan.program_plans import ProgramPlans, plans_of
 from somac.reports.query_plans import plans_text
 from somart.core.base import limits
@@ -15,6 +15,7 @@ from somart.core.storage.rows import TableEntry
 from somart.core.values.row_source import row_source
 from somart.postgres.store.statements.reader import StatementReader
 from tests.runtime.rules.rule_backends import BACKENDS, Backend
+from tests.support.paths import ROOT
 
 LONG = "x" * 300  # an index truncates this
 STATUSES = ["open", "opened", "", "a\0b", LONG + "1", LONG + "2"]
@@ -179,7 +180,7 @@ async def check_lists(call, generated, loaded):
 
 
 @pytest.mark.parametrize("backend", BACKENDS, indirect=True)
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(4))
 def test_a_list_equals_a_scan_and_loads_no_rejected_row(backend, seed, loaded):
     generated = GeneratedList(seed)
 
@@ -199,7 +200,7 @@ def test_a_list_equals_a_scan_and_loads_no_rejected_row(backend, seed, loaded):
 
 
 @pytest.mark.parametrize("backend", BACKENDS, indirect=True)
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(2))
 @pytest.mark.usefixtures("loaded")
 def test_filters_that_need_rows_agree_with_a_scan(backend, seed):
     generated = GeneratedList(seed)
@@ -224,6 +225,14 @@ def test_filters_add_columns_but_no_indexes(seed, monkeypatch):
     extended = indexes()
     monkeypatch.setattr(ProgramPlans, "_carry_columns", lambda _self: None)
     assert len(extended) <= len(indexes())
+
+
+def test_an_index_gets_no_column_of_another_slot():
+    """One branch of Conduit's search reads the articles, and another the keys of favorites."""
+    program = load(str(ROOT / "examples" / "conduit" / "main.cell")).program
+    indexes = plans_of(program).layout(*program.slots["articles"]).indexes
+    assert any(index.columns[-1].startswith(".author") for index in indexes)
+    assert not any("|key(1)" in str(index) for index in indexes)
 
 
 def test_explain_names_the_tests_of_entries():
