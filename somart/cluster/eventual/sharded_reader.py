@@ -17,6 +17,7 @@ from ...core.errors import SomaError
 from ...core.protocols.conflict_resolution import HlcTimestamp
 from ...core.protocols.key_versions import KeyState
 from ...core.protocols.wire.messages import Write
+from ...core.storage.fetching import gather
 from ...core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable
 from ...core.storage.interface import ALL, KeyRange, NotFetched
 from ...core.storage.rows import Item, Key, TableEntry, is_reserved_key
@@ -140,6 +141,9 @@ class ShardedReader(TableReader):
     def _range(self, table: Table, wanted: KeyRange, values: bool) -> list[Any]:
         """Return a range of keys or rows, by a search if possible, or else from a full copy."""
         if (remote := self._owners(table)) is None:
+            return super()._range(table, wanted, values)
+        if wanted.among is not None:
+            gather([partial(self.get, table, key) for key in wanted.among])  # in one round trip
             return super()._range(table, wanted, values)
         if wanted != ALL:
             after, before, limit, descending, *_ = wanted

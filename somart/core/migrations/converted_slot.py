@@ -8,14 +8,17 @@ all the slots of the family.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from itertools import islice
 from typing import Any
 
 from ..base import limits
 from ..errors import UNAVAILABLE
+from ..storage.fetching import gather
 from ..storage.index_ranges import IndexPage, IndexRange, IndexUnusable
 from ..storage.indexes import key_of
 from ..storage.interface import ALL, KeyRange, Reader
+from ..storage.overlay import first_of_range
 from ..storage.rows import Item, Key, TableEntry
 from .cell_migrations import CellMigrations, Entries, values_of
 from .converter import Pending, RowFailure
@@ -85,6 +88,10 @@ class ConvertedSlot:
             # A row may get a substring only by its conversion.
             rows = self._reader.scan(self._table, wanted._replace(substrings=()))
             return [(key, self._converted_in_place(key, entry)) for key, entry in rows]
+        if wanted.among is not None:
+            keys = sorted(wanted.among)
+            found = zip(keys, gather([partial(self.get, key) for key in keys]), strict=True)
+            return first_of_range([row for row in found if row[1] is not None], wanted)
         if wanted.last and wanted.limit is not None:
             # The tables are merged in ascending order, so the last rows need the whole range.
             merged = list(self._merged(wanted._replace(limit=None)))

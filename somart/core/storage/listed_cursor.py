@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from functools import partial
 
 from .cursor import Row
-from .fetching import gather
 from .index_ranges import IndexRange
 from .indexes import IndexColumn
 from .interface import KeyRange, Reader, TableHandle
@@ -37,7 +36,7 @@ class ListedCursor:
     """
 
     def __init__(self, reader: Reader, table: TableHandle, keys: list[Key]) -> None:
-        self._get = partial(reader.get, table)
+        self._scan = partial(reader.scan, table)
         self._keys = keys
         self._position = 0
         self._rows: list[Row] = []
@@ -51,8 +50,8 @@ class ListedCursor:
         """Return the next `most` rows that still exist, or all. Only the last result is shorter."""
         most = most or len(self._keys)
         while keys := self._keys[self._position : self._position + most - len(self._rows)]:
-            entries = gather([partial(self._get, key) for key in keys])
-            self._rows += [row for row in zip(keys, entries, strict=True) if row[1] is not None]
+            stored = dict(self._scan(KeyRange(limit=len(keys), among=frozenset(keys))))
+            self._rows += [(key, stored[key]) for key in keys if key in stored]
             self._position += len(keys)
         page = self._rows[:most]
         del self._rows[:most]

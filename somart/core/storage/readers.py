@@ -46,7 +46,7 @@ class KeyRange(NamedTuple):
     """The first `limit` keys between `after` and `before`, both exclusive. None is unbounded.
 
     `last` selects the last `limit` keys instead. A store may skip the rows that lack `substrings`.
-    In place of the bounds, `among` can name keys from a `key_set` of one of the table's indexes.
+    In place of the bounds, `among` can name keys that an earlier read has listed.
     """
 
     after: Key | None = None
