@@ -148,6 +148,7 @@ class ServeSection(Frozen):
     * `queue_timeout`: the seconds that a call may wait for others.
     * `max_connections`: the open HTTP connections of a process, apart from streams.
     * `max_streams`: the open event streams of a process, and likewise its WebSockets.
+    * `max_buffered`: the bytes that a process holds in memory for its clients.
     * `complete`: whether a deploy completes by itself ("auto") or only by a command ("manual").
     * `complete_after`: the seconds without another version after which it does so by itself.
     * `frontend`: the directory that is served at `/`, relative to soma.toml.
@@ -171,6 +172,9 @@ class ServeSection(Frozen):
     queue_timeout: Positive = None
     max_connections: Annotated[int | None, Must("at least 1", lambda n: n >= 1)] = None
     max_streams: Annotated[int | None, Must("at least 1", lambda n: n >= 1)] = None
+    max_buffered: Annotated[
+        int | None, Must(f"at least 1, or a size like {EXAMPLE}", lambda n: n >= 1)
+    ] = None
     complete: Annotated[str | None, _one_of("auto", "manual")] = None
     complete_after: Positive = None
     frontend: Annotated[str | None, _FRONTEND] = None
@@ -529,8 +533,9 @@ def _package(table: _Table, stem: str) -> PackageSection:
 def _serve(table: _Table) -> ServeSection:
     if isinstance(origin := table.data.get("cors"), str):
         table.data["cors"] = [origin]
-    if isinstance(size := table.data.get("max_body"), str):
-        table.data["max_body"] = bytes_of(size) or 0
+    for key in ("max_body", "max_buffered"):
+        if isinstance(size := table.data.get(key), str):
+            table.data[key] = bytes_of(size) or 0
     return table.read(ServeSection, proxies="trusted_proxies")
 
 

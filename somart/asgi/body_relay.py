@@ -11,14 +11,16 @@ from ..core.http.messages.message import RequestRejected
 from .messages import Message, Receive
 
 if TYPE_CHECKING:
+    from ..core.base.byte_budget import Lease
     from ..core.node.event_loop_thread import LoopPortal
 
 
 class BodyRelay:
     """Receives one message for each `pull` of its `body`, so that nothing piles up."""
 
-    def __init__(self, most: int) -> None:
+    def __init__(self, most: int, lease: Lease) -> None:
         self.body = IncomingBody(most, self._pull)
+        self.body.lease = lease
         self._wanted = trio.Semaphore(0)
         self._put, self._take = trio.open_memory_channel[Message](1)
 

@@ -9,6 +9,7 @@ import anyio
 
 from ..core.errors import ungrouped
 from ..core.executor.call_queue import HALF_CLOSE_SECONDS, Permit
+from ..core.http.messages.incoming_body import no_room
 from ..core.http.messages.limits import DEFAULT_LIMITS
 from ..core.http.messages.message import LAST_ID, Request, RequestRejected, Response
 from ..core.http.routes.file_response import FileResponse
@@ -32,6 +33,7 @@ from .messages import (
 from .stream_relay import StreamRelay
 
 if TYPE_CHECKING:
+    from ..core.base.byte_budget import Lease
     from ..core.node.event_loop_thread import LoopPortal
     from ..core.operations.site import Site
 
@@ -47,33 +49,42 @@ class AsgiExchange:
 
     async def run(self, receive: Receive) -> None:
         """Read the request body, call the site and send the whole response."""
+        with self._site.lease_for(self._headers(), client_address(self._scope)) as lease:
+            await self._run(receive, lease)
+
+    def _headers(self) -> Request:
+        """Return a request with only the headers, even if those are invalid."""
+        return Request("GET", "/", dict(self._scope["headers"]))
+
+    async def _run(self, receive: Receive, lease: Lease) -> None:
         request = None
         try:
             request, relay = request_of(self._scope, b""), None
             head = partial(request_of, self._scope, b"")
             if most := self._site.uploads.deferred_limit(head, _is_costly(request)):
-                relay = BodyRelay(most)
+                relay = BodyRelay(most, lease)
                 request.incoming = relay.body
-            elif (body := await self._body(receive)) is None:
+            elif (body := await self._body(receive, lease)) is None:
                 return  # the client disconnected
             else:
                 request.body = body
             response = await self._respond(request, receive, relay)
+            response = self._site.within_budget(request, response, lease)
             if type(response) is FileResponse and response.is_sent_for(request.method):
                 check, local = self._site.checked_download, is_local(self._scope)
                 response = await self._portal.acall(check, request, response, local)
         except RequestRejected as rejection:
-            response = rejection_reply(rejection.status, rejection.reason)
-            self._site.add_common_headers(
-                Request("GET", "/", dict(self._scope["headers"])), response
+            response = rejection_reply(
+                rejection.status, rejection.reason, headers=rejection.headers
             )
+            self._site.add_common_headers(self._headers(), response)
         self._log(response)
         if response.application is not None:
             await response.application(self._scope, receive, self._send_with_headers(response))
         elif isinstance(response, StreamedResponse) and response.is_sent_for(self._scope["method"]):
             await self._send_rows(response, receive)
         elif request is not None and response.stream is not None and request.method != "HEAD":
-            await self._stream(request, response, receive)
+            await self._stream(request, response, receive, lease)
         else:
             for message in messages_of(response, request):
                 await self._send(message)
@@ -117,12 +128,14 @@ class AsgiExchange:
                 tasks.cancel_scope.cancel()
         except ExceptionGroup as group:
             raise ungrouped(group) from None
+        if relay is not None:
+            relay.body.close()
         return response
 
-    async def _body(self, receive: Receive) -> bytes | None:
+    async def _body(self, receive: Receive, lease: Lease) -> bytes | None:
         """Return the whole body, or None if the client disconnects first.
 
-        Raises RequestRejected if the body is too large.
+        Raises RequestRejected if the body is too large, or there is no room for it.
         """
         parts, size = [], 0
         while True:
@@ -133,6 +146,8 @@ class AsgiExchange:
             size += len(parts[-1])
             if size > self._site.limits.body_bytes:
                 raise RequestRejected(413, "request body too large")
+            if not lease.resize(size):
+                raise no_room()
             if not message.get("more_body", False):
                 return b"".join(parts)
 
@@ -158,11 +173,13 @@ class AsgiExchange:
 
         return send
 
-    async def _stream(self, request: Request, response: Response, receive: Receive) -> None:
+    async def _stream(
+        self, request: Request, response: Response, receive: Receive, lease: Lease
+    ) -> None:
         """Stream events until the client disconnects or the program stops."""
         relay = StreamRelay()
         seen = request.headers.get(LAST_ID, b"").decode("latin-1")
-        events = EventStream(self._site, relay, response, False, seen)
+        events = EventStream(self._site, relay, response, False, seen, lease)
 
         async def produce() -> None:
             try:

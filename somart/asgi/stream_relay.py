@@ -23,6 +23,9 @@ class StreamRelay:
         except trio.BrokenResourceError as error:
             raise Disconnected from error
 
+    def try_send(self, data: bytes | memoryview) -> int:
+        return 0
+
     async def receive(self, limit: int) -> bytes:
         """Wait forever. The ASGI server detects a disconnect and cancels the stream."""
         await trio.sleep_forever()

@@ -83,7 +83,11 @@ class AsgiSocketSession:
                 await self._close(MESSAGE_TOO_BIG)
                 break
             try:
-                response = await self._portal.acall(self._access.handle_message, text)
+                with self._access.new_lease() as lease:
+                    if not lease.resize(len(text)):
+                        await self._close(TRY_AGAIN_LATER)
+                        break
+                    response = await self._portal.acall(self._access.handle_message, text)
             except RequestRejected:  # the session expired or the key was revoked
                 await self._close(POLICY_VIOLATION)
                 break

@@ -64,6 +64,19 @@ NESTED_RUNS = 100
 that another transaction committed.
 """
 
+BUFFERED_BYTES = 256 * 1024 * 1024
+BUFFERED_SHARE = 4
+"""The default budget for what a node holds for its clients, which is at most one part in so many of
+its memory.
+"""
+
+LIGHT_BYTES = 64 * 1024
+"""What one request or stream may hold when that budget is used up, so light clients are served."""
+
+DOWNLOAD_PAGE_BYTES = 256 * 1024
+DOWNLOAD_PROBE_ROWS = 8
+"""The approximate size of a download's page, and the first rows, which show how many will fit."""
+
 EVENT_QUEUE = 100_000
 """Unread events at which a subscriber is dropped. Subscribers share the event objects."""
 
@@ -100,7 +113,8 @@ has used at most this many of their slot. Rows without an identity share one che
 """
 
 EVENT_HISTORY = 1_000
-"""Recent events retained for clients that reconnect."""
+EVENT_HISTORY_BYTES = 16 * 1024 * 1024
+"""Recent events retained for clients that reconnect, and their total size."""
 
 PROGRESS_EVENTS = 10_000
 PROGRESS_MS = 24 * 60 * 60 * 1000

@@ -30,10 +30,8 @@ RUNNING, RUNNING_WITH_WAITS, RUNNING_LONG = 128, 1024, 16
 """The concurrent calls of a handler that awaits only memory, which are enough to fill a group
 commit; of one that awaits anything else; and of one that computes for long.
 """
-QUEUED, QUEUED_BYTES = 704, 64 << 20
-"""The waiting calls of all handlers, and the total size of their requests. This leaves connections
-for probes and rejections.
-"""
+QUEUED = 704
+"""The waiting calls of all handlers. This leaves connections for probes and rejections."""
 _BURST_SECONDS = 0.25
 """Twice as many calls may wait while a handler's oldest has waited less than this."""
 HALF_CLOSE_SECONDS = 0.05
@@ -103,8 +101,8 @@ class Permit:
             yield
 
 
-_Waiter = tuple[Permit, float, int, Callable[[], bool | None]]
-"""A permit, since when it has waited, the size of its request, and its callback."""
+_Waiter = tuple[Permit, float, Callable[[], bool | None]]
+"""A permit, since when it has waited, and its callback."""
 
 
 class _HandlerQueue:
@@ -120,7 +118,7 @@ class CallQueue:
     """Grants the permits of one app. `running` replaces the default limit of each handler."""
 
     def __init__(self, app: App, running: int | None = None) -> None:
-        self.queued = self._bytes = 0
+        self.queued = 0
         self.rejected = Counter(dict.fromkeys((FULL, TIMEOUT, DISCONNECTED, CONNECTIONS), 0))
         self.has_new_clients = False
         """Set by the server for each connection, since more may be waiting to be accepted."""
@@ -165,9 +163,7 @@ class CallQueue:
         queue.running += 1
         return True
 
-    def enqueue(
-        self, permit: Permit, ready: BoundHandler, size: int, then: Callable[[], bool | None]
-    ) -> bool:
+    def enqueue(self, permit: Permit, ready: BoundHandler, then: Callable[[], bool | None]) -> bool:
         """Queue a permit after `try_acquire`, or return False if the queue is full.
 
         `then` is called when it is granted or has a `rejection`. It returns True if the call has
@@ -175,23 +171,22 @@ class CallQueue:
         """
         queue, now = self._queues[ready.plan.name, permit.is_forwarded], trio.current_time()
         is_burst = not queue.waiting or now - queue.waiting[0][1] < _BURST_SECONDS
-        if self.queued >= QUEUED * (1 + is_burst) or self._bytes >= QUEUED_BYTES:
+        if self.queued >= QUEUED * (1 + is_burst):
             return False
-        queue.waiting.append((permit, now, size, then))
+        queue.waiting.append((permit, now, then))
         self._backlog[queue] = None
         self.queued += 1
-        self._bytes += size
         self._notify()
         return True
 
-    async def acquire(self, permit: Permit, ready: BoundHandler, size: int) -> None:
+    async def acquire(self, permit: Permit, ready: BoundHandler) -> None:
         """Wait until a permit is granted. Raises Overloaded. `release` must follow either way."""
         permit.began = permit.began or perf_counter()
         while permit.queue is None:
             permit.check()
             if self.try_acquire(permit, ready):
                 return
-            if not self.enqueue(permit, ready, size, (decided := trio.Event()).set):
+            if not self.enqueue(permit, ready, (decided := trio.Event()).set):
                 raise Overloaded(FULL)
             await decided.wait()
 
@@ -284,9 +279,8 @@ class CallQueue:
                 del self._backlog[queue]
 
     def _decide(self, waiter: _Waiter, queue: _HandlerQueue | None) -> bool | None:
-        permit, since, size, then = waiter
+        permit, since, then = waiter
         self.queued -= 1
-        self._bytes -= size
         if not permit.began:  # it has been released
             return True
         permit.waited += trio.current_time() - since

@@ -236,6 +236,9 @@ class FileReader:
         self._content = content
         self._start, self._end = start, end
         self.rows_read = self.round_trips = 0
+        self.held_bytes = min(end - start, BATCH_BYTES)
+        if isinstance(content, bytes) and len(content) > self.held_bytes:
+            self.held_bytes += len(content)
 
     async def __call__(self) -> bytes:
         """Return the next batch, or b"" at the end. Raises SomaError if the file is deleted."""

@@ -373,6 +373,7 @@ def _first(given: T | None, declared: T | None, default: T) -> T:
 def limits_of(declared: ServeSpec) -> ServeLimits:
     """Return the default server limits, overridden by those in the manifest."""
     bounds = replace(DEFAULT_LIMITS, running_calls=declared.max_running)
+    bounds = replace(bounds, buffered_bytes=declared.max_buffered)
     if declared.queue_timeout is not None:
         bounds = replace(bounds, queue_seconds=declared.queue_timeout)
     if declared.max_connections is not None:

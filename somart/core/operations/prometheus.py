@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ..base import system
+from ..base.byte_budget import ByteBudget
 from ..base.metrics import COUNTER, GAUGE, HISTOGRAM, MetricFamily, MetricSample, counter_by
 from ..http.messages.message import Response
 from ..model.retry_policy import DONE, FAILED
@@ -169,12 +170,15 @@ def _rules(app: App) -> Iterator[MetricFamily]:
     yield MetricFamily("soma_rule_violating_rows", GAUGE, text, stored)
 
 
-def queue_metrics(queue: CallQueue) -> Iterator[MetricFamily]:
+def queue_metrics(queue: CallQueue, budget: ByteBudget) -> Iterator[MetricFamily]:
     """Yield the metrics of load shedding."""
     for state, count in (("running", queue.running), ("queued", queue.queued)):
         text = f"Calls of clients that are {state}."
         yield MetricFamily(f"soma_{state}_calls", GAUGE, text, [MetricSample(count)])
-    yield counter_by("reason", "soma_shed_calls", "Calls rejected under load.", queue.rejected)
+    text = "Bytes of bodies, responses and events in memory."
+    yield MetricFamily("soma_buffered_bytes", GAUGE, text, [MetricSample(budget.used)])
+    rejected = {**queue.rejected, "memory": budget.refusals}
+    yield counter_by("reason", "soma_shed_calls", "Calls rejected under load.", rejected)
 
 
 def _histogram(labels: dict[str, str], buckets: list[int], total: float) -> Iterator[MetricSample]:

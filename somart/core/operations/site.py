@@ -77,7 +77,7 @@ class Site(ProgramSite):
     async def metrics(self) -> list[MetricFamily]:
         """Return the node's metrics."""
         families = await metrics(self.app, self.unready_reason() is None, self._status())
-        families += queue_metrics(self.queue)
+        families += queue_metrics(self.queue, self.budget)
         if self.forwarding is not None:
             families += self.forwarding.metrics()
         if self.routing.table is not None:

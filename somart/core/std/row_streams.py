@@ -7,6 +7,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ..base import limits
 from ..context.call_context import CallerIdentity, call_scope
 from ..errors import FAILURES, SomaError, as_soma_error, type_error
 from ..policies.rights import current_caller
@@ -19,6 +20,7 @@ from ..txn.transaction import CURRENT, Transaction, fetched
 from ..validation.codecs import current_codecs
 from ..values.argument_checks import list_argument
 from ..values.json_codec import json_bytes
+from ..values.memory_size import memory_size
 from ..values.response_marker import STATUS
 from ..values.row_source import Convert, RowSource
 from ..values.value_types import Lambda, Value
@@ -30,6 +32,8 @@ if TYPE_CHECKING:
 
 OpenStream = Callable[[Pause], Awaitable[Stream]]
 
+_FIELD_BYTES = 8
+"""What a number or a separator takes in a chunk, roughly."""
 _MEDIA_TYPES = {"stream_csv": "text/csv; charset=utf-8", "stream_jsonl": "application/x-ndjson"}
 
 
@@ -101,6 +105,9 @@ class _RowReader:
         self._transaction = Transaction(app)
         self._transaction.batches = app.engine.has_remote_tables
         self._stream: Stream | None = None
+        self._row_bytes = 0
+        """The average size of the rows that were read last."""
+        self._chunk_bytes = 0
         self._columns: dict[str, None] = {}
         self._header_fields: frozenset[str] = frozenset()
         self._sent = None if app.policies is None else SentRows(app.policies.slots.values())
@@ -113,12 +120,19 @@ class _RowReader:
     def round_trips(self) -> int:
         return self._transaction.round_trips
 
+    @property
+    def held_bytes(self) -> int:
+        waiting = 0 if self._stream is None else len(self._stream.buffer) * self._row_bytes
+        # The server copies a chunk to frame it. Pages are a little uneven, which the spare covers.
+        return max(2 * self._chunk_bytes + waiting, 3 * limits.DOWNLOAD_PAGE_BYTES)
+
     async def __call__(self) -> bytes:
         token = CURRENT.set(self._transaction)
         try:
             with call_scope("", self._name, "", self._caller) as self._transaction.cause:
                 await self._renew()
                 chunk = await self._read()
+                self._chunk_bytes = len(chunk)
                 if not chunk:
                     await self._renew()  # the last check must see the latest rights
                 await self._end_page(is_last=not chunk)
@@ -136,7 +150,7 @@ class _RowReader:
             if header := self._header():
                 self._header_fields = frozenset(self._download.fields)
                 return header
-        while page := await self._stream.read():
+        while page := await self._page(self._stream):
             page = [*map(self._known_part, page)]
             if self._app.files is None:
                 page = self._converted(page)
@@ -145,6 +159,21 @@ class _RowReader:
             if chunk := self._encoded(page):
                 return chunk
         return self._encoded([], self._download.columns)
+
+    async def _page(self, stream: Stream) -> Items:
+        """Return the next rows: a full page, or as many as fit in `DOWNLOAD_PAGE_BYTES`."""
+        page: Items = []
+        if not self._row_bytes:
+            page = await stream.read(min(limits.DOWNLOAD_PROBE_ROWS, limits.ROWS_PER_PAGE))
+            self._note_size(page)
+        fitting = min(max(1, limits.DOWNLOAD_PAGE_BYTES // self._row_bytes), limits.ROWS_PER_PAGE)
+        if fitting > len(page):
+            page += await stream.read(fitting - len(page))
+        self._note_size(page)
+        return page
+
+    def _note_size(self, page: Items) -> None:
+        self._row_bytes = memory_size(page, overhead=_FIELD_BYTES) // max(1, len(page))
 
     async def _end_page(self, is_last: bool = False) -> None:
         """Raise SomaError if rows that were sent are hidden now, since the rest is then missing."""

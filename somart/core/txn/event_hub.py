@@ -9,14 +9,16 @@ import math
 import re
 import secrets
 import time
-from collections import defaultdict, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ..base import limits
+from ..base.byte_budget import ByteBudget
 from ..errors import invalid_value, type_error
+from ..values.memory_size import memory_size
 from ..values.string_format import excerpt
 
 if TYPE_CHECKING:
@@ -41,6 +43,7 @@ class Event:
     `id` lets a client resume after it. `rows` encodes the protected rows that it carries.
     `to` has the channels that its sender has named. After the monotonic time `late_at`, a
     listener's rights say too little about those that it had when the event was published.
+    `size` is the memory that it takes, and is set with `number`.
     """
 
     name: str
@@ -51,6 +54,7 @@ class Event:
     rows: str = ""
     to: Channels = None
     late_at: float = field(default=math.inf, compare=False)
+    size: int = field(default=0, compare=False)
 
     @property
     def channels(self) -> frozenset[str]:
@@ -110,8 +114,11 @@ GAP = Event("gap", ())
 _POSITION = re.compile(r"([0-9a-f]{8})-([0-9]{1,30})")
 
 
-def _late_at() -> float:
-    return time.monotonic() + limits.EVENT_LATE_SECONDS
+def _arrived(event: Event, number: int, event_id: str) -> Event:
+    """Return an event as this node's subscribers get it."""
+    late_at = time.monotonic() + limits.EVENT_LATE_SECONDS
+    size = memory_size((event.name, event.args, event.rows, *(event.to or ())))
+    return replace(event, number=number, id=event_id, late_at=late_at, size=size)
 
 
 class Replay(NamedTuple):
@@ -133,6 +140,7 @@ class EventHistory:
         self._floors: dict[str, int] = {}
         """By source, the position after which all events are retained."""
         self._events: deque[tuple[str, int, Event]] = deque()
+        self._bytes = 0
 
     @property
     def last_id(self) -> str:
@@ -148,14 +156,17 @@ class EventHistory:
         self._floors.pop(source, None)
         self._positions.pop(source, None)
         self._events = deque(one for one in self._events if one[0] != source)
+        self._bytes = sum(event.size for _, _, event in self._events)
 
     def append(self, source: str, position: int, event: Event, number: int) -> Event:
         """Retain an event that has just arrived, and return it with its number and id."""
         self.advance(source, position)
-        event = replace(event, number=number, id=self.last_id, late_at=_late_at())
+        event = _arrived(event, number, self.last_id)
         self._events.append((source, position, event))
-        if len(self._events) > limits.EVENT_HISTORY:
-            oldest, self._floors[oldest], _ = self._events.popleft()
+        self._bytes += event.size
+        while len(self._events) > limits.EVENT_HISTORY or self._bytes > limits.EVENT_HISTORY_BYTES:
+            oldest, self._floors[oldest], forgotten = self._events.popleft()
+            self._bytes -= forgotten.size
         return event
 
     def since(self, last_id: str, channels: Iterable[str] | None) -> Replay:
@@ -174,10 +185,36 @@ class EventHistory:
         return Replay(events, not (seen and is_complete))
 
 
+class QueuedEvents:
+    """Counts the events in all queues against a budget, once each, as if for one client."""
+
+    _CLIENT = "events"
+
+    def __init__(self, budget: ByteBudget) -> None:
+        self._budget = budget
+        self._queues = Counter[int]()
+        """By the number of an event, how many queues have it."""
+
+    @property
+    def has_room(self) -> bool:
+        return self._budget.has_room(self._CLIENT)
+
+    def add(self, event: Event) -> None:
+        if not self._queues[event.number]:
+            self._budget.add(self._CLIENT, event.size)
+        self._queues[event.number] += 1
+
+    def remove(self, event: Event) -> None:
+        self._queues[event.number] -= 1
+        if not self._queues[event.number]:
+            del self._queues[event.number]
+            self._budget.add(self._CLIENT, -event.size)
+
+
 class Subscription:
     """An async iterator of events. It ends when closed, or when `dropped` for being slow."""
 
-    def __init__(self, queue: int, gaps: bool = False) -> None:
+    def __init__(self, queue: int, queued: QueuedEvents, gaps: bool = False) -> None:
         import trio
 
         self.gaps = gaps
@@ -185,7 +222,9 @@ class Subscription:
         """Only `EventHub.choose` changes them."""
         self.dropped = False
         self.on_close: Callable[[], None] = lambda: None
+        self.backlog_bytes = 0
         self._queue = queue
+        self._queued = queued
         self._behind_since: float | None = None
         self._send: trio.MemorySendChannel[Event]
         self._receive: trio.MemoryReceiveChannel[Event]
@@ -205,6 +244,8 @@ class Subscription:
         try:
             for event in events:
                 self._send.send_nowait(event)
+                self._queued.add(event)
+                self.backlog_bytes += event.size
         except (trio.BrokenResourceError, trio.ClosedResourceError):
             return False
         return True
@@ -224,12 +265,25 @@ class Subscription:
         self._send.close()
         self.on_close()
 
+    def discard(self) -> None:
+        """Forget the queued events."""
+        for _ in range(self._send.statistics().current_buffer_used):
+            self._taken(self._receive.receive_nowait())
+
     def __aiter__(self) -> AsyncIterator[Event]:
-        return aiter(self._receive)
+        return self
+
+    async def __anext__(self) -> Event:
+        return self._taken(await anext(self._receive))
 
     async def receive(self) -> Event:
         """Return the next event. Raises `trio.EndOfChannel` when the feed has ended."""
-        return await self._receive.receive()
+        return self._taken(await self._receive.receive())
+
+    def _taken(self, event: Event) -> Event:
+        self._queued.remove(event)
+        self.backlog_bytes -= event.size
+        return event
 
 
 def _index_keys(subscription: Subscription) -> Iterable[str | None]:
@@ -251,6 +305,7 @@ class EventHub:
 
     def __init__(self, queue: int = limits.EVENT_QUEUE) -> None:
         self._queue = queue
+        self._queued = QueuedEvents(ByteBudget(limits.BUFFERED_BYTES))
         self._subscribers: dict[Subscription, None] = {}
         self._by_channel: dict[str | None, dict[Subscription, None]] = {}
         """The subscribers of each channel, and under None those of all channels."""
@@ -276,6 +331,10 @@ class EventHub:
     def has_subscribers(self) -> bool:
         return bool(self._subscribers)
 
+    def use_budget(self, budget: ByteBudget) -> None:
+        """Count the queues of later subscribers against the budget of a server."""
+        self._queued = QueuedEvents(budget)
+
     def use_shared_log(self, catch_up: Callable[[], Awaitable[None]]) -> None:
         """Let a store pass all events to `show_logged`, including those of this node."""
         self._catch_up = catch_up
@@ -296,13 +355,14 @@ class EventHub:
         or with `gaps`, it receives `GAP` where events may have been lost.
         """
         self._has_resumable_clients |= resumes
-        subscription = Subscription(self._queue, resumes or gaps)
+        subscription = Subscription(self._queue, self._queued, resumes or gaps)
         self._subscribers[subscription] = None
         self.choose(subscription, channels)
         try:
             yield subscription
         finally:
             self._remove(subscription)
+            subscription.discard()
 
     def choose(self, subscription: Subscription, channels: Iterable[str] | None) -> None:
         """Replace the channels of a subscription, unless it has ended. None stands for all."""
@@ -351,7 +411,7 @@ class EventHub:
             self.show_logged(self._process, enumerate(events, self._count + 1))
         elif self._subscribers:
             numbered = [
-                replace(event, number=number, late_at=_late_at())
+                _arrived(event, number, event.id)
                 for number, event in enumerate(events, self._count + 1)
             ]
             self._count += len(numbered)
@@ -387,10 +447,24 @@ class EventHub:
         self._offer(queues)
 
     def _offer(self, queues: dict[Subscription, list[Event]]) -> None:
+        self._make_room()
         for subscription, events in queues.items():
-            if not subscription.offer(events):
+            if subscription in self._subscribers and not subscription.offer(events):
                 self.dropped += subscription.dropped
                 self._remove(subscription)
+
+    def _make_room(self) -> None:
+        """Drop the subscribers that are furthest behind, while the budget is used up."""
+        if self._queued.has_room:
+            return
+        behind = [one for one in self._subscribers if one.backlog_bytes > limits.LIGHT_BYTES]
+        behind.sort(key=lambda subscription: subscription.backlog_bytes)
+        while behind and not self._queued.has_room:
+            slowest = behind.pop()
+            slowest.dropped = True
+            self.dropped += 1
+            self._remove(slowest)
+            slowest.discard()
 
     def close(self) -> None:
         """Close all listeners and subscriptions."""

@@ -23,6 +23,10 @@ class BodyReader(Protocol):
     @property
     def round_trips(self) -> int: ...
 
+    @property
+    def held_bytes(self) -> int:
+        """The memory that it needs until the next part is read, including the current part."""
+
     async def __call__(self) -> bytes: ...
 
 

@@ -86,6 +86,7 @@ def test_events_lost_in_a_partition_are_reported_as_a_gap() -> None:
         with other.hub.subscribe(gaps=True) as feed:
             for _, signal in one.sent:
                 other.feed.receive(signal)
-        assert [event.name async for event in feed] == ["x", "gap", "y", "z"]
+            feed.close()
+            assert [event.name async for event in feed] == ["x", "gap", "y", "z"]
 
     trio.run(run)

@@ -159,7 +159,11 @@ def test_a_stream_ends_with_its_token(served, transport):
 
     async def sse():
         request = Request("GET", "/listen?access_token=t-ann", {b"accept": b"text/event-stream"})
-        pipe = SimpleNamespace(send=send, receive=MemoryReceiveStream().receive_some)
+        pipe = SimpleNamespace(
+            send=lambda data: send(bytes(data)),
+            try_send=lambda _: 0,
+            receive=MemoryReceiveStream().receive_some,
+        )
         await EventStream(served.site, pipe, await served.site.respond(request, False), False).run(
             b""
         )

@@ -51,9 +51,11 @@ def test_event_streams_live_and_resumed(target, user, expected):
         lines = []
 
         async def send(data):
-            lines.extend(data.decode().splitlines())
+            lines.extend(bytes(data).decode().splitlines())
 
-        pipe = SimpleNamespace(send=send, receive=trio.testing.MemoryReceiveStream().receive_some)
+        pipe = SimpleNamespace(
+            send=send, try_send=lambda _: 0, receive=trio.testing.MemoryReceiveStream().receive_some
+        )
         response = await served.site.respond(request(target, user), False)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(EventStream(served.site, pipe, response, False, last_id).run, b"")

@@ -189,7 +189,11 @@ def test_a_stream_ends_when_access_is_lost(handler, loss):
         request = Request(
             "GET", f"/{handler}?access_token={token}", {b"accept": b"text/event-stream"}
         )
-        pipe = SimpleNamespace(send=send, receive=MemoryReceiveStream().receive_some)
+        pipe = SimpleNamespace(
+            send=lambda data: send(bytes(data)),
+            try_send=lambda _: 0,
+            receive=MemoryReceiveStream().receive_some,
+        )
         response = await served.site.respond(request, False)
         await EventStream(served.site, pipe, response, False).run(b"")
 

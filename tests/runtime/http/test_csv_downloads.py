@@ -60,7 +60,17 @@ def test_only_numbers_get_the_decimal_sign(options, lines):
 
 
 def test_excel_gets_strings_that_it_cannot_convert():
-    cells = ["00123", "4006381333931", "3. Okt", "1-2", "WAHR", "2024-03-14", "12", '="007"', "=1+1"]
+    cells = [
+        "00123",
+        "4006381333931",
+        "3. Okt",
+        "1-2",
+        "WAHR",
+        "2024-03-14",
+        "12",
+        '="007"',
+        "=1+1",
+    ]
     rows = [{"n": 1, "text": cell} for cell in cells]
     content = std.to_csv(rows, {"excel": True})
     assert [line[2:] for line in content.splitlines()[1:]] == [

@@ -63,7 +63,7 @@ def test_calls_beyond_the_limits_get_503(monkeypatch):
             assert (queue.running, queue.queued) == (1, 6)
             assert (await server.client().ask("GET", "/__soma/health"))[0] == 200
             with pytest.raises(SomaError, match="overloaded"):  # as for a WebSocket message
-                await server.site.invoke_queued("add", [], "", 0)
+                await server.site.invoke_queued("add", [], "")
             responses = [await client.answer() for client in clients]
             rejected = [
                 (s, h["retry-after"], json.loads(b)["definite"])

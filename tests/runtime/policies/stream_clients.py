@@ -25,9 +25,12 @@ class StreamClient:
         self.text, self.is_reading = "", trio.Event()
         self.is_reading.set()
 
+    def try_send(self, data):
+        return 0
+
     async def send(self, data):
         await self.is_reading.wait()
-        self.text += data.decode()
+        self.text += bytes(data).decode()
 
     async def receive(self, _size):
         await trio.sleep_forever()

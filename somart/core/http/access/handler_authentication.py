@@ -114,7 +114,7 @@ class HandlerAuthentication:
         permit = Permit(timeout)
         try:
             if self._app.calls.caller() is None:  # it must not queue behind its own caller
-                await self._queue.acquire(permit, ready, 0)
+                await self._queue.acquire(permit, ready)
             if is_dry:
                 return await self._run_dry(ready, args, by)
             return await self._app.invoke_ready(ready, args, by, SYSTEM)

@@ -6,7 +6,14 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from io import BytesIO
 
+from ...base.byte_budget import Lease
 from .message import RequestRejected
+
+NO_ROOM = "the server holds too much data for its clients: retry later"
+
+
+def no_room() -> RequestRejected:
+    return RequestRejected(503, NO_ROOM, headers=(("Retry-After", "1"),))
 
 
 def too_large(most: int) -> RequestRejected:
@@ -16,12 +23,14 @@ def too_large(most: int) -> RequestRejected:
 class IncomingBody:
     """A body of at most `most` bytes. Its transport calls `add`, and then sets `is_complete`.
 
-    `pull` makes the transport receive more, and raises RequestRejected if that fails.
+    `pull` makes the transport receive more, and raises RequestRejected if that fails. A
+    server also sets the `lease`, which counts what has been read.
     """
 
     def __init__(self, most: int, pull: Callable[[], Awaitable[None]] | None = None) -> None:
         self.most = most
         self.pull = pull
+        self.lease: Lease | None = None
         self.size = 0
         self.is_complete = False
         self._parts: deque[bytes] = deque()
@@ -35,10 +44,17 @@ class IncomingBody:
         if part:
             self._parts.append(part)
 
-    async def read(self) -> bytes:
-        """Return the next data, or b"" at the end. Raises RequestRejected."""
+    async def read(self, retained: int | None = None) -> bytes:
+        """Return the next data, or b"" at the end. Raises RequestRejected.
+
+        A reader that does not keep all earlier data in memory says how much it has `retained`.
+        """
         data = await self.peek()
         self._parts.clear()
+        held = self.size if retained is None else retained
+        if self.lease is not None and not self.lease.resize(held):
+            self._failure = no_room()
+            raise self._failure
         return data
 
     async def peek(self) -> bytes:
@@ -56,8 +72,12 @@ class IncomingBody:
 
     async def discard(self) -> None:
         """Skip the rest of the body. Raises RequestRejected."""
-        while await self.read():
-            pass
+        while await self.peek():
+            self._parts.clear()
+
+    def close(self) -> None:
+        """End all reading. The traceback of a failure would otherwise keep the data in a cycle."""
+        self.pull = self._failure = None
 
     async def read_all(self, most: int) -> bytes:
         """Return the whole body, if it has at most `most` bytes. Raises RequestRejected."""

@@ -21,6 +21,9 @@ class ServeLimits:
     body_bytes: int = 8 * 1024 * 1024
     """The largest request body (else 413). It is held in memory and parsed in one piece."""
 
+    buffered_bytes: int | None = None
+    """The budget for all bodies, responses and events in memory, instead of `default_budget()`."""
+
     framing_factor: int = 8
     """The wire bytes per byte of a chunked body (else 400). One-byte chunks need six."""
 

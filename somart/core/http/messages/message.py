@@ -109,8 +109,7 @@ class Request:
     * `secured`: completes the response of a guarded call that runs inline.
     * `fast_path`: shared by the connection's requests that have the same head.
     * `incoming`: its `IncomingBody`, while that has yet to be read.
-    * `upload`: the form that was read from such a body instead of `body`. `upload_bytes`
-      of it are in memory.
+    * `upload`: the form that was read from such a body instead of `body`.
     * `local` and `permit`: the arguments of `ProgramSite.respond`, which sets them.
     * `charges`: its `Charges`, which are only set if its handler has rate limits.
     """
@@ -118,7 +117,6 @@ class Request:
     secure, root, is_forwarded = False, "", False
     identified_until: float
     checked_passwords: dict[tuple[str, str], bool]
-    upload_bytes: int
     charges: Any
     local: bool
     permit: Permit
@@ -156,7 +154,6 @@ class Request:
         "transfer_caller",
         "unconfirmed",
         "upload",
-        "upload_bytes",
         "user",
     )
 
@@ -198,11 +195,6 @@ class Request:
         self.incoming: Any = None
         self.upload: Form | None = None
         self.fast_path = FastPath()
-
-    @property
-    def size(self) -> int:
-        """The bytes of its body that are in memory."""
-        return len(self.body) if self.upload is None else self.upload_bytes
 
     def again(self, body: bytes) -> Request:
         """Return a new request with the same head and a different body."""

@@ -115,6 +115,16 @@ class RequestParser:
                 if self._misses <= _KNOWN_HEADS or self._misses % _KNOWN_HEADS == 0:
                     self._remember(data, self.requests[0])
 
+    @property
+    def buffered(self) -> int:
+        """The bytes that it holds of an unfinished body."""
+        return self._body_bytes if self._incoming is None else 0
+
+    def abandon(self, rejection: RequestRejected) -> None:
+        """Reject the unfinished request, and free its body now: the parser is part of a cycle."""
+        self.rejection = rejection
+        self._body, self._body_bytes = b"", 0
+
     def unfinished(self) -> Request:
         """Return the headers that have arrived of a request that is being rejected."""
         return Request("GET", "/", self._headers)

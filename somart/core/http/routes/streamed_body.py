@@ -5,12 +5,14 @@ from __future__ import annotations
 import weakref
 from collections.abc import Awaitable, Callable
 
+from ...base.byte_budget import Lease
 from ...base.log_escaping import printable
 from ...context.call_context import CallContext
 from ...errors import SomaError
 from ...executor.file_transfer import FileScope
 from ...values.row_source import BodyReader, NextChunk
 from ..messages.asgi_types import Message
+from ..messages.incoming_body import NO_ROOM
 from ..messages.message import Response
 from ..messages.stopped_clock import clock_stopped_at
 
@@ -33,6 +35,20 @@ class StreamedResponse(Response):
     requested_at: float | None = None
     """The Unix time of its request, by which the checks of access judge any expiry."""
     _files: tuple[FileScope, ...] = ()
+    _lease: Lease | None = None
+    _request_bytes = 0
+
+    def reserve(self, lease: Lease) -> bool:
+        """Add what the body needs in memory to its request's lease, or return False."""
+        self._lease, self._request_bytes = lease, lease.size
+        return self._hold()
+
+    def _hold(self) -> bool:
+        if self._lease is None:  # the client is a test in this process
+            return True
+        # The lease never shrinks, so a download that has begun keeps its room.
+        size = self._request_bytes + self.source.held_bytes
+        return size <= self._lease.size or self._lease.resize(size)
 
     def keep(self, files: FileScope) -> None:
         """Keep the request's new files until the body, which may contain them, has been sent."""
@@ -67,6 +83,8 @@ class StreamedResponse(Response):
 
     async def _read(self) -> bytes:
         chunk, self._first = self._first or await self.source(), b""
+        if not self._hold():
+            raise SomaError(NO_ROOM)
         self._chunks += bool(chunk)
         self._size += len(chunk)
         if not await self._is_allowed(is_last=not chunk or self._size == self.length):

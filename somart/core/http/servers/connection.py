@@ -9,11 +9,20 @@ from typing import TYPE_CHECKING, Protocol
 
 import trio
 
+from ...base.limits import LIGHT_BYTES
 from ...errors import SomaError, type_error
 from ...executor.call_queue import Permit
 from ...storage.interface import DURABLE, Conflict
 from ..messages.asgi_types import Application
-from ..messages.message import LAST_ID, Request, Response, encode, encode_stream_head
+from ..messages.incoming_body import no_room
+from ..messages.message import (
+    LAST_ID,
+    Request,
+    RequestRejected,
+    Response,
+    encode,
+    encode_stream_head,
+)
 from ..messages.request_parser import RequestParser
 from ..routes.file_response import FileResponse
 from ..routes.response_builder import RETRY_LATER, error_reply, rejection_reply
@@ -27,6 +36,7 @@ if TYPE_CHECKING:
     from collections import OrderedDict
     from collections.abc import Sequence
 
+    from ...base.byte_budget import Lease
     from ...executor.app import BoundHandler
     from ...executor.transaction_loop import Ended
     from ...values import Value
@@ -74,6 +84,7 @@ class HttpConnection:
         "_ended",
         "_fault",
         "_fresh",
+        "_lease",
         "_parser",
         "_permit",
         "_pipe",
@@ -97,7 +108,8 @@ class HttpConnection:
         self._permit = Permit(server.limits.queue_seconds, pipe.has_ended)
         self._postponed = False  # the request is queued, or its data is being fetched
         self._done: Exchange | None = None
-        self._unsent = b""
+        self._unsent: bytes | memoryview = b""
+        self._lease: Lease | None = None  # only for a request or response that is not light
         self.scope = trio.CancelScope()
         self.deadline = math.inf
         self.idle = False
@@ -117,6 +129,24 @@ class HttpConnection:
         finally:
             self._running, self._postponed = None, False
             self._server.site.queue.release(self._permit)
+            self._done, self._unsent = None, b""
+            self._parser.requests.clear()
+            self._abandon(RequestRejected(400, "the connection has closed"))
+
+    def _lease_for(self, request: Request) -> Lease:
+        if self._lease is None:
+            self._lease = self._server.site.lease_for(request, self._pipe.address)
+        return self._lease
+
+    def _release(self) -> None:
+        if self._lease is not None:
+            self._lease.release()
+            self._lease = None
+
+    def _abandon(self, rejection: RequestRejected) -> None:
+        """Give up an unfinished request, whose client may take long to close the connection."""
+        self._parser.abandon(rejection)
+        self._release()
 
     @property
     def awaits_first_request(self) -> bool:
@@ -129,7 +159,7 @@ class HttpConnection:
         """After a deadline or at shutdown, respond to the requests that have fully arrived."""
         self._postponed = False
         if self._parser.receiving:
-            await self._reject(408, "the request took too long")
+            await self._reject(RequestRejected(408, "the request took too long"))
         elif self._fresh and self._server.stopping:
             await self._serve_last()
         elif self.idle or self._parser.requests:
@@ -147,6 +177,7 @@ class HttpConnection:
                 if not self._parser.receiving:
                     timeout.deadline = trio.current_time() + limits.request_seconds
                 self._parser.feed(data)
+                self._hold_body()
         await self._respond_all(last=True)
 
     async def _serve(self) -> None:
@@ -161,13 +192,8 @@ class HttpConnection:
             await self._pipe.serve(server.limits.receive_bytes, self._on_data)
             if self._fault is not None:
                 raise self._fault
-            if self._done is not None:
-                responded, self._done = self._done, None
-                if not await self._deliver(responded, True):
-                    return
-            elif self._unsent:
-                unsent, self._unsent = self._unsent, b""
-                await self._send(unsent)
+            if (self._done is not None or self._unsent) and not await self._send_rest():
+                return
             if self.scope.cancel_called:
                 await trio.lowlevel.checkpoint_if_cancelled()
             if self._ended:
@@ -177,6 +203,25 @@ class HttpConnection:
             if parser.expects_continue:
                 parser.expects_continue = False
                 await self._send(CONTINUE)
+
+    async def _send_rest(self) -> bool:
+        """Send what `_finish` has left. Return False if the connection must be closed."""
+        responded, self._done = self._done, None
+        unsent, self._unsent = self._unsent, b""
+        if responded is None:
+            await self._send(unsent)
+        elif not await self._deliver(responded, True):
+            return False
+        self._release()
+        return True
+
+    def _hold_body(self) -> None:
+        """Count an unfinished body against the budget, or reject it."""
+        parser = self._parser
+        if parser.buffered > LIGHT_BYTES:
+            has_room = self._lease_for(parser.unfinished()).resize(parser.buffered)
+            if not has_room:
+                self._abandon(no_room())
 
     def _idle(self) -> None:
         """Mark the connection as idle and start the idle timeout."""
@@ -214,7 +259,8 @@ class HttpConnection:
         if parser.receiving and self.idle:
             self.idle = False
             self.deadline = self._server.now + self._server.limits.request_seconds
-        return LEAVE if parser.expects_continue else MORE
+        self._hold_body()
+        return LEAVE if parser.expects_continue or parser.rejection else MORE
 
     def _begin(self, request: Request, postpone: Postpone | None) -> int:
         """Run the handler inline if that requires no waiting."""
@@ -243,9 +289,8 @@ class HttpConnection:
         """Return whether a call cannot start now. Unless it is `_postponed`, the task takes it."""
         site, permit = self._server.site, self._permit
         if permit.queue is None and not site.queue.try_acquire(permit, ready):
-            size = len(self._parser.requests[0].body)
             then = partial(self._resume, self._postpone)
-            self._postponed = site.queue.enqueue(permit, ready, size, then)
+            self._postponed = site.queue.enqueue(permit, ready, then)
             return True
         if site.forwarding is not None and site.forwarding.is_remote(ready, args, permit):
             return True
@@ -299,16 +344,25 @@ class HttpConnection:
         server.site.queue.release(self._permit)
         waits = response.stream is not None or response.application or response.shaped
         if waits or response.close or server.stopping:
-            self._done = responded
+            self._done = request, self._within_budget(request, response), started
             return LEAVE
+        if len(response.body) > LIGHT_BYTES:
+            response = self._within_budget(request, response)
         data = _encode_response(request, response, True)
         sent = self._pipe.try_send(data)
         server.log_request(request, response, started, self._pipe.address)
         if sent < len(data):
-            self._unsent = data[sent:]
+            self._unsent = memoryview(data)[sent:]
             return LEAVE
+        if self._lease is not None:
+            self._release()
         self._idle()
         return MORE
+
+    def _within_budget(self, request: Request, response: Response) -> Response:
+        if len(response.body) <= LIGHT_BYTES and response.stream is None:
+            return response
+        return self._server.site.within_budget(request, response, self._lease_for(request))
 
     # --- in the task -----------------------------------------------------------------------------
 
@@ -319,23 +373,28 @@ class HttpConnection:
         self.idle = False
         last = last or self in self._server.evicted
         while parser.requests:
-            request = parser.requests.popleft()
-            ends = (last or parser.upgrade) and not parser.requests
-            if not await self._respond(request, request.keep_alive and not ends):
+            if not await self._respond(parser.requests.popleft(), last):
                 return False
+            self._release()
         if parser.rejection is not None:
-            rejection = parser.rejection
-            await self._reject(rejection.status, rejection.reason, rejection.silent)
+            await self._reject(parser.rejection)
             return False
         return True
 
-    async def _respond(self, request: Request, keep_alive: bool) -> bool:
+    async def _respond(self, request: Request, last: bool) -> bool:
+        ends = (last or self._parser.upgrade) and not self._parser.requests
+        keep_alive = request.keep_alive and not ends
         pipe, started = self._pipe, self._permit.began or time.perf_counter()
         if (body := request.incoming) is not None:
             body.pull = BodyReceiver(self._parser, pipe, self._server.limits, body).pull
+            body.lease = self._lease_for(request)
         response = await self._server.site.respond(request, pipe.local, pipe.address, self._permit)
         if body is not None:
-            body.pull, response.close = None, response.close or not body.is_complete
+            body.close()
+            if not body.is_complete:  # nothing of it remains while the connection lingers
+                response.close = True
+                self._release()
+        response = self._within_budget(request, response)
         return await self._deliver((request, response, started), keep_alive)
 
     async def _deliver(self, responded: Exchange, keep_alive: bool) -> bool:
@@ -343,7 +402,7 @@ class HttpConnection:
         request, response, started = responded
         server = self._server
         if response.shaped is not None:
-            response = await response.shaped()
+            response = self._within_budget(request, await response.shaped())
         if type(response) is FileResponse and response.is_sent_for(request.method):
             response = await server.site.checked_download(request, response, self._pipe.local)
             if type(response) is FileResponse:
@@ -395,7 +454,7 @@ class HttpConnection:
 
     async def _stream(self, request: Request, response: Response) -> None:
         if self._server.stopping:
-            await self._reject(503, "the server is stopping")
+            await self._reject(RequestRejected(503, "the server is stopping"))
             return
         head = encode_stream_head(response, request)
         stream = EventStream(
@@ -404,14 +463,17 @@ class HttpConnection:
             response,
             not request.http10,
             request.headers.get(LAST_ID, b"").decode("latin-1"),
+            self._lease_for(request),
         )
         await stream.run(head)
 
-    async def _reject(self, status: int, reason: str, silent: bool = False) -> None:
+    async def _reject(self, rejection: RequestRejected) -> None:
         """Send an error response, then briefly discard further input before closing."""
-        response = rejection_reply(status, reason)
+        self._abandon(rejection)
+        status = rejection.status
+        response = rejection_reply(status, rejection.reason, headers=rejection.headers)
         self._server.site.add_common_headers(self._parser.unfinished(), response)
-        if not silent:
+        if not rejection.silent:
             self._server.site.log.request(*self._parser.request_line(), status, 0.0, None)
         with trio.move_on_after(self._server.limits.reap_seconds * 4):
             await self._pipe.send(encode(response, None, False))
@@ -421,7 +483,7 @@ class HttpConnection:
         self.deadline = math.inf
         await self._pipe.linger()
 
-    async def _send(self, data: bytes) -> None:
+    async def _send(self, data: bytes | memoryview) -> None:
         sent = self._pipe.try_send(data)
         if sent == len(data):
             return

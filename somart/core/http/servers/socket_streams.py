@@ -15,6 +15,8 @@ from typing import Protocol
 
 import trio
 
+from ...base.byte_budget import Lease
+
 _BROKEN = (trio.BrokenResourceError, trio.ClosedResourceError, OSError)
 LINGER_SECONDS = 30.0
 _LINGER_SILENCE = 2.0
@@ -51,6 +53,26 @@ class Duplex(Protocol):
     async def send(self, data: bytes | memoryview) -> None:
         """Send all of `data`. Raises Disconnected."""
 
+    def try_send(self, data: bytes | memoryview) -> int:
+        """Send what fits without blocking and return the byte count. Raises Disconnected."""
+
+
+async def send_within(pipe: Duplex, data: bytes, lease: Lease, seconds: float) -> None:
+    """Send a message of a stream. Raises Disconnected, also without the time or room for it."""
+    sent = pipe.try_send(data)
+    if sent == len(data):
+        return
+    before = lease.size
+    if not lease.resize(before + 2 * len(data)):  # the caller holds it without its framing too
+        raise Disconnected
+    try:
+        with trio.fail_after(seconds):
+            await pipe.send(memoryview(data)[sent:])
+    except trio.TooSlowError:
+        raise Disconnected from None
+    finally:
+        lease.resize(before)
+
 
 class Pipe(Duplex, Protocol):
     """A client connection.
@@ -75,9 +97,6 @@ class Pipe(Duplex, Protocol):
 
     def try_receive(self, limit: int) -> bytes:
         """Return the available bytes, if any, without blocking. Raises Disconnected."""
-
-    def try_send(self, data: bytes) -> int:
-        """Send what fits without blocking and return the byte count. Raises Disconnected."""
 
     async def linger(self, seconds: float = LINGER_SECONDS) -> None:
         """Half-close and discard input, so that a reset does not destroy the last response."""
@@ -127,7 +146,7 @@ class StreamPipe:
     def try_receive(self, limit: int) -> bytes:
         return b""
 
-    def try_send(self, data: bytes) -> int:
+    def try_send(self, data: bytes | memoryview) -> int:
         return 0
 
     async def send(self, data: bytes | memoryview) -> None:
@@ -180,7 +199,7 @@ class SocketPipe(StreamPipe):
         except OSError as error:
             raise Disconnected from error
 
-    def try_send(self, data: bytes) -> int:
+    def try_send(self, data: bytes | memoryview) -> int:
         try:
             return os.write(self._fd, data)
         except BlockingIOError:

@@ -7,12 +7,13 @@ from contextlib import asynccontextmanager
 
 import trio
 
+from ...base.byte_budget import Lease
 from ...txn.event_hub import GAP, Event, Replay, Subscription
 from ...values.json_codec import json_or_text
 from ..messages.message import Response
 from .application import ProgramSite
 from .progress_follower import ProgressFollower
-from .socket_streams import Disconnected, Duplex
+from .socket_streams import Disconnected, Duplex, send_within
 
 _CONNECTED = b'event: connected\ndata: {"status":"connected"}\n\n'
 _GAP = b"event: gap\ndata: {}\n\n"
@@ -50,9 +51,11 @@ class EventStream:
         response: Response,
         chunked: bool,
         seen: str = "",
+        lease: Lease | None = None,
     ) -> None:
         self._site = site
         self._pipe = pipe
+        self._lease = lease or Lease(site.budget, "")
         self._channels = response.stream or ()
         self._progress = response.progress
         self._is_authorized = response.is_authorized
@@ -96,8 +99,9 @@ class EventStream:
             position = b"" if missed else _id_line(history.last_id or "0").encode()
             async with self._connected(head):
                 await self._send(_CONNECTED + position + _GAP if has_gap else position + _CONNECTED)
-                for event in missed:
-                    await self._send_event(event)
+                while missed:  # the stream must not keep them
+                    await trio.lowlevel.checkpoint()
+                    await self._send_event(missed.pop(0))
                 await self._pump(subscription)
 
     async def _send_progress(self, head: bytes, cell: str, name: str) -> None:
@@ -161,7 +165,4 @@ class EventStream:
         await self._send_raw(chunk(data) if self._chunked else data)
 
     async def _send_raw(self, data: bytes) -> None:
-        with trio.move_on_after(self._site.limits.send_seconds) as scope:
-            await self._pipe.send(data)
-        if scope.cancelled_caught:
-            raise Disconnected
+        await send_within(self._pipe, data, self._lease, self._site.limits.send_seconds)

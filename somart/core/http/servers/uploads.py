@@ -12,7 +12,7 @@ import trio
 
 from ...base import limits
 from ...errors import SomaError
-from ...executor.file_transfer import FileScope, FileTooLarge, FileWriter
+from ...executor.file_transfer import BATCH_BYTES, FileScope, FileTooLarge, FileWriter
 from ...model.parameter_sources import BODY, HEADER
 from ...model.program_spec import HandlerInfo
 from ...validation.forms import Form, outer_name
@@ -146,9 +146,9 @@ class Uploads:
                 request.body = await body.read_all(min(body.most, self._most))
                 return
             reader = FormReader(request, (), _SkippedFiles())
-            while reader.held <= self._most and (data := await body.read()):
+            while reader.held <= self._most and (data := await body.read(reader.held)):
                 reader.feed(data)
-            request.upload, request.upload_bytes = reader.finish(), reader.held
+            request.upload = reader.finish()
 
     async def _read_held_form(
         self, request: Request, body: IncomingBody, parameters: RouteParameters
@@ -175,14 +175,14 @@ class Uploads:
         reader = FormReader(request, parameters.contract.binary_fields, files)
         if files is not None and _shows_errors(parameters, request):
             reader.most = body.most - limits.FORM_OVERRUN_BYTES
-        while data := await body.read():
+        while data := await body.read(None if files is None else reader.held + _unflushed(body)):
             reader.feed(data)
             if files is not None:
                 if reader.held > self._most:
                     reason = f"the form's fields, apart from its files, exceed {self._most} bytes"
                     raise RequestRejected(413, reason)
                 await files.flush()
-        request.upload, request.upload_bytes = reader.finish(), reader.held
+        request.upload = reader.finish()
 
     async def _stream(
         self,
@@ -214,12 +214,16 @@ class Uploads:
         _check_is_whole(request, parameters)
         files.begin(field)
         files.write(start)
-        while data := await body.read():
+        while data := await body.read(len(start) + _unflushed(body)):
             files.write(data)
             await files.flush()
         request.upload = Form({field: [raw_file_value(request, body.size, files.end(True))]})
-        request.upload_bytes = 0
         await files.flush()
+
+
+def _unflushed(body: IncomingBody) -> int:
+    """Return the most that a body's files have in memory on their way to the store."""
+    return min(body.size, BATCH_BYTES)
 
 
 def _shows_errors(parameters: RouteParameters | None, request: Request) -> bool:

@@ -23,6 +23,7 @@ from wsproto.events import Request as Handshake
 from wsproto.frame_protocol import CloseReason
 from wsproto.utilities import ProtocolError, RemoteProtocolError
 
+from ...base.byte_budget import Lease
 from ...base.listeners import RetryingListener
 from ...base.log_escaping import printable
 from ...context import trace_context
@@ -41,7 +42,7 @@ from ..messages.message import Request, RequestRejected, encode
 from ..routes.response_builder import is_stream, rejection_reply, stream_reply, validation_message
 from .application import ProgramSite
 from .socket_poller import pipe_for
-from .socket_streams import Disconnected, Pipe
+from .socket_streams import Disconnected, Pipe, send_within
 
 HANDLER = "ws"
 
@@ -84,6 +85,10 @@ class SocketAccess:
         """Subscribe to the client's channels, which follow the results of its messages."""
         with self._site.app.events.subscribe(self._channels, gaps=True) as self._feed:
             yield self._feed
+
+    def new_lease(self) -> Lease:
+        """Return an empty lease for the client's messages in one direction."""
+        return self._site.lease_for(self._request, self._sender)
 
     def _listen_on(self, channels: tuple[str, ...] | None) -> None:
         if self._feed is not None:
@@ -174,7 +179,7 @@ class SocketAccess:
                 f"WS {site.cell}.{HANDLER}", trace_context.SERVER, self._trace
             ):
                 by = caller.user or self._sender
-                result = await site.invoke_queued(HANDLER, args, by, len(message), caller)
+                result = await site.invoke_queued(HANDLER, args, by, caller)
             if is_stream(result) and (stream := stream_reply(result)).progress is None:
                 access = site.streams.stream_access(
                     self._info, stream, self._request, self._sender, message
@@ -309,26 +314,27 @@ class SocketSession:
 
     async def _read(self, scope: trio.CancelScope) -> None:
         try:
-            while True:
-                data = await self._pipe.receive(self._limits.receive_bytes)
-                await self._on_data(data or None)
+            with self._access.new_lease() as lease:
+                while True:
+                    data = await self._pipe.receive(self._limits.receive_bytes)
+                    await self._on_data(data or None, lease)
         except (Disconnected, _SocketClosed):
             scope.cancel()
 
-    async def _on_data(self, data: bytes | None) -> None:
+    async def _on_data(self, data: bytes | None, lease: Lease) -> None:
         try:
             self._protocol.receive_data(data)
             for event in self._protocol.events():
-                await self._on_event(event)
+                await self._on_event(event, lease)
         except RemoteProtocolError as error:
             code = CloseReason.PROTOCOL_ERROR
             if isinstance(error.event_hint, CloseConnection):
                 code = CloseReason(error.event_hint.code)
             await self._close(code)
 
-    async def _on_event(self, event: SocketEvent) -> None:
+    async def _on_event(self, event: SocketEvent, lease: Lease) -> None:
         if isinstance(event, TextMessage):
-            await self._text(event)
+            await self._text(event, lease)
         elif isinstance(event, BytesMessage):
             await self._close(CloseReason.UNSUPPORTED_DATA)
         elif isinstance(event, Ping):
@@ -342,16 +348,20 @@ class SocketSession:
                 await self._close(CloseReason(event.code))
             raise _SocketClosed
 
-    async def _text(self, event: Message[str]) -> None:
+    async def _text(self, event: Message[str], lease: Lease) -> None:
         if event.data:  # empty fragments would grow the list without limit
             self._parts.append(event.data)
         self._size += len(event.data)
         if self._size > self._limits.message_bytes:
             await self._close(CloseReason.MESSAGE_TOO_BIG)
+        if not lease.resize(self._size):
+            self._parts = []
+            await self._close(CloseReason.TRY_AGAIN_LATER)
         if event.message_finished:
             message = "".join(self._parts)
             self._parts, self._size = [], 0
             await self._handle(message)
+            lease.release()
 
     async def _handle(self, message: str) -> None:
         try:
@@ -382,10 +392,7 @@ class SocketSession:
                 data = self._protocol.send(event)
             except ProtocolError as error:  # already closed
                 raise Disconnected from error
-            with trio.move_on_after(self._limits.send_seconds) as scope:
-                await self._pipe.send(data)
-            if scope.cancelled_caught:
-                raise Disconnected
+            await send_within(self._pipe, data, self._access.new_lease(), self._limits.send_seconds)
 
 
 class SocketServer:

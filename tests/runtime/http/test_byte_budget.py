@@ -1,0 +1,180 @@
+"""Bodies, responses, downloads and events share one budget, which no client can take alone."""
+
+from __future__ import annotations
+
+import json
+import socket
+import sys
+from contextlib import ExitStack, suppress
+from functools import cache
+
+import pytest
+import trio
+
+from somart.core.base import limits
+from somart.core.base.byte_budget import ByteBudget, Lease
+from somart.core.http.messages.limits import ServeLimits
+from somart.core.txn.event_hub import Event, EventHub
+from tests.runtime.http.serve_cells import Harness, run, serving
+from tests.support.nodes import Node
+from tests.support.programs import compile_text
+from tests.support.waiting import wait_until
+
+MIB = 1024 * 1024
+SOURCE = """cell type Note { id: Int, text: String }
+cell App {
+    memory { notes: Map<Int, Note> [persistent] }
+    on ping() [GET "/ping"] { 1 }
+    on size(text: String) [POST "/size"] { len(text) }
+    on limited(text: String) [POST "/limited", max_body("4MiB")] { len(text) }
+    on blob() [GET "/blob"] { bytes(pad_end("", 1000000)) }
+    on written() [POST "/blob"] { notes.set(0, { id: 0, text: "" })  bytes(pad_end("", 1000000)) }
+    on fill() [POST "/fill"] {
+        for id in range(0, 1000) { notes.set(id, { id, text: pad_end("", 15000, "x") }) }
+    }
+    on rows() [GET "/rows"] { stream_csv(notes.values) }
+    on listen() [GET "/events"] { sse("news") }
+    on tell() [POST "/tell"] { publish("news", pad_end("", 200000, "x")) }
+}"""
+
+
+@cache
+def program():
+    return compile_text(SOURCE)
+
+
+def small_node():
+    return serving(limits=ServeLimits(buffered_bytes=4 * MIB), program=program())
+
+
+def head(method, path, length=0):
+    return (
+        f"{method} {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n".encode()
+    )
+
+
+@pytest.fixture(params=["memory", "sockets"])
+def transport(monkeypatch, request):
+    monkeypatch.setattr(Harness, "transport", request.param)
+
+
+def test_each_client_gets_half_of_what_the_others_leave():
+    budget = ByteBudget(64 * MIB)
+
+    def take_all(client):
+        return sum(1 for _ in iter(lambda: Lease(budget, client).resize(MIB), False))
+
+    assert [take_all(client) for client in "abc"] == [32, 16, 8]
+    assert Lease(budget, "a").resize(limits.LIGHT_BYTES)
+
+
+def test_a_single_response_may_exceed_the_budget():
+    budget = ByteBudget(MIB)
+    with Lease(budget, "a") as lease:
+        assert lease.resize(5 * MIB)
+        assert not Lease(budget, "b").resize(MIB)
+    assert budget.used == 0
+
+
+@pytest.mark.usefixtures("transport")
+@pytest.mark.parametrize("path", ["/size", "/limited"])
+def test_a_body_without_room_gets_503_until_others_have_ended(path):
+    async def test():
+        async with small_node() as server:
+            body = json.dumps({"text": "x" * 3_000_000}).encode()
+            slow, late = server.client(), server.client()
+            await slow.send(head("POST", path, len(body)) + body[:-1])
+            await trio.sleep(1)
+            status, headers, _ = await late.ask("POST", path, body)
+            assert (status, headers["retry-after"]) == (503, "1")
+            assert await server.client().json("POST", path, {"text": "abc"}) == {"result": 3}
+            await slow.send(body[-1:])
+            assert (await slow.answer())[0] == 200
+            assert (await server.client().ask("POST", path, body))[0] == 200
+            await trio.sleep(1)
+            assert server.site.budget.used == 0
+
+    run(test)
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "is_definite"),
+    [("GET", "/blob", True), ("POST", "/blob", False), ("GET", "/rows", True)],
+)
+def test_a_response_without_room_becomes_503(monkeypatch, method, path, is_definite):
+    monkeypatch.setattr(Harness, "transport", "sockets")
+
+    async def test():
+        async with small_node() as server:
+            await server.client().ask("POST", "/fill")
+            for _ in range(4):
+                await server.client().send(head(method, path))
+            await trio.sleep(1)
+            assert server.site.budget.used < 4 * MIB
+            status, _, body = await server.client().ask(method, path)
+            assert (status, json.loads(body).get("definite", False)) == (503, is_definite)
+            assert await server.client().json("GET", "/ping") == {"result": 1}
+            await server.hang_up()
+            await trio.sleep(1)
+            assert server.site.budget.used == 0
+
+    run(test)
+
+
+def test_events_count_once_and_only_stalled_subscribers_are_dropped():
+    async def main():
+        hub, budget = EventHub(), ByteBudget(4 * MIB)
+        hub.use_budget(budget)
+        with ExitStack() as stack:
+            reader, *stalled = (stack.enter_context(hub.subscribe()) for _ in range(50))
+            for count in range(1, 30):
+                hub.deliver([Event("news", ("x" * 200_000,))])
+                await reader.receive()
+                assert budget.used < 3 * MIB
+                assert count > 10 or not hub.dropped
+            assert all(feed.dropped for feed in stalled)
+            assert not reader.dropped
+            hub.deliver([Event("news", ("unread",))])
+        assert budget.used == 0
+
+    trio.run(main)
+
+
+def test_the_history_of_events_is_bounded_in_bytes(monkeypatch):
+    monkeypatch.setattr(limits, "EVENT_HISTORY_BYTES", MIB)
+    hub = EventHub()
+    with hub.subscribe((), resumes=True):
+        start = hub.history.last_id
+        hub.deliver([Event("news", ("x" * 200_000,))] * 20)
+    missed, has_gap = hub.history.since(start, None)
+    assert (len(missed), has_gap) == (5, True)
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="others do not keep to the bound")
+def test_a_node_with_512_mib_outlasts_slow_clients(tmp_path):
+    (tmp_path / "app.cell").write_text(SOURCE)
+    bounded = ["sh", "-c", 'ulimit -v 524288 && exec "$@"', "sh", sys.executable, "-m", "somac"]
+    command = [*bounded, "serve", "app.cell", "-p", "0"]
+    with Node(command, cwd=tmp_path) as node, ExitStack() as clients:
+        node.wait_ready()
+        assert node.request("POST", "/fill").status == 200
+
+        def stall(data):
+            client = clients.enter_context(socket.create_connection((node.host, node.port), 30))
+            with suppress(ConnectionError):  # a rejected client is not heard for long
+                client.sendall(data)
+
+        for _ in range(20):
+            stall(head("GET", "/events"))
+        for _ in range(600):
+            assert node.request("POST", "/tell").status == 200
+        for _ in range(60):
+            stall(head("GET", "/rows"))
+        for _ in range(80):
+            stall(head("POST", "/size", 8_000_000) + b" " * 7_000_000)
+        wait_until(
+            lambda: b'reason="memory"} 0' not in node.exchange("GET", "/__soma/metrics").body
+        )
+        assert node.request("GET", "/ping").body == {"result": 1}
+        assert "MemoryError" not in node.log
