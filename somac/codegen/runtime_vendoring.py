@@ -19,7 +19,8 @@ VENDORED_NAME = "_somart"
 BACKENDS = ("single", "cluster", "postgres")
 
 REQUIREMENTS = {
-    "trio": "trio>=0.29,<0.36",  # `executor/time_slicer.py` uses its private state
+    "trio": "trio>=0.29",
+    "greenlet": "greenlet>=3.0.3",
     "apsw": "apsw>=3.51",
     "msgspec": "msgspec>=0.18.6",
     "httptools": "httptools>=0.6.3",

@@ -522,7 +522,7 @@ PREEMPT_SECONDS = 0.03
 """How long a handler computes on the event loop before it restarts in time slices."""
 
 LONG_COMPUTATIONS = 512
-"""Handlers that are paused between time slices. Each keeps a thread."""
+"""Handlers that are paused between time slices. Each keeps its stack."""
 
 COMPUTE_SECONDS = 3600.0
 """Computing time after which a request or a timer is taken to be in an endless loop."""

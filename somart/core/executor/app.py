@@ -691,12 +691,11 @@ class App:
     def enable_time_slicing(self, always: bool = False) -> None:
         """Keep the event loop running during long computations. This is not deterministic."""
         if (debugging.has_debugger or debugging.has_profiler) and not always:
-            return  # the tool's own CPU time would restart handlers and move them between threads
+            return  # the tool's own CPU time would restart handlers and pause them
         if self.slicer is None and (always or any(c.soma_loops for c in self.cells.values())):
             from .time_slicer import TimeSlicer
 
             self.slicer = self.loop.attach(TimeSlicer(self.cells.values(), self.loop.waiting))
-            self.at_close.append(self.slicer.close)
 
 
 def _print_error(text: str) -> None:

@@ -5,14 +5,14 @@ A handler that cannot wait starts on the event loop. If it is still computing af
 wait is a `SlicedRun` from its start, because its external effects rule out a restart.
 Slices count CPU time, so a short handler stays short in a process that is throttled.
 
-A `HandlerThread` never runs beside the event loop, which blocks until the work has ended or paused.
-The work may therefore use the store and trio as if it ran on the event loop (design/execution.md).
+A `Step` of such a run is a greenlet in the event loop's thread, so it may use the store and trio.
 See design/execution.md.
 """
 
 from __future__ import annotations
 
 import math
+import sys
 import threading
 import types
 from collections.abc import (
@@ -31,11 +31,10 @@ from time import monotonic, process_time, thread_time
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
-from trio._core._run import GLOBAL_RUN_CONTEXT, sniffio_library  # type: ignore[attr-defined]
+from greenlet import getcurrent, greenlet
 
 from ..base import limits
 from ..base.event_loop import let_others_run
-from ..base.thread_stacks import start_deep
 from ..context.call_context import CAUSE
 from ..context.job_context import ATTEMPT
 from ..errors import SomaError
@@ -48,10 +47,9 @@ from ..values import Value
 if TYPE_CHECKING:
     from ..txn.cell import Cell
 
-_IDLE_THREADS = 4
 _LEAST_SECONDS = 0.001
 """How long a run may compute although the event loop is overdue, so that short ones never queue."""
-_SWITCH_THREAD = object()
+_NEXT_STEP = object()
 
 
 class Outcome(NamedTuple):
@@ -69,72 +67,46 @@ def capture(work: Callable[[], Any]) -> Outcome:
         return Outcome(None, error)
 
 
-class HandlerThread:
-    """Runs one piece of work at a time. Raises RuntimeError if no thread can be started.
+class Step:
+    """One piece of work on a stack of its own, so that it can pause in the middle of plain calls.
 
-    `resumed_at` is its CPU clock when the work last began or resumed, and `used` the CPU time from
-    then until it paused or ended.
+    `resumed_at` is the CPU clock when it last began or resumed.
     """
 
-    def __init__(self) -> None:
-        self.resumed_at = self.used = 0.0
-        self._go, self._back = threading.Lock(), threading.Lock()
-        self._go.acquire()
-        self._back.acquire()
-        self._message: Any = None
-        start_deep(threading.Thread(target=self._main, name="soma handler", daemon=True))
+    def __init__(self, work: Callable[[], Any]) -> None:
+        self.resumed_at = 0.0
+        self._work = work
+        self._stack = greenlet(capture)
+        self._tracer = threading.gettrace() or sys.gettrace()
 
-    # --- on the event loop ------------------------------------------------------------------------
-
-    def run(self, work: Callable[[], Any]) -> Outcome | None:
-        """Run `work` until it ends. Return None if it pauses first; `resume` must follow."""
-        return self._switch((work, dict(vars(GLOBAL_RUN_CONTEXT))))
+    def start(self) -> Outcome | None:
+        """Run the work until it ends. Return None if it pauses first; `resume` must follow."""
+        return self._switch(self._work)
 
     def resume(self, error: BaseException | None) -> Outcome | None:
-        """Continue paused work like `run`, in the same task. With `error`, `pause` raises it."""
+        """Continue paused work like `start`, in the same task. With `error`, `pause` raises it."""
         return self._switch(error)
 
-    def close(self) -> None:
-        """End the thread, which must have no work."""
-        self._go.release()
-
-    def _switch(self, message: Any) -> Outcome | None:
-        self._message = message
-        self._go.release()
-        self._back.acquire()
-        outcome: Outcome | None = self._take()
+    def _switch(self, message: object) -> Outcome | None:
+        self.resumed_at = thread_time()
+        outcome: Outcome | None
+        if (loop_tracer := sys.gettrace()) is None:
+            outcome = self._stack.switch(message)
+            return outcome
+        # coverage.py pairs calls with returns, so each stack needs a tracer, as each thread does.
+        sys.settrace(self._tracer)
+        outcome = self._stack.switch(message)
+        self._tracer = sys.gettrace()
+        sys.settrace(loop_tracer)
         return outcome
 
-    def _take(self) -> Any:
-        message, self._message = self._message, None
-        return message
-
-    # --- in the thread ----------------------------------------------------------------------------
-
     def pause(self) -> None:
-        """Give control back to the event loop until `resume`."""
-        self.used = thread_time() - self.resumed_at
-        self._back.release()
-        self._go.acquire()
-        self.resumed_at = thread_time()
-        if self._message is not None:
-            raise self._take()
-
-    def _main(self) -> None:
-        sniffio_library.name = "trio"
-        while self._go.acquire() and self._message is not None:
-            self.resumed_at = thread_time()
-            self._message = self._run_as_task(*self._take())
-            self.used = thread_time() - self.resumed_at
-            self._back.release()
-
-    @staticmethod
-    def _run_as_task(work: Callable[[], Any], trio_state: dict[str, Any]) -> Outcome:
-        vars(GLOBAL_RUN_CONTEXT).update(trio_state)
-        try:
-            return capture(work)
-        finally:
-            vars(GLOBAL_RUN_CONTEXT).clear()
+        """Give control back to the event loop until `resume`. The work itself calls this."""
+        event_loop = self._stack.parent
+        assert event_loop is not None
+        assert getcurrent() is self._stack
+        if (error := event_loop.switch(None)) is not None:
+            raise error
 
 
 class TimeSlicer(LoopExtension):
@@ -159,7 +131,6 @@ class TimeSlicer(LoopExtension):
             for info in cell.soma_handlers.values()
             if info.method not in cell.soma_loops
         }
-        self._idle: list[HandlerThread] = []
         self._turn = trio.Lock()
         self._busy_since: float | None = None
         """The start of the first computation since the event loop last ran its other tasks."""
@@ -201,9 +172,9 @@ class TimeSlicer(LoopExtension):
     def poll(self, transaction: Transaction) -> None:
         """Pause a `SlicedRun` whose slice is over, or raise Preempted in a run that is too long."""
         now, run = thread_time(), self.runs.get(transaction)
-        if self.is_overdue() and run and run.thread:
-            if now - run.thread.resumed_at >= _LEAST_SECONDS:
-                run.thread.pause()
+        if self.is_overdue() and run and run.step:
+            if now - run.step.resumed_at >= _LEAST_SECONDS:
+                run.step.pause()
             return
         preempt.start_timer()
         if not transaction.preemptible:
@@ -256,42 +227,23 @@ class TimeSlicer(LoopExtension):
             if run.cpu_seconds < limits.TIME_SLICE_SECONDS and not transaction.final:
                 self.long.pop(name, None)
 
-    def take_thread(self) -> HandlerThread | None:
-        """Return a thread without work, or None if the system has no more."""
-        try:
-            return self._idle.pop() if self._idle else HandlerThread()
-        except RuntimeError:
-            return None
-
-    def release_thread(self, thread: HandlerThread) -> None:
-        """Keep a thread whose work has ended for the next run, or end it."""
-        if len(self._idle) < _IDLE_THREADS:
-            self._idle.append(thread)
-        else:
-            thread.close()
-
-    def close(self) -> None:
-        """End the idle threads."""
-        while self._idle:
-            self._idle.pop().close()
-
 
 class _Stopped(BaseException):
     """Ends a computation. This is not an `Exception`, so that the program cannot catch it."""
 
 
 class SlicedRun:
-    """Drives a coroutine for its task, and runs each step in a thread in which it can pause.
+    """Drives a coroutine for its task, and lets it pause between two of its waits.
 
-    `thread` is set during such a step. `seconds` and `cpu_seconds` are what these steps took.
+    `step` is set while it computes or is paused. `seconds` and `cpu_seconds` are what the steps took.
     """
 
     def __init__(self, slicer: TimeSlicer) -> None:
         self._slicer = slicer
         self._task = trio.lowlevel.current_task()
-        self._context = copy_context()  # only one thread can be in the task's own
+        self._context = copy_context()  # the task is in its own, which cannot be entered twice
         self._waits = 0
-        self.thread: HandlerThread | None = None
+        self.step: Step | None = None
         self.seconds = self.cpu_seconds = 0.0
 
     async def drive(self, body: Coroutine[Any, Any, Value]) -> Value:
@@ -307,38 +259,36 @@ class SlicedRun:
             finally:
                 del error  # it would keep this frame, and the frame the error
             try:
-                response = None if request is _SWITCH_THREAD else await _suspend(request)
+                response = None if request is _NEXT_STEP else await _suspend(request)
                 resume = partial(body.send, response)
             except BaseException as thrown:
                 resume = partial(body.throw, thrown)
 
     @asynccontextmanager
     async def waiting(self) -> AsyncIterator[None]:
-        """Run an external wait on the event loop's thread: it has many steps and no polls."""
+        """Run an external wait on the event loop's stack: it has many steps and no polls."""
         is_own = trio.lowlevel.current_task() is self._task
         self._waits += is_own
         try:
             if is_own:
-                await _suspend(_SWITCH_THREAD)
+                await _suspend(_NEXT_STEP)
             async with self._slicer.unlocked():
                 yield
         finally:
             self._waits -= is_own
             if is_own:
-                await _suspend(_SWITCH_THREAD)
+                await _suspend(_NEXT_STEP)
 
     async def _step(self, work: partial[Any]) -> Outcome:
         if self._waits:
             return capture(work)
         await self._slicer.wait_if_overdue()
-        thread = self.thread = self._slicer.take_thread()
-        if thread is None:
-            return capture(work)
+        step = self.step = Step(work)
         resumed_at = monotonic()
-        outcome = thread.run(work)
+        outcome = step.start()
         while True:
             self.seconds += monotonic() - resumed_at
-            self.cpu_seconds += thread.used
+            self.cpu_seconds += thread_time() - step.resumed_at
             if outcome is not None:
                 break
             error = await self._pause()
@@ -346,9 +296,8 @@ class SlicedRun:
             if error is None:
                 preempt.start_timer()
             resumed_at = monotonic()
-            outcome = thread.resume(error)
-        self.thread = None
-        self._slicer.release_thread(thread)
+            outcome = step.resume(error)
+        self.step = None
         return outcome
 
     async def _pause(self) -> BaseException | None:

@@ -1,11 +1,13 @@
 """`soma test --coverage` reports exactly the statements that no test has run."""
 
 import json
+import sys
 
 import pytest
 
 from tests.compiler.python_tools.projects import lines_with, write_project
 from tests.support.commands import run_python, run_soma
+from tests.support.nodes import Node
 
 pytestmark = pytest.mark.slow
 
@@ -175,3 +177,27 @@ def test_coverage_run_measures_a_command(project):
     run_python("-m", "coverage", "run", "-m", "somac", "test", cwd=project).check()
     run_python("-m", "coverage", "json", cwd=project).check()
     assert missing_lines(project)["main.cell"] == MISSED["main.cell"]
+
+
+def test_a_handler_that_pauses_is_measured_like_any_other(tmp_path):
+    program = """cell A {
+    on spin(n: Int) [GET "/spin"] {
+        let i = 0
+        while i < n { i += 1 }
+        if n < 0 {
+            return 0 // missed
+        }
+        i
+    }
+}
+"""
+    (tmp_path / "main.cell").write_text(program)
+    settings = "[run]\nplugins = somac.coverage_plugin\ncore = ctrace\ninclude = *.cell\n"
+    (tmp_path / ".coveragerc").write_text(settings)
+    command = [sys.executable, "-m", "coverage", "run", "-m", "somac", "serve", "main.cell"]
+    with Node([*command, "-p", "0"], cwd=tmp_path) as node:
+        node.wait_ready()
+        assert node.request("GET", "/spin?n=1000000").body == {"result": 1_000_000}
+        node.stop()
+    run_python("-m", "coverage", "json", cwd=tmp_path).check()
+    assert sorted(missing_lines(tmp_path)["main.cell"]) == [6]
