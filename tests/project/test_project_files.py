@@ -115,7 +115,9 @@ def test_generated_packages_need_what_the_runtime_needs() -> None:
 
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
     login = project["optional-dependencies"]["login"]
-    assert set(REQUIREMENTS.values()) <= {*project["dependencies"], *login}
+    # Only the simulator, which no package has, needs an upper bound on trio.
+    own = {re.sub(r"^(trio[^,]*),<.*", r"\1", line) for line in project["dependencies"]}
+    assert set(REQUIREMENTS.values()) <= {*own, *login}
 
 
 COVERED = re.compile(r"`(tests/[\w./*-]+)`")

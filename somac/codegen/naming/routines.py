@@ -12,7 +12,7 @@ from functools import cached_property
 from itertools import count
 
 from ...frontend import nodes as n
-from ...frontend.catalogue.builtins import HIGHER_ORDER
+from ...frontend.catalogue.builtins import HIGHER_ORDER, has_trait
 from ...frontend.expansion.builtin_types import has_tuple_keys
 from ...frontend.program import Program
 from ...plan.pipelines import Instance, pipelines_of
@@ -183,7 +183,7 @@ class Routines:
 
     @cached_property
     def looping(self) -> set[Routine]:
-        """The routines that may run a loop, a recursion or a higher-order builtin."""
+        """The routines that may run a loop, a recursion or a builtin that polls."""
         found = self.graph.reaching(one.source for one in self if self._has_loop(one))
         return {self.of(body.root) for body in found}
 
@@ -191,6 +191,7 @@ class Routines:
         return self.first_recursion(routine) is not None or any(
             isinstance(node, n.For | n.While | n.Lambda)
             or (isinstance(node, n.Call) and node.name in HIGHER_ORDER and node.name != "map")
+            or (isinstance(node, n.Call) and has_trait(node.name, "polls"))
             for node in routine.nodes
         )
 

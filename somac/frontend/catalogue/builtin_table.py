@@ -179,13 +179,13 @@ regex_test(text: String, pattern: String) -> Bool
 regex_find(text: String, pattern: String) -> List?
     -     EIC-- --- late returns=Any
 regex_find_all(text: String, pattern: String) -> List
-    -     EIC-- --- late splits
+    -     EIC-- --- late splits polls
 regex_split(text: String, pattern: String) -> List
-    -     EIC-- --- late splits
+    -     EIC-- --- late splits polls
 regex_replace(text: String, pattern: String, new: String) -> String
-    -     -IC-- --- late
+    -     -IC-- --- late polls
 regex_count(text: String, pattern: String) -> Int
-    -     -IC-- --- late
+    -     -IC-- --- late polls
 regex_match(text: String, pattern: String) -> Int
     -     -IC-- --- late
 
@@ -214,12 +214,12 @@ sort(items: List, order: PlainString = "asc") -> List
 flatten(items: List) -> List
     -     -IC-- --- rearranges
 zip(left: List, right: List) -> List
-    each  --C-- --- min_args=0
+    each  --C-- --- min_args=0 polls
 enumerate(items: List) -> List
-    each  --C-- --- orders rearranges
+    each  --C-- --- orders rearranges polls
 distinct(items: List) -> List
 distinct(rows: List, field: as String) -> List
-    some* EIC-- ---
+    some* EIC-- --- polls
 bottom(items: List, most: Int) -> List
     some  -IC-- --- min_args=0 returns=Any orders
 take(items: List, most: Int) -> List
@@ -247,7 +247,7 @@ merge(a: Map | (), b: Map | ()) -> Map
 [queries]
 filter_by(rows: List, field: FieldName, operator: maybe PlainString, value: as Data) -> List
 filter_by(rows: List, field: FieldName, value: as Data) -> List
-    some  --C-- --- min_args=0
+    some  --C-- --- min_args=0 polls
 sort_by(rows: List, key: FieldName | Lambda, order: maybe PlainString | Lambda? = "asc",
         more: Any…) -> List
     some  --C-- --- min_args=0 orders sorts updates
@@ -272,11 +272,11 @@ count_by(rows: List, field: FieldName, value: as Data) -> Int
 pluck(rows: List, field: FieldName) -> List
     each  --C-- --- min_args=0
 select(rows: List, field: FieldName, more: as FieldName…) -> List
-    each  --C-- --- min_args=0 copies-fields
+    each  --C-- --- min_args=0 copies-fields polls
 inner_join(left: List, right: List, key: as FieldName) -> List
-    -     --C-- --- min_args=0 copies-fields
+    -     --C-- --- min_args=0 copies-fields polls
 left_join(left: List, right: List, key: as FieldName) -> List
-    -     --C-- --- min_args=0 copies-fields
+    -     --C-- --- min_args=0 copies-fields polls
 
 [time]
 format_date(seconds: Number) -> String
@@ -333,21 +333,21 @@ bytes(text: String | Bytes, encoding: PlainString?) -> Bytes
     -     --C-- --- late returns=Any
 from_csv(source: maybe String | Bytes | Upload, row_or_options: maybe Type | Map | PlainString?,
          options: maybe Map | PlainString?) -> List
-    -     --C-- --- late validates
+    -     --C-- --- late validates polls
 csv_report(source: String | Bytes | Upload, row: Type, options: Map?) -> Map
-    -     ----- --- late validates
+    -     ----- --- late validates polls
 to_csv(rows: List<Map | String>, options: maybe Map | PlainString?) -> String
-    -     --C-- --- late sends serializes
+    -     --C-- --- late sends serializes polls
 url_encode(value: maybe String | Number | Bool | Bytes | Variant | Map) -> String
-    -     EIC-- --- late sends
+    -     EIC-- --- late sends polls
 url_decode(text: String) -> String
-    -     EIC-- --- late leads
+    -     EIC-- --- late leads polls
 to_uuid(text: String) -> UUID?
     -     E-C-- --- late pathless
 
 [text in bulk]
 word_count(texts: maybe String | List<String | Map>) -> Map
-    -     --C-- --- rare min_args=0
+    -     --C-- --- rare min_args=0 polls
 
 [responses]
 response(status: Int, body: as Data?, header: as String…, value: as Text | List?…) -> Response
@@ -400,7 +400,7 @@ display(value: Any, zone: PlainString? = "UTC", words: Map?) -> Any
 render(template: maybe String, key: as Text…, value: as Data…) -> String
     -     --C-- --- rare min_args=0 joins
 render_each(rows: maybe List<Map | String>, template: maybe String) -> String
-    -     --C-- --- min_args=0 joins
+    -     --C-- --- min_args=0 joins polls
 load_template(path: maybe String, key: as Text…, value: as Data…) -> String
     -     ----- --- READ_FILE rare min_args=0
 
@@ -410,7 +410,7 @@ random(end: Int) -> Int
 random(start: Int, end: Int) -> Int
     -     ----- --- RANDOM native returns=Int|Float orders
 shuffle(items: List) -> List
-    -     ----- --- RANDOM late orders rearranges
+    -     ----- --- RANDOM late orders rearranges polls
 uuid() -> UUID
     -     ----- T-- RANDOM late orders unique
 
@@ -423,11 +423,11 @@ read_file(path: String, encoding: maybe PlainString?) -> Any
     -     ----- --- READ_FILE native min_args=0
 read_csv(path: String, options: maybe Map | PlainString?) -> List
 read_csv(path: String, row: Type, options: maybe Map | PlainString?) -> List
-    -     ----- --- READ_FILE min_args=0 returns=Any
+    -     ----- --- READ_FILE min_args=0 returns=Any polls
 write_file(path: String, content: as Data) -> Bool
     -     ----- --- WRITE_FILE min_args=0 returns=Any
 write_csv(path: maybe String, rows: maybe List<Map | String>) -> Bool
-    -     ----- --- WRITE_FILE min_args=0 returns=Any sends serializes
+    -     ----- --- WRITE_FILE min_args=0 returns=Any sends serializes polls
 read_files(folder: maybe String, most: maybe Int) -> List
     -     ----- --- READ_FILE min_args=0
 

@@ -28,7 +28,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import copy_context
 from functools import partial
 from time import monotonic, process_time, thread_time
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import trio
 from greenlet import getcurrent, greenlet
@@ -42,6 +42,7 @@ from ..storage.interface import RunPlan
 from ..txn import preempt
 from ..txn.loop_extension import Execution, LoopExtension, Stage
 from ..txn.transaction import Preempted, Transaction
+from ..validation.work_budget import PAUSE
 from ..values import Value
 
 if TYPE_CHECKING:
@@ -50,6 +51,7 @@ if TYPE_CHECKING:
 _LEAST_SECONDS = 0.001
 """How long a run may compute although the event loop is overdue, so that short ones never queue."""
 _NEXT_STEP = object()
+_Result = TypeVar("_Result")
 
 
 class Outcome(NamedTuple):
@@ -107,6 +109,29 @@ class Step:
         assert getcurrent() is self._stack
         if (error := event_loop.switch(None)) is not None:
             raise error
+
+
+async def validate_in_slices(validate: Callable[[], _Result]) -> _Result:
+    """Return the result of `validate`, and let other tasks run wherever it offers to `PAUSE`."""
+    context = copy_context()
+    step = Step(partial(context.run, validate))
+    context.run(PAUSE.set, step.pause)
+    outcome = step.start()
+    while outcome is None:
+        try:
+            await let_others_run(limits.TIME_SLICE_SECONDS)
+        except BaseException as error:  # such as trio.Cancelled, which must unwind the work
+            outcome = step.resume(error)
+        else:
+            outcome = step.resume(None)
+    context.run(PAUSE.set, None)  # a cycle would keep the body until the next collection
+    try:
+        if outcome.error is not None:
+            raise outcome.error
+        result: _Result = outcome.value
+        return result
+    finally:
+        del outcome  # the error would keep this frame, and the frame the error
 
 
 class TimeSlicer(LoopExtension):
@@ -235,7 +260,7 @@ class _Stopped(BaseException):
 class SlicedRun:
     """Drives a coroutine for its task, and lets it pause between two of its waits.
 
-    `step` is set while it computes or is paused. `seconds` and `cpu_seconds` are what the steps took.
+    `step` is set while it computes or is paused. The steps took `seconds` and `cpu_seconds`.
     """
 
     def __init__(self, slicer: TimeSlicer) -> None:

@@ -39,6 +39,7 @@ from ..queries.sorting import Order, extreme_by, extreme_by_async, sort_by_keys,
 from ..queries.stored_folds import StoredFold
 from ..queries.text_search import search_operand
 from ..storage import index_expressions
+from ..txn import preempt
 from ..txn.slots.snapshots import Snapshot
 from ..values.text_folding import collation_key
 from .containers.computed_fields import field_name, measure_name
@@ -279,5 +280,7 @@ _IN_INDEXES = """
     bottom take drop slice first last format_date format_time date datetime date_parts add_days
     add_months days_between add_time time_between sha256 sha512 sha1 md5 base64_encode
     url_encode url_decode collation_key pad_start pad_end"""
-index_expressions.FUNCTIONS.update((name, globals()[name]) for name in _IN_INDEXES.split())
+index_expressions.FUNCTIONS.update(
+    (name, preempt.uninterrupted(globals()[name])) for name in _IN_INDEXES.split()
+)
 index_expressions.FUNCTIONS.update(ln=log, top=take)  # in indexes that 0.8 has stored

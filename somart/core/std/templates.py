@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from ..base.text_decoding import TextDecodingError
 from ..errors import invalid_value, type_error
 from ..model.row_fields import fields_of
+from ..txn.preempt import paced
 from ..values.argument_checks import require_args
 from ..values.string_format import excerpt, text
 from ..values.value_types import Value
@@ -38,7 +39,7 @@ def render_each(*args: Value) -> str:
     if type(rows) is not list or type(template) is not str:
         raise type_error("render_each expects (list, template)")
     filled = []
-    for position, row in enumerate(rows, 1):
+    for position, row in enumerate(paced(rows), 1):
         fields = fields_of(row)
         if fields or type(row) is dict:
             filled.append(fill(template, {k: text(v) for k, v in fields.items()}))

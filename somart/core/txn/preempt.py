@@ -1,15 +1,16 @@
 """The points at which a running handler can be preempted (design/execution.md).
 
-Generated code has `if preempt.due: preempt.poll()` in each loop and each recursive handler. A timer
-sets the flag, so a loop pays only for reading it. It stays false in a process without a
-`TimeSlicer`, such as the simulator's.
+Generated code has `if preempt.due: preempt.poll()` in each loop and each recursive handler, and so
+do the builtins that are marked `polls`. A timer sets the flag, so a loop pays only for reading it.
+It stays false in a process without a `TimeSlicer`, such as the simulator's.
 """
 
 from __future__ import annotations
 
 import time
 from _thread import start_new_thread
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from contextvars import ContextVar
 from itertools import chain
 
 from ..base import limits
@@ -18,11 +19,15 @@ from .transaction import CURRENT, Abandoned, Transaction
 
 _ITEMS_PER_POLL = 64
 
+_MAY_POLL = ContextVar("somart_may_poll", default=True)
+
 due = False
 
 
 def poll() -> None:
     """Let the app pause, restart or stop the running handler."""
+    if not _MAY_POLL.get():
+        return
     transaction = CURRENT.get(None)
     if transaction is not None and _is_young_page(transaction):
         return  # the few polls of a page cost less than a timer does
@@ -33,6 +38,19 @@ def poll() -> None:
         start_timer()
     else:
         transaction.app.slicer.poll(transaction)
+
+
+def uninterrupted(builtin: Callable[..., Value]) -> Callable[..., Value]:
+    """Return a builtin without its polls, for a store, which must not pause within an update."""
+
+    def call(*args: Value) -> Value:
+        token = _MAY_POLL.set(False)
+        try:
+            return builtin(*args)
+        finally:
+            _MAY_POLL.reset(token)
+
+    return call
 
 
 def _is_young_page(transaction: Transaction) -> bool:

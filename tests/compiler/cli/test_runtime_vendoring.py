@@ -127,8 +127,10 @@ def test_a_builtin_is_optional_only_if_that_saves_a_dependency(part):
     assert set(vendor_runtime(part.markers).requirements) > set(vendor_runtime([""]).requirements)
 
 
-def test_trio_has_an_upper_bound_because_its_private_state_is_used():
-    assert ",<" in REQUIREMENTS["trio"]
+def test_trio_needs_no_upper_bound_because_only_the_simulator_uses_its_private_state():
+    users = [path for path in RUNTIME.rglob("*.py") if "trio._" in path.read_text("utf-8")]
+    assert {path.parent.name for path in users} == {"sim"}
+    assert "<" not in REQUIREMENTS["trio"]
 
 
 NOTES = """cell type Note { FIELD }

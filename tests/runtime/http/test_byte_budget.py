@@ -14,6 +14,7 @@ import trio
 from somart.core.base import limits
 from somart.core.base.byte_budget import ByteBudget, Lease
 from somart.core.http.messages.limits import ServeLimits
+from somart.core.http.messages.message import Request
 from somart.core.txn.event_hub import Event, EventHub
 from tests.runtime.http.serve_cells import Harness, run, serving
 from tests.support.nodes import Node
@@ -178,3 +179,18 @@ def test_a_node_with_512_mib_outlasts_slow_clients(tmp_path):
         )
         assert node.request("GET", "/ping").body == {"result": 1}
         assert "MemoryError" not in node.log
+
+
+def test_a_download_of_large_rows_has_small_pages():
+    async def test():
+        async with small_node() as server:
+            await server.client().ask("POST", "/fill")
+            response = await server.site.respond(Request("GET", "/rows"), True)
+            chunks = []
+            while chunk := await response.next_chunk():
+                chunks.append(chunk)
+            assert max(map(len, chunks)) <= limits.DOWNLOAD_PAGE_BYTES
+            ids = [line.partition(b",")[0] for line in b"".join(chunks).splitlines()[1:]]
+            assert list(map(int, ids)) == list(range(1000))
+
+    run(test)

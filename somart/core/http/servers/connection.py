@@ -252,7 +252,8 @@ class HttpConnection:
             self._fresh = False
             self.idle = False
             self.deadline = math.inf
-            if len(parser.requests) == 1 and self._pipe.is_inline and parser.between:
+            is_alone = len(parser.requests) == 1 and parser.between
+            if is_alone and self._pipe.is_inline and self._lease is None:  # a large body may pause
                 self._permit.began = time.perf_counter()
                 return self._begin(parser.requests[0], self._postpone)
             return LEAVE

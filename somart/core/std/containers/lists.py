@@ -8,6 +8,7 @@ from typing import Any
 
 from ...errors import type_error, undefined_function
 from ...model.row_fields import fields_of
+from ...txn.preempt import paced
 from ...values.argument_checks import is_descending, list_argument, require_args
 from ...values.number_coercion import as_int
 from ...values.string_format import text
@@ -120,12 +121,12 @@ def zip_(*args: Value) -> list[Value]:
     """Pair the items of two Lists by position, as Maps of `left` and `right`."""
     require_args(args, 2, "zip expects (list, list)")
     xs, ys = list_argument("zip", args[0]), list_argument("zip", args[1])
-    return [{"left": x, "right": y} for x, y in zip(xs, ys, strict=False)]
+    return [{"left": x, "right": y} for x, y in zip(paced(xs), ys, strict=False)]
 
 
 def enumerate_(xs: Value, *_: Value) -> list[Value]:
     """Return a Map of `index` and `value` for each item."""
-    return [{"index": i, "value": x} for i, x in enumerate(list_argument("enumerate", xs))]
+    return [{"index": i, "value": x} for i, x in enumerate(paced(list_argument("enumerate", xs)))]
 
 
 def distinct(*args: Value) -> list[Value]:
@@ -133,13 +134,13 @@ def distinct(*args: Value) -> list[Value]:
     xs = list_argument("distinct", args[0])
     if len(args) > 1:
         name = text(args[1])
-        xs = [fields_of(x).get(name, None if type(x) is dict else x) for x in xs]
+        xs = [fields_of(x).get(name, None if type(x) is dict else x) for x in paced(xs)]
     return _first_of(xs)
 
 
 def _first_of(xs: list[Value]) -> list[Value]:
     found: dict[str, Value] = {}
-    for x in xs:
+    for x in paced(xs):
         found.setdefault(distinct_key(x), x)
     return list(found.values())
 

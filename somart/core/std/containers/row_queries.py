@@ -12,6 +12,7 @@ from ...model.row_fields import cell, fields_of, location, sort_rows
 from ...ops import eq
 from ...queries.aggregates import UNTYPED, Aggregate, aggregated
 from ...queries.sorting import Order
+from ...txn.preempt import paced
 from ...values.argument_checks import field_argument, is_descending, list_argument, require_args
 from ...values.decimals import mixed_with_float
 from ...values.markup import escaped, is_markup, markup_of
@@ -45,7 +46,7 @@ def filter_by(*args: Value) -> Value:
     op, wanted = (text(args[2]), args[3]) if len(args) > 3 else ("==", args[2])
     holds = _comparison(op, wanted)
     found = []
-    for position, row in enumerate(args[0], 1):
+    for position, row in enumerate(paced(args[0]), 1):
         fields = fields_of(row)
         try:
             if field in fields and holds(fields[field]):
@@ -166,7 +167,7 @@ def select(*args: Value) -> list[Value]:
     """Return the rows with only these fields, in this order."""
     require_args(args, 2, "select expects (list, field1, field2, ...)")
     names = [field_argument("select", name) for name in args[1:]]
-    return [_only(row, names) for row in list_argument("select", args[0])]
+    return [_only(row, names) for row in paced(list_argument("select", args[0]))]
 
 
 def _only(row: Row, names: list[str]) -> Row:
@@ -189,13 +190,15 @@ def _join(args: tuple[Value, ...], name: str, keep_unmatched: bool) -> list[Valu
         raise type_error(f"{name} expects (list, list, key)")
     key = field_argument(name, args[2])
     partners: dict[str, list[dict[str, Value]]] = {}
-    for right in map(fields_of, args[1]):
+    for right in map(fields_of, paced(args[1])):
         if right.get(key) is not None:  # as in SQL, a missing key matches nothing
             partners.setdefault(text(right[key]), []).append(right)
     joined: list[Value] = []
-    for left in map(fields_of, args[0]):
-        found = () if left.get(key) is None else partners.get(text(left[key]), ())
-        joined += [left | {k: v for k, v in right.items() if k not in left} for right in found]
+    for left in map(fields_of, paced(args[0])):
+        found = [] if left.get(key) is None else partners.get(text(left[key]), [])
+        joined += [
+            left | {k: v for k, v in right.items() if k not in left} for right in paced(found)
+        ]
         if keep_unmatched and not found:
             joined.append(dict(left))
     return joined

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from .csv_sheet import CSVOptions
     from .csv_writer import Dialect
 
+_FREE_LINES, _CHARS_PER_LINE = 500_000, 16
+"""A row takes hundreds of bytes in memory, so a file with more lines must have longer ones."""
 _MONTH_CODES = "%m", "%b", "%B", "%j"
 _SEPARATED_BY = 'cells are separated by ",", ";", "|" or a tab'
 
@@ -81,7 +83,15 @@ def from_csv(*args: Value) -> list[Value]:
 
 
 def _content(name: str, source: Value, options: CSVOptions) -> tuple[str, str]:
-    """Return the content of a source, and the encoding in which it was read."""
+    """Return the content of a source, and the encoding in which it was read. Raises CSVError."""
+    content, encoding = _decoded(name, source, options)
+    most = max(_FREE_LINES, len(content) // _CHARS_PER_LINE)
+    if len(content) > most and max(content.count("\n"), content.count("\r")) > most:
+        raise CSVError(most + 1, f"a file of this size has at most {most:,} lines; split it")
+    return content, encoding
+
+
+def _decoded(name: str, source: Value, options: CSVOptions) -> tuple[str, str]:
     from .csv_reader import decode_csv
 
     if type(source) is dict and type(source.get("base64")) is str:

@@ -9,9 +9,11 @@ from collections import Counter
 from collections.abc import Container
 from contextlib import suppress
 from decimal import Decimal
+from operator import itemgetter
 
 from ...base.text_decoding import TextDecodingError, decode_text
 from ...errors import invalid_value
+from ...txn.preempt import paced
 from ...values.numbers import parse_int
 from ...values.string_format import excerpt
 from ...values.value_types import Value
@@ -55,15 +57,16 @@ def read_rows(content: str, options: CSVOptions) -> list[Value]:
     header = sheet.header
     if sheet.is_empty:
         return []
-    for record in found:
+    for record in paced(found):
         if len(record.fields) > len(header.fields):
             raise CSVError(record.line, surplus_problem(record, header))
     names = [unescape_formula(name) for name in header.fields]
-    columns = _named_columns(names, [record.fields for record in found], header.line)
+    columns = _named_columns(names, [record.fields for record in paced(found)], header.line)
     values = [_column_values(name, column, options) for name, column in columns.items()]
+    rows = paced(zip(*values, strict=True))
     if not options.header:
-        return [list(row) for row in zip(*values, strict=True)]
-    return [dict(zip(columns, row, strict=True)) for row in zip(*values, strict=True)]
+        return [list(row) for row in rows]
+    return [dict(zip(columns, row, strict=True)) for row in rows]
 
 
 def read_records(
@@ -73,10 +76,12 @@ def read_records(
 
     Each record has as many fields as the header, unless it has data beyond those.
     """
-    sheet = Sheet(lambda: io.StringIO(content, newline=""), options, expected)
-    table, width = list(sheet.records), len(sheet.header.fields)
+    # A sheet is part of a cycle, which would keep this copy until the next collection.
+    with io.StringIO(content, newline="") as lines:
+        sheet = Sheet(lambda: lines, options, expected)  # it is read only once
+        table, width = list(sheet.records), len(sheet.header.fields)
     padding = 0
-    for line, fields, _, _ in table:
+    for line, fields, _, _ in paced(table):
         if len(fields) < width:
             padding += width - len(fields)
             if padding > MAX_EMPTY_CELLS:
@@ -98,16 +103,15 @@ def surplus_problem(record: Record, header: Record) -> str:
     )
 
 
-def _named_columns(
-    names: list[str], table: list[list[str]], line: int
-) -> dict[str, tuple[str, ...]]:
+def _named_columns(names: list[str], table: list[list[str]], line: int) -> dict[str, list[str]]:
     """Return the columns by name. One may be unnamed; unnamed ones without data are dropped."""
     for name, count in Counter(filter(None, names)).items():
         if count > 1:
             raise CSVError(line, f"{count} columns have the name {excerpt(name)}; rename them")
-    columns: dict[str, tuple[str, ...]] = {}
+    columns: dict[str, list[str]] = {}
     unnamed_has_data = bool(names[0]) and not any(names[1:])  # then any data there means a title
-    for number, (name, column) in enumerate(zip(names, zip(*table, strict=True), strict=False), 1):
+    for number, name in enumerate(names if table else (), 1):
+        column = list(map(itemgetter(number - 1), paced(table)))
         if name:
             columns[name] = column
         elif any(column):
@@ -117,19 +121,20 @@ def _named_columns(
     return columns
 
 
-def _column_values(name: str, column: tuple[str, ...], options: CSVOptions) -> list[Value]:
+def _column_values(name: str, column: list[str], options: CSVOptions) -> list[Value]:
     strings = options.strings
     numbers: dict[str, int | float | None] = {}
     if not (strings if isinstance(strings, bool) else name in strings):
-        short = {field for field in column if len(field) <= _LONGEST_NUMBER}
+        short = {field for field in paced(column) if len(field) <= _LONGEST_NUMBER}
         if options.decimal is None:
             numbers = _reversible_numbers(short)
         else:
-            numbers = {field: _amount(field, options.decimal) for field in short}
+            numbers = {field: _amount(field, options.decimal) for field in paced(short)}
     cells = "".join(column)
     unescape = unescape_formula if "'" in cells or '="' in cells else str
     return [
-        unescape(field) if (number := numbers.get(field)) is None else number for field in column
+        unescape(field) if (number := numbers.get(field)) is None else number
+        for field in paced(column)
     ]
 
 
@@ -141,13 +146,13 @@ def _reversible_numbers(fields: set[str]) -> dict[str, int | float | None]:
     """
     numbers: dict[str, int | float | None] = {}
     decimals = {}
-    for field in fields:
+    for field in paced(fields):
         if _INTEGER.fullmatch(field):
             numbers[field] = parse_int(field)
         elif found := _DECIMAL.fullmatch(field):
             decimals[field] = found[1] or ""
     fixed = len({len(digits) for digits in decimals.values() if digits}) == 1
-    for field, digits in decimals.items():
+    for field, digits in paced(decimals.items()):
         if fixed or digits == "0" or not digits.endswith("0"):
             numbers[field] = _exact_float(field)
     return numbers

@@ -10,10 +10,13 @@ from typing import NamedTuple
 
 from ...base import limits
 from ...base.lazy_pattern import lazy_pattern
+from ...txn import preempt
 from ..texts.strings import WHITE_SPACE
 
 SEPARATORS = ",;\t|"
 
+_MOST_FIELDS = 65_536
+"""Four times Excel's columns. No other request runs while one row is read."""
 _SAMPLE_RECORDS = 50
 _SAMPLE_CHARS = 64 * 1024
 _QUOTED_FIELD = lazy_pattern(rf'(?<![^{SEPARATORS}\r\n]) *+"[^"]*+(?>""[^"]*+)*+"')
@@ -52,19 +55,23 @@ def records(
 
     def recorded_lines() -> Iterator[str]:
         for text in lines:
+            if preempt.due:
+                preempt.poll()
             consumed.append(text)
             yield text
 
     blank = WHITE_SPACE + separator
     try:
         for fields in csv.reader(recorded_lines(), delimiter=separator, skipinitialspace=True):
+            if len(fields) > _MOST_FIELDS:
+                raise CSVError(line, f"a row has more than {_MOST_FIELDS:,} fields")
             source = "".join(consumed)
             if '"' in source or not trims:
                 quoted = _restore_spaces(fields, source, separator, line, trims)
                 if quoted or source.strip(blank):
                     yield Record(line, fields, quoted, row)
             elif source.strip(blank):
-                yield Record(line, [field.strip(WHITE_SPACE) for field in fields], (), row)
+                yield Record._make((line, [field.strip(WHITE_SPACE) for field in fields], (), row))
             line += len(consumed)
             row += 1
             consumed.clear()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from dataclasses import replace
 from datetime import datetime, time, tzinfo
 from functools import partial
@@ -11,6 +12,7 @@ from typing import NamedTuple
 
 from ...errors import invalid_value
 from ...model.time_zones import instant_of
+from ...txn.preempt import paced
 from ...validation.declared_types import (
     BoolType,
     DecimalType,
@@ -79,7 +81,9 @@ class _TypedTable:
         sheet, self._records = read_records(content, options, expected)
         self.header = sheet.header
         formats = ColumnFormats(
-            lambda: (record.fields for record in self._records), sheet.separator, options.decimal
+            lambda: (record.fields for record in paced(self._records)),
+            sheet.separator,
+            options.decimal,
         )
         patterns = _date_formats(row_type, options)
         zone = None if options.timezone is None else time_zone(name, options.timezone)
@@ -98,14 +102,14 @@ class _TypedTable:
     def rows(self) -> Iterator[tuple[Record, dict[str, Value] | None, list[_InvalidCell]]]:
         """Yield each record with its valid fields, or with None if it has too many cells."""
         width, defaults = len(self.header.fields), self._type.defaults
-        for record in self._records:
+        columns = [(c, c.field, c.position, c.read, c.has_default) for c in self._columns]
+        for record in paced(self._records):
             cells = record.fields
             if len(cells) > width:
                 yield record, None, []
                 continue
             row, invalid = {}, []
-            for column in self._columns:
-                field, _, position, _, read, has_default = column
+            for column, field, position, read, has_default in columns:
                 if position is not None and (cells[position] or not has_default):
                     try:
                         row[field] = read(cells[position])
@@ -115,11 +119,19 @@ class _TypedTable:
                     row[field] = defaults.get(field)
             yield record, row, invalid
 
+    def close(self) -> None:
+        """Free the records now. The columns form cycles, which would keep them for long."""
+        self._records.clear()
+
 
 @keeping_digits()
 def read_typed_rows(name: str, content: str, options: CSVOptions, row_type: Type) -> list[Value]:
     """Return rows with exactly the declared fields, for the builtin `name`. Raises CSVError."""
-    table = _TypedTable(name, content, options, row_type)
+    with closing(_TypedTable(name, content, options, row_type)) as table:
+        return _valid_rows(table)
+
+
+def _valid_rows(table: _TypedTable) -> list[Value]:
     rows: list[Value] = []
     errors: list[tuple[int, str]] = []
     doubted: set[str] = set()
@@ -145,13 +157,13 @@ def read_typed_rows(name: str, content: str, options: CSVOptions, row_type: Type
 @keeping_digits()
 def report_rows(content: str, options: CSVOptions, row_type: Type) -> list[Value]:
     """Return `{ row, value, errors }` for each row, in the words of forms. Raises CSVError."""
-    table = _TypedTable("csv_report", content, options, row_type)
     report: list[Value] = []
-    for record, row, invalid in table.rows():
-        errors = [_form_message(table.header, *cell) for cell in invalid]
-        if row is None:
-            errors.append("This row has more cells than there are columns.")
-        report.append({"row": record.row, "value": None if errors else row, "errors": errors})
+    with closing(_TypedTable("csv_report", content, options, row_type)) as table:
+        for record, row, invalid in table.rows():
+            errors = [_form_message(table.header, *cell) for cell in invalid]
+            if row is None:
+                errors.append("This row has more cells than there are columns.")
+            report.append({"row": record.row, "value": None if errors else row, "errors": errors})
     return report
 
 

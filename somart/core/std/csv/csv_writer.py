@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from ...errors import invalid_value
 from ...model.row_fields import fields_of
+from ...txn.preempt import paced
 from ...validation.codecs import current_codecs
 from ...values.json_codec import to_json
 from ...values.string_format import excerpt, text
@@ -121,10 +122,10 @@ def write_rows(
     rows, the header has the `columns`.
     """
     codecs = current_codecs()
-    maps = [_fields(name, n, row) for n, row in enumerate(rows, 1) if row is not None]
+    maps = [_fields(name, n, row) for n, row in enumerate(paced(rows), 1) if row is not None]
     maps = codecs.to_wire(maps)
-    maps = [{column: _readable(cell) for column, cell in row.items()} for row in maps]
-    names = dict.fromkeys(column for row in maps for column in row)
+    maps = [{column: _readable(cell) for column, cell in row.items()} for row in paced(maps)]
+    names = dict.fromkeys(column for row in paced(maps) for column in row)
     if header and (unknown := names.keys() - header):
         raise invalid_value(f"{name}: the first rows have no column {excerpt(min(unknown))}")
     if not (names := header or names or dict.fromkeys(columns)):
@@ -134,15 +135,15 @@ def write_rows(
     # Readers guess the separator from the first line, or from all lines if that one has none.
     special = _special(dialect.separator if len(names) > 1 else SEPARATORS)
     if dialect.protects_text:
-        maps = [{column: _as_text(cell) for column, cell in row.items()} for row in maps]
+        maps = [{column: _as_text(cell) for column, cell in row.items()} for row in paced(maps)]
     if dialect.decimal != ".":
-        maps = [{column: _with_comma(cell) for column, cell in row.items()} for row in maps]
+        maps = [{column: _with_comma(cell) for column, cell in row.items()} for row in paced(maps)]
     in_names = _special(SEPARATORS)
     titles = [] if header else [_cell(column, in_names) for column in names]
     first_line = dialect.start + _line(titles, dialect) if titles else ""
     if header is not None:
         header.update(names)
-    lines = ([_cell(row[n], special) if n in row else "" for n in names] for row in maps)
+    lines = ([_cell(row[n], special) if n in row else "" for n in names] for row in paced(maps))
     return first_line + "".join(_line(cells, dialect) for cells in lines)
 
 

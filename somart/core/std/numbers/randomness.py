@@ -6,6 +6,7 @@ import random as _random
 
 from ...base.system import after_fork
 from ...errors import type_error
+from ...txn.preempt import paced
 from ...txn.transaction import CURRENT
 from ...txn.value_sources import observe
 from ...values.number_coercion import as_int
@@ -33,7 +34,7 @@ def shuffle(items: Value, *_: Value) -> list[Value]:
     if type(items) is not list:
         raise type_error("shuffle expects a List")
     shuffled = list(items)
-    for last in range(len(shuffled) - 1, 0, -1):
+    for last in paced(range(len(shuffled) - 1, 0, -1)):
         chosen = random(last + 1)
         shuffled[last], shuffled[chosen] = shuffled[chosen], shuffled[last]
     return shuffled

@@ -11,6 +11,7 @@ from typing import Any
 from ...base import limits
 from ...base.lazy_pattern import lazy_pattern
 from ...errors import invalid_value, type_error
+from ...txn import preempt
 from ...values.string_format import excerpt
 from ...values.value_types import Value
 
@@ -72,6 +73,10 @@ class _Search:
         deadline = thread_time() + limits.REGEX_SECONDS if is_timed else 0
         while position <= len(subject) and (found := self.regex.search(subject, position)):
             yield found
+            if preempt.due:
+                paused_at = thread_time()
+                preempt.poll()
+                deadline += thread_time() - paused_at  # others have used this thread meanwhile
             start, position = found.span()
             if start == position:  # after an empty match, go on at the next character
                 position += 1

@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
-from urllib.parse import quote, unquote
+from urllib.parse import quote, unquote_to_bytes
 
+from ...base.lazy_pattern import lazy_pattern
 from ...errors import invalid_value
+from ...txn.preempt import paced
 from ...validation.codecs import current_codecs
 from ...values.form_fields import form_fields
 from ...values.string_format import excerpt, text
 from ...values.value_types import Lambda, Value
+
+_PART_BYTES = 16 * 1024
+"""What is encoded or decoded between two polls."""
+_PART = lazy_pattern(f"(?s).{{1,{_PART_BYTES}}}[^%]*+")
+"""A part that does not end within an escape."""
 
 
 def url_encode(value: Value, *_: Value) -> str:
@@ -27,9 +34,13 @@ def _component(value: Value) -> str:
     if value is None or type(value) in (list, dict, Lambda):
         raise invalid_value(f"url_encode: cannot put {excerpt(value)} in a URL")
     try:
-        return quote(value if type(value) is bytes else text(value), safe="")
+        data = value if type(value) is bytes else text(value).encode()
     except UnicodeEncodeError:
         raise invalid_value("url_encode: the String is not valid Unicode") from None
+    if len(data) <= _PART_BYTES:
+        return quote(data, safe="")
+    starts = paced(range(0, len(data), _PART_BYTES))
+    return "".join([quote(data[start : start + _PART_BYTES], safe="") for start in starts])
 
 
 def external_url(address: Value, *_: Value) -> str:
@@ -41,7 +52,8 @@ def url_decode(value: Value, *_: Value) -> str:
     """Decode the percent escapes in one component of a URL."""
     try:
         if type(value) is str:
-            return unquote(value, errors="strict")
-    except UnicodeDecodeError:
+            parts = (unquote_to_bytes(part[0]) for part in paced(_PART.finditer(value)))
+            return b"".join(parts).decode() if "%" in value else value
+    except UnicodeError:
         pass
     raise invalid_value(f"url_decode: {excerpt(value)} is not percent-encoded UTF-8")

@@ -6,6 +6,7 @@ import re
 
 from ...base.lazy_pattern import lazy_pattern
 from ...errors import SomaError, type_error
+from ...txn.preempt import paced
 from ...values.value_types import Value
 from .strings import WHITE_SPACE
 
@@ -15,7 +16,8 @@ _WORD = lazy_pattern(f"[^{re.escape(WHITE_SPACE)}]+")
 def _count(texts: list[str]) -> dict[str, Value]:
     counts: dict[str, Value] = {}
     for s in texts:
-        for word in _WORD.findall(s.lower()):
+        for match in paced(_WORD.finditer(s.lower())):
+            word = match[0]
             counts[word] = counts.get(word, 0) + 1
     return counts
 

@@ -1,0 +1,118 @@
+"""Builtins and validation let other requests run while they work through a long input."""
+
+from __future__ import annotations
+
+import json
+from functools import cache
+from urllib.parse import quote
+
+import pytest
+import trio
+
+from somac.frontend.catalogue.builtins import builtins_marked
+from somart import App, SomaError, StandaloneEngine, std
+from somart.core.base import limits
+from somart.core.storage.index_expressions import FUNCTIONS
+from somart.core.txn import preempt
+from tests.runtime.http.serve_cells import run, serving
+from tests.support.programs import compile_text
+
+ROWS = [{"id": number, "name": f"n{number}"} for number in range(2000)]
+SHEET = "id,name\n" + "1,a\n" * 2000
+CALLS = {
+    "from_csv": ("from_csv(x)", SHEET),
+    "csv_report": ("csv_report(x, Row)", SHEET),
+    "to_csv": ("to_csv(x)", ROWS),
+    "zip": ("zip(x, x)", ROWS),
+    "enumerate": ("enumerate(x)", ROWS),
+    "distinct": ("distinct(x)", ROWS),
+    "filter_by": ('filter_by(x, "id", 5)', ROWS),
+    "select": ('select(x, "id")', ROWS),
+    "inner_join": ('inner_join(x, x, "id")', ROWS),
+    "left_join": ('left_join(x, x, "id")', ROWS),
+    "render_each": ('render_each(x, "-")', ROWS),
+    "shuffle": ("shuffle(x)", ROWS),
+    "word_count": ("word_count(x)", SHEET),
+    "regex_find_all": ('regex_find_all(x, "a")', SHEET),
+    "regex_split": ('regex_split(x, "a")', SHEET),
+    "regex_replace": ('regex_replace(x, "a", "b")', SHEET),
+    "regex_count": ('regex_count(x, "a")', SHEET),
+    "url_encode": ("url_encode(x)", "é" * 200_000),
+    "url_decode": ("url_decode(x)", "%41" * 200_000),
+}
+HANDLERS = "\n".join(f"on call_{name}(x: Any) {{ {call} }}" for name, (call, _) in CALLS.items())
+SOURCE = f"""cell type Row {{ id: Int [gt(0)], name: String, note: String = "" }}
+cell A {{
+    on many(rows: List<Row>) [POST "/many"] {{ len(rows) }}
+    on ping() [GET "/ping"] {{ 1 }}
+    {HANDLERS}
+}}"""
+
+
+@cache
+def program():
+    return compile_text(SOURCE)
+
+
+@pytest.fixture
+def polls(monkeypatch):
+    """Make a poll due at all times, and record those that get through."""
+    recorded = []
+    monkeypatch.setattr(preempt, "due", True)
+    monkeypatch.setattr(preempt, "start_timer", lambda: recorded.append(True))
+    return recorded
+
+
+def test_every_marked_builtin_is_tried():
+    assert builtins_marked("polls") == {*CALLS, "read_csv", "write_csv"}  # these share the code
+
+
+@pytest.mark.parametrize("name", CALLS)
+def test_a_builtin_polls_on_its_way_and_its_handler_is_sliced(polls, name):
+    assert f"call_{name}" in program().cells[0].soma_loops
+    with App(program(), StandaloneEngine(None)) as app:
+        app.call("A", f"call_{name}", [CALLS[name][1]])
+    assert len(polls) > 20
+
+
+def test_a_builtin_does_not_poll_in_an_index(polls):
+    assert FUNCTIONS["regex_count"](SHEET, "a") == 2001
+    assert not polls
+
+
+@pytest.mark.parametrize("shift", range(9))
+def test_url_escapes_are_not_cut_between_parts(shift):
+    text = "a" * shift + "€ " * 10_000
+    assert std.url_encode(text) == quote(text, safe="")
+    assert std.url_decode(quote(text)) == text
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [("a\n" * 500_001, "at most 500,000 lines"), ("a," * 70_000, "more than 65,536 fields")],
+    ids=["lines", "fields"],
+)
+def test_a_file_that_would_multiply_in_memory_is_rejected(content, message):
+    with pytest.raises(SomaError, match=message):
+        std.from_csv(content)
+
+
+@pytest.mark.parametrize(("last_id", "status"), [(1, 200), (0, 422)])
+def test_others_are_served_while_a_large_body_is_validated(monkeypatch, last_id, status):
+    monkeypatch.setattr(limits, "TIME_SLICE_SECONDS", 10)  # a pause lasts until others are idle
+    rows = [{"id": 1, "name": "a"}] * 10_000 + [{"id": last_id, "name": "a"}]
+
+    async def test():
+        async with serving(program=program()) as server, trio.open_nursery() as nursery:
+
+            async def upload():
+                body = json.dumps({"rows": rows}).encode()
+                assert (await server.client().ask("POST", "/many", body))[0] == status
+
+            nursery.start_soon(upload)
+            while not server.site._validating.locked():
+                await trio.lowlevel.checkpoint()
+            assert await server.client().json("GET", "/ping") == {"result": 1}
+            assert server.site._validating.locked()
+
+    run(test)
