@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import socket
 import sys
 from contextlib import ExitStack, suppress
+from dataclasses import replace
 from functools import cache
 
+import httpx
 import pytest
 import trio
 
+from somart.asgi import AsgiApp
 from somart.core.base import limits
 from somart.core.base.byte_budget import ByteBudget, Lease
 from somart.core.http.messages.limits import ServeLimits
@@ -194,3 +198,34 @@ def test_a_download_of_large_rows_has_small_pages():
             assert list(map(int, ids)) == list(range(1000))
 
     run(test)
+
+
+@pytest.mark.slow
+def test_bodies_under_asgi_have_the_budget_of_the_manifest(tmp_path, monkeypatch):
+    monkeypatch.setenv("SOMA_DATA", str(tmp_path))
+    serve = replace(program().manifest.serve, max_buffered=4 * MIB)
+    application = AsgiApp(replace(program(), manifest=replace(program().manifest, serve=serve)))
+    body = json.dumps({"text": "x" * 3_000_000}).encode()
+
+    async def main():
+        has_begun, may_end = asyncio.Event(), asyncio.Event()
+
+        async def slowly():
+            yield body[:-1]
+            has_begun.set()
+            await may_end.wait()
+            yield body[-1:]
+
+        transport = httpx.ASGITransport(application)
+        async with httpx.AsyncClient(transport=transport, base_url="http://test") as client:
+            slow = asyncio.create_task(client.post("/size", content=slowly()))
+            await has_begun.wait()
+            late = await client.post("/size", content=body)
+            may_end.set()
+            responses = [late, await slow, await client.post("/size", content=body)]
+        return [response.status_code for response in responses]
+
+    try:
+        assert asyncio.run(main()) == [503, 200, 200]
+    finally:
+        application.app.close()
