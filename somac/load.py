@@ -32,7 +32,8 @@ from .frontend.parser import ParseResult, parse
 from .frontend.program import Program
 from .frontend.source import Source, Span
 from .input_files import Digests, installed_inputs
-from .pages import imports_of, with_pages_lowered
+from .pages import with_pages_lowered
+from .pages.library import imports_of
 from .resolve.code.scenario_helpers import with_scenario_helpers
 from .workflows import with_workflows_lowered
 

@@ -202,12 +202,12 @@ class LoweredButton:
     def _add_page(self) -> n.Annotation:
         """Add the route that shows the form alone. Return the annotation for its rejections."""
         scope = self._scope
-        lines, form = self._form("_shown", is_in_place=False)
+        lines, form = self._form("_filled", is_in_place=False)
         title, links = self._surroundings()
         parts = items([*self._subject(), form, *links])
         lines.append(s.returning(self._pages.draw("page", title, parts)))
         if self._record:
-            lines.insert(0, s.let("_shown", s.binary(_FORM, "??", self._new_form())))
+            lines.insert(0, s.let("_filled", s.binary(_FORM, "??", self._new_form())))
         body = self._with_way([scope.view()], lines)
         redraw = scope.error_handler
         if self._record:

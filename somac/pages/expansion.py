@@ -7,8 +7,8 @@ from dataclasses import replace
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program, handlers_of, sections
-from . import LIBRARY, first_page
 from .cell_pages import CellPages, Output
+from .library import LIBRARY, first_page
 from .lookups import Lookups
 from .page_handlers import LoweredPage
 from .page_scope import PageScope

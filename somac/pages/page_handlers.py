@@ -121,7 +121,7 @@ class LoweredPage:
                 raise InvalidPage("`show` only has columns", item, "move this below the `show`")
         declared = self._pages.types.of(show.subject, self._scope.variables)
         lines: s.Lines = []
-        name = show.subject.name if isinstance(show.subject, n.Name) else "_shown"
+        name = show.subject.name if isinstance(show.subject, n.Name) else "_subject"
         if not isinstance(show.subject, n.Name):
             lines.append(s.let(name, show.subject))
         cells = Cells(self._scope, n.Name(name, span=show.subject.span), declared)

@@ -50,7 +50,7 @@ EXCEPTIONS = {
         contracts/password_paths.PASSWORD_BUILTINS contracts/user_names._NAMING
         data/exposed_fields._SENT_ARGUMENT plan/scan_advice._TEXT_TESTS
         rules/literal_parsers._ENCODERS storage/id_uses._FROM_THE_END storage/id_uses._NEW_ITEMS
-        storage/streamed_files._implicit_reads traps/calls._MISREAD traps/calls.check_calls
+        traps/calls._MISREAD traps/calls.check_calls
         traps/misread_values._NEED_STRINGS typecheck/encoded_urls._RECODING
         traps/addresses._NUMERIC_URL types/time_units._TAKE_COUNTS""",
 }

@@ -16,7 +16,7 @@ _NAME = "markup"
 _HTMX = '<script src="https://unpkg.com/htmx.org@2.0.4"></script>'
 _NOT_IN_XML = lazy_pattern(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 _START_TAG, _QUOTED = re.compile(r"<\w[^<>]*+>"), re.compile(r"\"[^\"]*+\"|'[^']*+'")
-_TAG = lazy_pattern(r"""<\w(?:[^<>"']++|"[^"]*+"|'[^']*+')*+>""")
+_TAG = lazy_pattern(r"""<\w(?>[^<>"']++|"[^"]*+"|'[^']*+')*+>""")
 _ATTRIBUTE_SPACES = str.maketrans({"\t": "&#9;", "\n": "&#10;", "\r": "&#13;"})
 
 

@@ -181,6 +181,7 @@ def test_an_enforced_rule_gets_lemmas_only_on_request(project):
 
 def test_a_foreign_key_is_a_lemma(project):
     project.edit("part0", "row.units >= 0", "orgs[row.org] == 1")
+    project.edit("part0", 'part 0"', 'part 0" [scan]')
     project.edit("orgs", "on audit", 'on end(id: Int) [POST "/end"] { orgs.delete(id) } on audit')
     assert project.verdicts("--rule", "part 0") == {"units of part 0": "proved"}
     project.edit("part0", ", references(org -> orgs)", "")

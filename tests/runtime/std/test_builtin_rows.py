@@ -156,6 +156,7 @@ def test_each_row_is_checked_or_claims_nothing(name):
             "csv_report",
             "new_form",
             "bind_form",
+            "redirect_after",
         ), "add arguments for this builtin"
 
 
@@ -182,7 +183,8 @@ def test_the_compiler_gets_the_result_of_the_runtime_or_none(name, args):
 @pytest.mark.slow
 def test_each_pure_builtin_gives_a_default_the_value_that_it_has_in_a_handler():
     pure = [f"{name}({args})" for name, args in CALLS if not BUILTINS[name].effects]
-    constants = [call for call in pure if "=>" not in call]
+    # `display` needs the labels of the compiled program, so it is no constant.
+    constants = [call for call in pure if "=>" not in call and not call.startswith("display(")]
     source = "\n".join(
         f"""const C{at} = [{call}]
         setting S{at}: List = C{at}

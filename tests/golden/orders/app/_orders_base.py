@@ -31,7 +31,7 @@ class _OrdersBase(Cell):
     """The specifications and helper methods of cell Orders."""
 
     soma_name = "Orders"
-    soma_loops = ("mine",)
+    soma_loops = ("appoint", "mine")
     soma_shareable = True
     soma_migrations = ()
     soma_rules = (

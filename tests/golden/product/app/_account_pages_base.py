@@ -72,8 +72,10 @@ class _AccountPagesBase(Cell):
         "_account_page_error",
         "_account_page_request_email_change_form",
         "account_page_request_email_change_get",
+        "account_page_request_email_change_post",
         "_account_page_change_password_form",
         "account_page_change_password_get",
+        "account_page_change_password_post",
         "_account_page_delete_account_form",
         "account_page_delete_account_get",
         "account_page_delete_account_post",
@@ -787,7 +789,7 @@ class _AccountPagesBase(Cell):
         _view = self.app.Ui.view(req, self.account_frame())
         await self.app.Orgs.my_invitations(req)
         await self.app.Orgs.my_orgs(req)
-        _shown: Value = (
+        _filled: Value = (
             _form
             if _form is not None
             else std.typed_new_form(None, "FormOfCreateOrgInput", _view["zone"])
@@ -799,9 +801,9 @@ class _AccountPagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
-                        ops.typed([self.app.Ui.control(_view, _shown["fields"]["name"])]),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
+                        ops.typed([self.app.Ui.control(_view, _filled["fields"]["name"])]),
                         "Save",
                         "/-/create_org",
                         self.app.Ui.place(_view, "/", ""),
@@ -896,7 +898,7 @@ class _AccountPagesBase(Cell):
         """on _account_page_request_email_change_form(req: Request, _form: FormOfRequestEmailChangeInput?) — pages.cell"""
         _view = self.app.Ui.view(req, self.account_frame())
         await self.app.Accounts.me(req)
-        _shown: Value = (
+        _filled: Value = (
             _form
             if _form is not None
             else std.typed_new_form(None, "FormOfRequestEmailChangeInput", _view["zone"])
@@ -908,12 +910,12 @@ class _AccountPagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
                         ops.typed(
                             [
-                                self.app.Ui.control(_view, _shown["fields"]["email"]),
-                                self.app.Ui.control(_view, _shown["fields"]["password"]),
+                                self.app.Ui.control(_view, _filled["fields"]["email"]),
+                                self.app.Ui.control(_view, _filled["fields"]["password"]),
                             ]
                         ),
                         "Change address",
@@ -980,7 +982,7 @@ class _AccountPagesBase(Cell):
         """on _account_page_change_password_form(req: Request, _form: FormOfChangePasswordInput?) — pages.cell"""
         _view = self.app.Ui.view(req, self.account_frame())
         await self.app.Accounts.me(req)
-        _shown: Value = (
+        _filled: Value = (
             _form
             if _form is not None
             else std.typed_new_form(None, "FormOfChangePasswordInput", _view["zone"])
@@ -992,12 +994,12 @@ class _AccountPagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
                         ops.typed(
                             [
-                                self.app.Ui.control(_view, _shown["fields"]["current_password"]),
-                                self.app.Ui.control(_view, _shown["fields"]["password"]),
+                                self.app.Ui.control(_view, _filled["fields"]["current_password"]),
+                                self.app.Ui.control(_view, _filled["fields"]["password"]),
                             ]
                         ),
                         "Change password",
@@ -1062,7 +1064,7 @@ class _AccountPagesBase(Cell):
         """on _account_page_delete_account_form(req: Request, _form: FormOfDeleteAccountInput?) — pages.cell"""
         _view = self.app.Ui.view(req, self.account_frame())
         await self.app.Accounts.me(req)
-        _shown: Value = (
+        _filled: Value = (
             _form
             if _form is not None
             else std.typed_new_form(None, "FormOfDeleteAccountInput", _view["zone"])
@@ -1074,15 +1076,15 @@ class _AccountPagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
                         ops.typed(
                             [
                                 self.app.Ui.text(
                                     _view,
                                     "You lose your account and all memberships for good. Your notes stay.",
                                 ),
-                                self.app.Ui.control(_view, _shown["fields"]["password"]),
+                                self.app.Ui.control(_view, _filled["fields"]["password"]),
                             ]
                         ),
                         "Delete account",
@@ -1161,7 +1163,7 @@ class _AccountPagesBase(Cell):
     ) -> Value:
         """on _email_page_change_email_form(_req: Request, _form: FormOfChangeEmailInput?) — pages.cell"""
         _view = self.app.Ui.view(_req, self.account_frame())
-        _shown: Value = (
+        _filled: Value = (
             _form
             if _form is not None
             else std.typed_new_form(None, "FormOfChangeEmailInput", _view["zone"])
@@ -1173,12 +1175,12 @@ class _AccountPagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
                         ops.typed(
                             [
-                                self.app.Ui.control(_view, _shown["fields"]["email"]),
-                                self.app.Ui.control(_view, _shown["fields"]["token"]),
+                                self.app.Ui.control(_view, _filled["fields"]["email"]),
+                                self.app.Ui.control(_view, _filled["fields"]["token"]),
                             ]
                         ),
                         "Confirm",
@@ -1495,7 +1497,7 @@ class _AccountPagesBase(Cell):
         _view = self.app.Ui.view(req, self.account_frame())
         self.app.Orgs.soma_straight_my_invitations(soma_rows, req)
         self.app.Orgs.soma_straight_my_orgs(soma_rows, req)
-        _shown: Value = (
+        _filled: Value = (
             _form
             if _form is not None
             else std.typed_new_form(None, "FormOfCreateOrgInput", _view["zone"])
@@ -1507,9 +1509,9 @@ class _AccountPagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
-                        ops.typed([self.app.Ui.control(_view, _shown["fields"]["name"])]),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
+                        ops.typed([self.app.Ui.control(_view, _filled["fields"]["name"])]),
                         "Save",
                         "/-/create_org",
                         self.app.Ui.place(_view, "/", ""),
@@ -1530,7 +1532,7 @@ class _AccountPagesBase(Cell):
     ) -> Value:
         _view = self.app.Ui.view(req, self.account_frame())
         self.app.Accounts.soma_straight_me(soma_rows, req)
-        _shown: Value = (
+        _filled: Value = (
             _form
             if _form is not None
             else std.typed_new_form(None, "FormOfRequestEmailChangeInput", _view["zone"])
@@ -1542,12 +1544,12 @@ class _AccountPagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
                         ops.typed(
                             [
-                                self.app.Ui.control(_view, _shown["fields"]["email"]),
-                                self.app.Ui.control(_view, _shown["fields"]["password"]),
+                                self.app.Ui.control(_view, _filled["fields"]["email"]),
+                                self.app.Ui.control(_view, _filled["fields"]["password"]),
                             ]
                         ),
                         "Change address",
@@ -1570,7 +1572,7 @@ class _AccountPagesBase(Cell):
     ) -> Value:
         _view = self.app.Ui.view(req, self.account_frame())
         self.app.Accounts.soma_straight_me(soma_rows, req)
-        _shown: Value = (
+        _filled: Value = (
             _form
             if _form is not None
             else std.typed_new_form(None, "FormOfChangePasswordInput", _view["zone"])
@@ -1582,12 +1584,12 @@ class _AccountPagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
                         ops.typed(
                             [
-                                self.app.Ui.control(_view, _shown["fields"]["current_password"]),
-                                self.app.Ui.control(_view, _shown["fields"]["password"]),
+                                self.app.Ui.control(_view, _filled["fields"]["current_password"]),
+                                self.app.Ui.control(_view, _filled["fields"]["password"]),
                             ]
                         ),
                         "Change password",
@@ -1610,7 +1612,7 @@ class _AccountPagesBase(Cell):
     ) -> Value:
         _view = self.app.Ui.view(req, self.account_frame())
         self.app.Accounts.soma_straight_me(soma_rows, req)
-        _shown: Value = (
+        _filled: Value = (
             _form
             if _form is not None
             else std.typed_new_form(None, "FormOfDeleteAccountInput", _view["zone"])
@@ -1622,15 +1624,15 @@ class _AccountPagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
                         ops.typed(
                             [
                                 self.app.Ui.text(
                                     _view,
                                     "You lose your account and all memberships for good. Your notes stay.",
                                 ),
-                                self.app.Ui.control(_view, _shown["fields"]["password"]),
+                                self.app.Ui.control(_view, _filled["fields"]["password"]),
                             ]
                         ),
                         "Delete account",

@@ -34,8 +34,10 @@ class _AccountsBase(Cell):
     soma_name = "Accounts"
     soma_stores = True
     soma_loops = (
+        "mail_link",
         "set_password",
         "login",
+        "mail_confirmation",
         "change_email",
         "delete_account",
         "roles_of",

@@ -42,6 +42,7 @@ class _EntryPagesBase(Cell):
         "_link_page_error",
         "_link_page_request_link_form",
         "link_page_request_link_get",
+        "link_page_request_link_post",
         "_password_page_error",
         "_password_page_set_password_form",
         "password_page_set_password_get",
@@ -264,7 +265,7 @@ class _EntryPagesBase(Cell):
     ) -> Value:
         """on _login_page_login_form(_req: Request, back: String, _form: FormOfLoginInput?) — pages.cell"""
         _view = self.app.Ui.view(_req, self.entry_frame())
-        _shown: Value = (
+        _filled: Value = (
             _form
             if _form is not None
             else std.typed_new_form(None, "FormOfLoginInput", _view["zone"])
@@ -276,12 +277,12 @@ class _EntryPagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
                         ops.typed(
                             [
-                                self.app.Ui.control(_view, _shown["fields"]["email"]),
-                                self.app.Ui.control(_view, _shown["fields"]["password"]),
+                                self.app.Ui.control(_view, _filled["fields"]["email"]),
+                                self.app.Ui.control(_view, _filled["fields"]["password"]),
                             ]
                         ),
                         "Log in",
@@ -367,7 +368,7 @@ class _EntryPagesBase(Cell):
     ) -> Value:
         """on _link_page_request_link_form(_req: Request, _form: FormOfRequestLinkInput?) — pages.cell"""
         _view = self.app.Ui.view(_req, self.entry_frame())
-        _shown: Value = (
+        _filled: Value = (
             _form
             if _form is not None
             else std.typed_new_form(None, "FormOfRequestLinkInput", _view["zone"])
@@ -379,9 +380,9 @@ class _EntryPagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
-                        ops.typed([self.app.Ui.control(_view, _shown["fields"]["email"])]),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
+                        ops.typed([self.app.Ui.control(_view, _filled["fields"]["email"])]),
                         "Send me a link",
                         "/link/-/request_link",
                         self.app.Ui.place(_view, "/link", ""),
@@ -465,7 +466,7 @@ class _EntryPagesBase(Cell):
     ) -> Value:
         """on _password_page_set_password_form(_req: Request, _form: FormOfSetPasswordInput?) — pages.cell"""
         _view = self.app.Ui.view(_req, self.entry_frame())
-        _shown: Value = (
+        _filled: Value = (
             _form
             if _form is not None
             else std.typed_new_form(None, "FormOfSetPasswordInput", _view["zone"])
@@ -477,13 +478,13 @@ class _EntryPagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
                         ops.typed(
                             [
-                                self.app.Ui.control(_view, _shown["fields"]["email"]),
-                                self.app.Ui.control(_view, _shown["fields"]["token"]),
-                                self.app.Ui.control(_view, _shown["fields"]["password"]),
+                                self.app.Ui.control(_view, _filled["fields"]["email"]),
+                                self.app.Ui.control(_view, _filled["fields"]["token"]),
+                                self.app.Ui.control(_view, _filled["fields"]["password"]),
                             ]
                         ),
                         "Save",

@@ -50,9 +50,12 @@ class _NotePagesBase(Cell):
         "_note_list_error",
         "_note_list_add_note_form",
         "note_list_add_note_get",
+        "note_list_add_note_post",
         "_note_list_replace_note_form",
         "note_list_replace_note_get",
+        "note_list_replace_note_post",
         "note_list_delete_note_get",
+        "note_list_delete_note_post",
         "_org_settings_error",
         "org_settings_delete_org_get",
         "org_settings_delete_org_post",
@@ -447,7 +450,7 @@ class _NotePagesBase(Cell):
     ) -> Value:
         """on _note_list_add_note_form(req: Request, org: Int, _form: FormOfDraft?) — main.cell"""
         _view = self.app.Ui.view(req, await self.app.OrgPages.org_frame(req, org))
-        _shown: Value = (
+        _filled: Value = (
             _form if _form is not None else std.typed_new_form(None, "FormOfDraft", _view["zone"])
         )
         return self.app.Ui.page(
@@ -457,12 +460,12 @@ class _NotePagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
                         ops.typed(
                             [
-                                self.app.Ui.control(_view, _shown["fields"]["title"]),
-                                self.app.Ui.control(_view, _shown["fields"]["body"]),
+                                self.app.Ui.control(_view, _filled["fields"]["title"]),
+                                self.app.Ui.control(_view, _filled["fields"]["body"]),
                             ]
                         ),
                         "Save",
@@ -527,7 +530,7 @@ class _NotePagesBase(Cell):
         if ops.eq(n["author"], ops.entry(req, "user")) or await self.app.Orgs.is_admin(
             org, ops.entry(req, "user")
         ):
-            _shown: Value = (
+            _filled: Value = (
                 _form if _form is not None else std.typed_new_form(n, "FormOfDraft", _view["zone"])
             )
             return self.app.Ui.page(
@@ -537,12 +540,12 @@ class _NotePagesBase(Cell):
                     [
                         self.app.Ui.form(
                             _view,
-                            _shown["errors"],
-                            std.hidden_fields(_shown),
+                            _filled["errors"],
+                            std.hidden_fields(_filled),
                             ops.typed(
                                 [
-                                    self.app.Ui.control(_view, _shown["fields"]["title"]),
-                                    self.app.Ui.control(_view, _shown["fields"]["body"]),
+                                    self.app.Ui.control(_view, _filled["fields"]["title"]),
+                                    self.app.Ui.control(_view, _filled["fields"]["body"]),
                                 ]
                             ),
                             "Save",
@@ -921,7 +924,7 @@ class _NotePagesBase(Cell):
         _view = self.app.Ui.view(
             req, self.app.OrgPages.soma_straight_org_frame(soma_rows, req, org)
         )
-        _shown: Value = (
+        _filled: Value = (
             _form if _form is not None else std.typed_new_form(None, "FormOfDraft", _view["zone"])
         )
         return self.app.Ui.page(
@@ -931,12 +934,12 @@ class _NotePagesBase(Cell):
                 [
                     self.app.Ui.form(
                         _view,
-                        _shown["errors"],
-                        std.hidden_fields(_shown),
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
                         ops.typed(
                             [
-                                self.app.Ui.control(_view, _shown["fields"]["title"]),
-                                self.app.Ui.control(_view, _shown["fields"]["body"]),
+                                self.app.Ui.control(_view, _filled["fields"]["title"]),
+                                self.app.Ui.control(_view, _filled["fields"]["body"]),
                             ]
                         ),
                         "Save",
@@ -973,7 +976,7 @@ class _NotePagesBase(Cell):
         if ops.eq(n["author"], ops.entry(req, "user")) or self.app.Orgs.soma_straight_is_admin(
             soma_rows, org, ops.entry(req, "user")
         ):
-            _shown: Value = (
+            _filled: Value = (
                 _form if _form is not None else std.typed_new_form(n, "FormOfDraft", _view["zone"])
             )
             return self.app.Ui.page(
@@ -983,12 +986,12 @@ class _NotePagesBase(Cell):
                     [
                         self.app.Ui.form(
                             _view,
-                            _shown["errors"],
-                            std.hidden_fields(_shown),
+                            _filled["errors"],
+                            std.hidden_fields(_filled),
                             ops.typed(
                                 [
-                                    self.app.Ui.control(_view, _shown["fields"]["title"]),
-                                    self.app.Ui.control(_view, _shown["fields"]["body"]),
+                                    self.app.Ui.control(_view, _filled["fields"]["title"]),
+                                    self.app.Ui.control(_view, _filled["fields"]["body"]),
                                 ]
                             ),
                             "Save",

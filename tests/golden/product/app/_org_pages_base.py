@@ -552,7 +552,7 @@ class _OrgPagesBase(Cell):
         await self.app.Orgs.team(org)
         is_admin = await self.app.Orgs.is_admin(org, ops.entry(req, "user"))
         if is_admin:
-            _shown: Value = (
+            _filled: Value = (
                 _form
                 if _form is not None
                 else std.typed_new_form(None, "FormOfInviteInput", _view["zone"])
@@ -564,12 +564,12 @@ class _OrgPagesBase(Cell):
                     [
                         self.app.Ui.form(
                             _view,
-                            _shown["errors"],
-                            std.hidden_fields(_shown),
+                            _filled["errors"],
+                            std.hidden_fields(_filled),
                             ops.typed(
                                 [
-                                    self.app.Ui.control(_view, _shown["fields"]["email"]),
-                                    self.app.Ui.control(_view, _shown["fields"]["role"]),
+                                    self.app.Ui.control(_view, _filled["fields"]["email"]),
+                                    self.app.Ui.control(_view, _filled["fields"]["role"]),
                                 ]
                             ),
                             "Invite",
@@ -776,7 +776,7 @@ class _OrgPagesBase(Cell):
         m = _match
         if ops.ne(m["user"], ops.entry(req, "user")) or ops.eq(m["user"], ops.entry(team, "owner")):
             if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
-                _shown: Value = (
+                _filled: Value = (
                     _form
                     if _form is not None
                     else std.typed_new_form(m, "FormOfSetRoleInput", _view["zone"])
@@ -786,9 +786,9 @@ class _OrgPagesBase(Cell):
                     ops.typed(["E-mail address"]),
                     ops.typed([std.typed_display("", m["email"], _view["zone"], _view["words"])]),
                 )
-                _errors: Value = _shown["errors"]
-                _hidden_fields: Value = std.hidden_fields(_shown)
-                _items: Value = [self.app.Ui.control(_view, _shown["fields"]["role"])]
+                _errors: Value = _filled["errors"]
+                _hidden_fields: Value = std.hidden_fields(_filled)
+                _items: Value = [self.app.Ui.control(_view, _filled["fields"]["role"])]
                 _text = f"/orgs/{org}/members/-/set_role"
                 try:
                     _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
@@ -1540,7 +1540,7 @@ class _OrgPagesBase(Cell):
         self.app.Orgs.soma_straight_team(soma_rows, org)
         is_admin = self.app.Orgs.soma_straight_is_admin(soma_rows, org, ops.entry(req, "user"))
         if is_admin:
-            _shown: Value = (
+            _filled: Value = (
                 _form
                 if _form is not None
                 else std.typed_new_form(None, "FormOfInviteInput", _view["zone"])
@@ -1552,12 +1552,12 @@ class _OrgPagesBase(Cell):
                     [
                         self.app.Ui.form(
                             _view,
-                            _shown["errors"],
-                            std.hidden_fields(_shown),
+                            _filled["errors"],
+                            std.hidden_fields(_filled),
                             ops.typed(
                                 [
-                                    self.app.Ui.control(_view, _shown["fields"]["email"]),
-                                    self.app.Ui.control(_view, _shown["fields"]["role"]),
+                                    self.app.Ui.control(_view, _filled["fields"]["email"]),
+                                    self.app.Ui.control(_view, _filled["fields"]["role"]),
                                 ]
                             ),
                             "Invite",
@@ -1668,7 +1668,7 @@ class _OrgPagesBase(Cell):
         m = _match
         if ops.ne(m["user"], ops.entry(req, "user")) or ops.eq(m["user"], ops.entry(team, "owner")):
             if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
-                _shown: Value = (
+                _filled: Value = (
                     _form
                     if _form is not None
                     else std.typed_new_form(m, "FormOfSetRoleInput", _view["zone"])
@@ -1678,9 +1678,9 @@ class _OrgPagesBase(Cell):
                     ops.typed(["E-mail address"]),
                     ops.typed([std.typed_display("", m["email"], _view["zone"], _view["words"])]),
                 )
-                _errors: Value = _shown["errors"]
-                _hidden_fields: Value = std.hidden_fields(_shown)
-                _items: Value = [self.app.Ui.control(_view, _shown["fields"]["role"])]
+                _errors: Value = _filled["errors"]
+                _hidden_fields: Value = std.hidden_fields(_filled)
+                _items: Value = [self.app.Ui.control(_view, _filled["fields"]["role"])]
                 _text = f"/orgs/{org}/members/-/set_role"
                 try:
                     _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
