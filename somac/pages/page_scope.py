@@ -46,11 +46,14 @@ class PageScope:
         """The parameters that a button's address must carry."""
         self._param_types = {param.name: param.type for param in self.params}
         self.variables = dict(self._param_types)
-        self._volatile: set[str] = set()
+        self._volatile: dict[str, n.Expr] = {}
+        """The values of the variables that depend on the clock or on chance."""
         for node in walk(page.body):
             if isinstance(node, n.Let):
-                self._volatile |= {node.name} if self.is_volatile(node.value) else set()
+                self._volatile |= {node.name: node.value} if self.is_volatile(node.value) else {}
                 self.variables[node.name] = node.type or pages.types.of(node.value, self.variables)
+            elif isinstance(node, n.PageRows) and self.is_volatile(node.source):
+                self._volatile[node.row.name] = node.source
         self.frame = pages.frame(page, self.request, self._param_types)
         self.error_handler = self._add_error_handler()
 
@@ -58,11 +61,26 @@ class PageScope:
         is_fixed = any(note.name in _FIXED_SOURCES for note in param.type.constraints)
         return not (is_fixed or param.name in (self.request, *PLACEHOLDER.findall(self.path)))
 
+    def definition(self, value: n.Expr) -> n.Expr:
+        """Return the value of a volatile variable, and any other expression as it is."""
+        return self._volatile.get(value.name, value) if isinstance(value, n.Name) else value
+
     def is_volatile(self, value: n.Node) -> bool:
-        """Return whether a value depends on the clock or on chance. A field counts as stored."""
+        """Return whether a value depends on the clock or on chance.
+
+        A helper may read the clock and return a stored row, so only its times are in doubt.
+        """
         match value:
-            case n.Field(n.Name()):
-                return False
+            case n.Field(n.Name(name), field) if name in self._volatile:
+                if isinstance(owner := self._volatile[name], n.RecordBuilder):
+                    own = (
+                        x for key, x in owner.entries if type(key) is n.Str and key.value == field
+                    )
+                    return any(map(self.is_volatile, own))
+                declared = self.pages.types.of(owner, self.variables)
+                row = s.item_of(declared) if declared.name == s.LIST.name else declared
+                member = self.pages.types.fields(row).get(field)
+                return member is not None and member.type.name == "DateTime"
             case n.Name(name):
                 return name in self._volatile
             case n.Call(name) if self.pages.effects_of_call(name) & _VOLATILE:

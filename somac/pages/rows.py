@@ -7,12 +7,13 @@ from dataclasses import replace
 from functools import reduce
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
 from ..frontend.base.spelling import nearest
 from ..frontend.declarations.foreign_keys import KEY, fields_of
 from ..workflows import syntax as s
 from .cell_pages import CellPages
 from .declared_types import Variables
-from .syntax import InvalidPage, interpolated, names_in, options_of, pipe
+from .syntax import InvalidPage, interpolated, options_of, pipe
 
 _ID = "id"
 
@@ -140,19 +141,24 @@ class RowSource:
         while type(read) is n.Call and read.args and not pages.types.handler(read.name):
             read = read.args[0]
         slot = pages.types.slot(read.target, variables) if isinstance(read, n.Field) else None
-        if slot is None or "all_tenants" in self.options:
+        if "all_tenants" in self.options:
+            return
+        if slot is None:  # the rows come from a helper or a variable
+            if pages.tenant in variables and self._has_tenant_field(pages.tenant, variables):
+                self._tests.insert(0, s.equal(self.field(pages.tenant), pages.tenant))
             return
         marks = (prop for prop in slot.properties if prop.name == n.TENANT)
         path = next((x.value for mark in marks for x in mark.args[:1] if type(x) is n.Str), None)
         if path is None:
             return
+        names = None if path.startswith(KEY) else fields_of(path)
         if pages.tenant not in variables:
-            if not names_in([self._rows]).isdisjoint(variables):  # the author selects the rows
+            used = {node.name for node in walk(self._rows) if isinstance(node, n.Field)}
+            if (names or [pages.tenant])[-1] in used:  # the author selects the tenant
                 return
             message = f"this would list the rows of '{slot.name}' of all the user's tenants"
             fix = f"give the page a variable `{pages.tenant}`, or write `[all_tenants]`"
             raise InvalidPage(message, self._rows.source, fix)
-        names = None if path.startswith(KEY) else fields_of(path)
         if not names and pages.tenant not in pages.types.fields(s.item_of(slot.type)):
             message = f"the rows of '{slot.name}' have no field with their tenant"
             fix = f"add the field `{pages.tenant}`, or list them with a handler"
@@ -162,6 +168,10 @@ class RowSource:
             self._tests.insert(0, test)
         else:
             self._all = self._filtered_first(self._all, read, test)
+
+    def _has_tenant_field(self, tenant: str, variables: Variables) -> bool:
+        own = variables[tenant].name
+        return tenant in self.fields and own in (s.ANY.name, self.field_type(tenant).name)
 
     def _filtered_first(self, rows: n.Expr, read: n.Expr, test: n.Expr) -> n.Expr:
         if rows is read:

@@ -5,12 +5,13 @@ A post computes its arguments and its `from` row again, and they may have change
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from ..frontend import nodes as n
+from ..frontend.catalogue.builtins import Effect
 from ..workflows import syntax as s
 from .page_scope import PageScope
-from .syntax import items, names_in, texts
+from .syntax import choice, items, names_in
 
 ARGUMENTS = "_args"
 """The parameter of a button's address that has the digest of its arguments."""
@@ -24,14 +25,37 @@ def arguments_digest(
     The `fixed` values are in the button's address.
     """
     own = [*fixed, *(n.Name(param.name) for param in scope.params)]
-    computed = [x for x in arguments if names_in([x]) and x not in own and not scope.is_volatile(x)]
+    parts = (part for argument in arguments for part in _steady_parts(scope, argument))
+    computed = [x for x in parts if names_in([x]) - {scope.request} and x not in own]
     if not computed:
         return None
     return s.field(n.Try(scope.pages.ui("digest", items(computed))), "value")
 
 
-def stored_part(scope: PageScope, row: n.Expr) -> n.Expr:
+def _steady_parts(scope: PageScope, value: n.Expr) -> Iterator[n.Expr]:
+    """Yield a value, or if it depends on the clock, the operands that do not."""
+    if not scope.is_volatile(value):
+        yield value
+    elif isinstance(value, n.Call | n.Binary):
+        for operand in value.args if isinstance(value, n.Call) else (value.left, value.right):
+            if not isinstance(operand, n.Lambda):
+                yield from _steady_parts(scope, operand)
+
+
+def stored_part(scope: PageScope, row: n.Expr) -> n.Expr | None:
     """Return a `from` without its suggestions, such as the time, with which nothing can merge."""
-    entries = row.entries if isinstance(row, n.RecordBuilder) else []
-    names = [key.value for key, value in entries if type(key) is n.Str and scope.is_volatile(value)]
-    return s.call("without", row, texts(names)) if names else row
+    value = scope.definition(row)
+    if not scope.is_volatile(value):
+        return row
+    if not isinstance(value, n.RecordBuilder):
+        if not isinstance(value, n.Call) or names_in(value.args) - {x.name for x in scope.params}:
+            return row
+        return row if scope.pages.effects_of_call(value.name) & Effect.READ_SLOT else None
+    names: list[n.Expr] = []
+    for key, entry in value.entries:
+        if isinstance(entry, n.Binary) and entry.op == "??" and not scope.is_volatile(entry.left):
+            if scope.is_volatile(entry):
+                names.append(choice(s.is_absent(entry.left), key, s.text("")))
+        elif not isinstance(entry, n.Field) and scope.is_volatile(entry):
+            names.append(key)
+    return s.call("without", row, items(names)) if names else row

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.base import limits
 from ..frontend.base.spelling import nearest
 from ..frontend.catalogue.builtins import Effect
 from ..frontend.expansion.constant_defaults import as_argument
@@ -100,16 +101,32 @@ class Target:
         for field in fields.values() or [control]:
             if field.name in self.partial.get(param.name, ()):
                 continue
-            if not (self._button.row or field.may_be_missing or self._has_control(field.type)):
-                message = f"a form has no control for the Map or the variant '{field.name}'"
+            if not (self._is_filled(field.name) or self._can_be_sent(field)):
+                message = f"a form has no control for all of '{field.name}'"
                 raise InvalidPage(message, self._button.target, "pass it, or give it a default")
             if self.inputs.setdefault(field.name, field) is not field:
                 message = f"the form would have two fields named '{field.name}'"
                 raise InvalidPage(message, self._button.target, "pass one of them, or rename it")
 
-    def _has_control(self, declared: n.TypeRef) -> bool:
+    def _is_filled(self, field: str) -> bool:
+        if isinstance(row := self._button.row, n.MapLit):
+            return any(type(key) is n.Str and key.value == field for key, _ in row.entries)
+        return row is not None
+
+    def _can_be_sent(self, field: n.Param, depth: int = 0) -> bool:
+        """Return whether a field has controls for all that it requires."""
+        declared = field.type
+        if field.may_be_missing or depth > limits.RECORD_DEPTH:
+            return True
+        if declared.name == s.LIST.name:
+            if all(note.name != "min_length" for note in declared.constraints):
+                return True
+            declared = s.item_of(declared)
         variants = self._pages.program.sums.get(declared.name, {}).values()
-        return declared.name != s.MAP.name and all(x.shape == "unit" for x in variants)
+        if declared.name in (s.MAP.name, s.LIST.name) or any(x.shape != "unit" for x in variants):
+            return False
+        inner = self._pages.types.fields(declared).values()
+        return all(self._can_be_sent(member, depth + 1) for member in inner)
 
     def _default(self, param: n.Param) -> n.Expr:
         if not param.may_be_missing:

@@ -24,28 +24,34 @@ def check_button_posts(context: CheckContext) -> Iterator[Diagnostic]:
             continue
         nodes = context.effects.resolution.nodes(body)
         *_, route_call = (x.value for x in nodes if isinstance(x, n.Let) and x.name == "result")
+        assert isinstance(route_call, n.Call)
         for node in nodes:
             if node is route_call or not isinstance(node, n.Call | n.Method):
                 continue
             if node.name == BIND_FORM:
-                yield from _unfilled_fields(context, *node.args)
+                route = context.effects.resolution.callee(body, route_call)
+                is_post = bool(route and route.handler and route.handler.routes[0].method == "POST")
+                yield from _unfilled_fields(context, node.args[0], node.args[1], is_post)
             if combined(context.effects.within(body, [node])) & Effect.CHANGES:
                 message = "this changes something, and only the route of a button may do that"
                 yield error("E631", "invalid_route", message, node, "move it into the route")
 
 
-def _unfilled_fields(context: CheckContext, form: n.Node, row: n.Node) -> Iterator[Diagnostic]:
+def _unfilled_fields(
+    context: CheckContext, form: n.Node, row: n.Node, is_post: bool
+) -> Iterator[Diagnostic]:
     """Report a `from` row that lacks fields of the form. Saving would reset them."""
-    if isinstance(row, n.Call) and (row.sugar or row.name == "without"):
-        return  # the author has chosen the fields
+    if isinstance(row, n.Call) and row.name == "without":  # it leaves out the suggestions
+        row = row.args[0]
+    if is_post and isinstance(row, n.MapLit):  # the first values of a new row
+        return
     types, fields = context.types, context.types.declarations.fields
     given, value = fields(types.of(row).present), (fields(types.of(form)) or {}).get("value")
     if given is None or value is None:
         return
-    for name, kind in (fields(value.present) or {}).items():
-        is_asked_anew = is_secret_field(name) and kind == kind.present
-        if name not in given and not is_asked_anew:
-            message = f"this row has no field '{name}', so saving its form would reset that"
-            fix = f"use the stored row, or state the value: `{{ ...{row.span.text}, {name}: … }}`"
-            yield error("E630", "invalid_page", message, row, fix)
-            return
+    wanted = (fields(value.present) or {}).items()
+    kept = (name for name, kind in wanted if not (is_secret_field(name) and kind == kind.present))
+    if missing := ", ".join(f"'{name}'" for name in kept if name not in given):
+        message = f"this row lacks {missing}, which saving its form would reset"
+        fix = 'use the stored row, or add a field that is not stored: `{ ...row, reason: "" }`'
+        yield error("E630", "invalid_page", message, row, fix)

@@ -16,7 +16,8 @@ _CODE_PAGES = (
 """What spreadsheets write. Rarer candidates would often win by chance in a short file."""
 _SAMPLE_BYTES = 100_000
 _WESTERN_SYMBOL = re.compile(
-    r"[€’°±²µ½×§©®™\xa0]|[£¼¾“”•–—](?![A-Za-z])|(?<![A-Za-z])[“”•–—]".encode("cp1252")
+    r"[€‘’“”•–—…°±²µ½×¢§©®™\xa0]|[£¼¾](?![A-Za-z]{2})|¥(?=[0-9 ])|(?<=[0-9 ])º"
+    r"|(?<=m)³(?![a-z])".encode("cp1252")
 )
 """Symbols tell nothing about a language, so with only these, any code page may win the guess."""
 _NOT_ASCII = re.compile(rb"[\x80-\xff]+")

@@ -46,6 +46,8 @@ MISTAKES = [
     ("table for p in parts { if n > 1 { name } }", "E630", "name", "in the column's value"),
     ('table for p in pairs { button "A" rename(p.left) }', "E630", "for p in pairs", "key("),
     ('button "A" rename(1) from pairs[(1, 2)]', "E630", "pairs[", "the stored row"),
+    ('button "A" rename(1) from {}', "E630", "{}", "the stored row"),
+    ('button "A" tag() from { n: 1 }', "E630", "tag()", "give it a default"),
     ('button "A" tag()', "E630", "tag()", "give it a default"),
     ('for p in [1] { markup("{p}") }', "E630", "for p", "map("),
     ("table for p in parts { nme }", "A341", "nme", "name"),

@@ -27,15 +27,21 @@ cell Clinic [public, frame(berlin)] {
     on mark(id: Int, done: Bool) [PUT "/api/{id}/done"] {
         visits.set(id, { ...(visits[id] ?? fail(404, "No visit.")), done })
     }
+    on plan(name: String, at: DateTime) [POST "/api/plans"] { book({ name, at }) }
+    on blank() { { name: "Guest", at: utc_now() } }
+    on opposite(visit: Visit) -> Bool { !visit.done && utc_now() > "2000-01-01T00:00:00Z" }
     on remove(id: Int) [DELETE "/api/{id}"] { visits.delete(id) }
 
     lookup vets [labels_all, scan] for v in staff where v.active { v.name }
     page home() [GET "/"] {
         button "Walk-in" book() from { at: utc_now(), name: "Guest" }
+        button "Blank" plan() from blank()
         table [key(number)] for v in visits {
             name, vets
             button "Edit" edit(v.id) from v
             button "Toggle" mark(v.id, !v.done)
+            button "Late" mark(v.id, opposite(v))
+            button "Arrive" edit(v.id) from { ...v, at: v.at ?? utc_now() }
             button "Confirm" mark(v.id, !v.done) [confirm]
         }
     }
@@ -86,14 +92,25 @@ def test_a_stale_button_does_not_do_the_opposite_of_what_it_showed(user):
     first, second = user.get("/"), user.get("/")
     first.press("Toggle")
     assert second.press("Toggle").errors == HAS_CHANGED
+    assert second.press("Late").errors == HAS_CHANGED
     assert second.press("Confirm").press("Confirm").errors == HAS_CHANGED
     assert stored(user)["done"]
     user.get("/").press("Confirm").press("Confirm")
     assert not stored(user)["done"]
 
 
-def test_a_suggested_time_can_be_changed_but_not_to_a_skipped_one(user):
-    form = user.get("/").press("Walk-in")
+def test_a_stored_time_merges_although_a_missing_one_is_suggested(user):
+    user.get("/").press("Arrive").press("Save")
+    assert stored(user)["at"]
+    form = user.get("/").press("Arrive")
+    user.api("PUT", "/api/1", {"name": "Rex", "at": "2020-01-01T00:00:00Z"})
+    form.press("Save", name="Max")
+    assert (stored(user)["name"], stored(user)["at"]) == ("Max", "2020-01-01T00:00:00.000Z")
+
+
+@pytest.mark.parametrize("button", ["Walk-in", "Blank"])
+def test_a_suggested_time_can_be_changed_but_not_to_a_skipped_one(user, button):
+    form = user.get("/").press(button)
     assert form.press("Save", at="2027-03-28T02:30").errors["at"] == "Enter a valid date and time."
     form.press("Save", at="2027-03-28T03:30")
     assert (stored(user)["name"], stored(user)["at"]) == ("Guest", "2027-03-28T01:30:00.000Z")

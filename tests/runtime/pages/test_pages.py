@@ -76,12 +76,14 @@ def test_a_table_shows_labels_and_only_the_rows_of_its_tenant(served, org):
         ("org: Int", "for b in books.values |> filter(x => !x.lent) |> take(9)", ["Own"]),
         ("library: Int", "[all_tenants] for b in books", ["Other", "Own"]),
         ("library: Int", "for b in books where b.org == library", ["Own"]),
-        ("library: Int", "for b in books", None),
+        ("org: Int", "for b in unlent()", ["Own"]),
+        ("library: Int", "for b in books where b.id != library", None),
     ],
 )
 def test_other_tenants_are_listed_only_on_request(params, rows, expected):
     page = f'page list({params}) [GET "/list"] {{ table {rows} {{ name }} }}'
-    source = f"{SOURCE}cell More [user] {{ {page} }}"
+    helper = "on unlent() -> List<Book> { books.values |> filter(b => !b.lent) }"
+    source = f"{SOURCE}cell More [user] {{ {helper} {page} }}"
     if expected is None:
         assert "all the user's tenants" in diagnostics(source)[0].message
         return

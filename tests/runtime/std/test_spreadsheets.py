@@ -150,7 +150,9 @@ def test_another_column_may_decide_the_order_of_dates(read):
         read(content.replace("3/14/2024", "14.03.2024"), "customers")
 
 
-@pytest.mark.parametrize("name", ["£12.50", "1 °C ± 2", "5 µm", "3½", "£5–£10", "“Tea” £5"])
+@pytest.mark.parametrize(
+    "name", ["£12.50", "1 °C ± 2", "5 µm", "3½", "£5–£10", "“Tea” £5", "‘A’ m³ ¥5 Mon–Fri"]
+)
 def test_symbols_without_words_are_western(read, name):
     rows = [f"{n},{name},2024-01-01,2024-01-01T00:00:00Z,1,1,1\n" for n in range(20)]
     content = "".join(["id,name,since,seen,balance,points,active\n", *rows])
