@@ -132,7 +132,9 @@ def test_built_packages_have_the_same_bounds_as_soma() -> None:
     files = package_files({}, PackageOptions("app", "app", with_compiler=True))
     built = tomllib.loads(str(files["pyproject.toml"]))
     own = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
-    assert {*built["project"]["dependencies"], *REQUIREMENTS.values()} <= set(requirements("login"))
+    # Only the simulator needs an upper bound on trio.
+    allowed = {re.sub(r"^(trio>=[^,]+),.*", r"\1", bound) for bound in requirements("login")}
+    assert {*built["project"]["dependencies"], *REQUIREMENTS.values()} <= allowed
     extras = built["project"]["optional-dependencies"]
     assert extras == {name: own["project"]["optional-dependencies"][name] for name in extras}
     assert built["build-system"] == own["build-system"]

@@ -33,7 +33,7 @@ def check_example(text: str, expected: str, tmp_path: Path) -> None:
 
 
 MARK = "--- "
-USES_ROWS = re.compile(r'(?<!")\brows\b(?!:)')
+USES_ROWS = re.compile(r'(?<![".])\brows\b(?!:)')
 
 
 def builtins_program(examples: list[BuiltinDoc]) -> str:

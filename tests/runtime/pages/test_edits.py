@@ -29,7 +29,7 @@ cell Clinic [public, frame(berlin)] {
     }
     on plan(name: String, at: DateTime) [POST "/api/plans"] { book({ name, at }) }
     on blank() { { name: "Guest", at: utc_now() } }
-    on opposite(visit: Visit) -> Bool { !visit.done && utc_now() > "2000-01-01T00:00:00Z" }
+    on opposite(visit: Visit) -> Bool { !visit.done && now() > 0 }
     on remove(id: Int) [DELETE "/api/{id}"] { visits.delete(id) }
 
     lookup vets [labels_all, scan] for v in staff where v.active { v.name }
@@ -118,8 +118,8 @@ def test_a_suggested_time_can_be_changed_but_not_to_a_skipped_one(user, button):
 
 def test_a_rejected_form_asks_for_its_file_again(user):
     form = user.get("/").press("Edit")
-    assert form.errors == {}
-    assert "choose it again" in form.press("Save", name="taken").errors["photo"]
+    assert form.texts(".ui-reminder") == []
+    assert "choose it again" in form.press("Save", name="taken").texts(".ui-reminder")[0]
 
 
 def test_a_row_that_is_no_longer_offered_keeps_its_label(user):
