@@ -145,7 +145,7 @@ class LoweredButton:
     def _obstacle(self) -> n.Expr | None:
         if (opening := self._target.opening()) is None:
             return None
-        outcome = n.Name("_outcome")
+        outcome = n.Name("opening_outcome")
         is_no_fault = s.binary(s.field(outcome, "status"), "<", n.Int(500))
         is_rejected = s.both(s.is_present(s.field(outcome, "error")), is_no_fault)
         reason = choice(is_rejected, s.field(outcome, "message"), n.Unit())

@@ -65,7 +65,8 @@ def pipe(value: s.Operand, name: str, *args: s.Operand) -> n.Call:
 
 
 def choice(condition: n.Expr, then: s.Operand, otherwise: s.Operand) -> n.If:
-    return replace(s.when(condition, [s.do(then)], [s.do(otherwise)]), is_operand=True)
+    chosen = replace(s.when(condition, [s.do(then)], [s.do(otherwise)]), is_operand=True)
+    return replace(chosen, otherwise=otherwise) if isinstance(otherwise, n.If) else chosen
 
 
 def is_any_of(value: s.Operand, allowed: Iterable[str]) -> n.Call:

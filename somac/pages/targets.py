@@ -21,7 +21,7 @@ from .cell_pages import CellPages
 from .declared_types import whole
 from .syntax import InvalidPage, keyword_span, names_in, without_notes
 
-VALUE = "_value"
+VALUE = "_entered"
 """The variable with the valid input of the form."""
 _HARMLESS = Effect.REPEATABLE | Effect.INDIRECT_CALL
 

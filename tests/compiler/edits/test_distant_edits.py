@@ -52,6 +52,7 @@ SUMMARIZED = """
 """These have their results in `somac/codegen/reuse/summaries.py`."""
 
 OF_USED_PARTS = """
+    _ui_cells
     BatchedReads.stored_lambdas ProgramEffects._summaries ProgramPipelines.__init__
     ResponseAnalysis.__init__ ResponseAnalysis._propagate Routines.__init__ Routines.first_recursion
     Routines.looping TypeInference._solve _Analysis _cascades_by_parent _closed_policies

@@ -29,7 +29,7 @@ cell Clinic [public, frame(berlin)] {
     }
     on plan(name: String, at: DateTime) [POST "/api/plans"] { book({ name, at }) }
     on blank() { { name: "Guest", at: utc_now() } }
-    on opposite(visit: Visit) -> Bool { !visit.done && now() > 0 }
+    on opposite(visit: Visit) -> Bool { !visit.done && now_ms() > 0 }
     on remove(id: Int) [DELETE "/api/{id}"] { visits.delete(id) }
 
     lookup vets [labels_all, scan] for v in staff where v.active { v.name }

@@ -117,7 +117,7 @@ def test_the_row_of_another_is_not_dropped_silently():
     assert tab.send({tab.rows[1]: "pot"})["lines"] == lines
     (error,) = tab.own_errors
     assert error.startswith("Lines: ")
-    assert error.endswith("brush; tin; roller")
+    assert error.endswith("Item brush; Item tin; Item roller")
     assert [line["item"] for line in tab.send()["lines"]] == ["brush", "pot"]
 
 

@@ -470,11 +470,11 @@ class _AccountPagesBase(Cell):
                     )
                 except FAILURES as _error:
                     _accept_opening_outcome = self.soma_caught(_error)
-                _outcome = _accept_opening_outcome
+                opening_outcome = _accept_opening_outcome
                 _by_accept_opening_outcome = (
-                    self.soma_failure(_outcome, "message")
-                    if ops.entry(_outcome, "error") is not None
-                    and self.soma_failure(_outcome, "status") < 500
+                    self.soma_failure(opening_outcome, "message")
+                    if ops.entry(opening_outcome, "error") is not None
+                    and self.soma_failure(opening_outcome, "status") < 500
                     else None
                 )
                 _items: Value = [
@@ -838,11 +838,11 @@ class _AccountPagesBase(Cell):
         self.account_frame()
         await self.app.Orgs.my_invitations(req)
         await self.app.Orgs.my_orgs(req)
-        _value = self.soma_valid(_form)
+        _entered = self.soma_valid(_form)
         result = await self.app.Orgs.create_org(
             req,
             self.app.codecs.typed(
-                _value["name"],
+                _entered["name"],
                 "String [min_length(1), max_length(80)]",
                 "parameter 'name' of 'create_org'",
             ),
@@ -955,16 +955,16 @@ class _AccountPagesBase(Cell):
         """on account_page_request_email_change_post(req: Request, _form: FormOfRequestEmailChangeInput) — pages.cell"""
         self.account_frame()
         await self.app.Accounts.me(req)
-        _value = self.soma_valid(_form)
+        _entered = self.soma_valid(_form)
         result = await self.app.Accounts.request_email_change(
             req,
             self.app.codecs.typed(
-                _value["email"],
+                _entered["email"],
                 "String [email, max_length(254)]",
                 "parameter 'email' of 'request_email_change'",
             ),
             self.app.codecs.typed(
-                _value["password"],
+                _entered["password"],
                 "String [min_length(1), max_length(200)]",
                 "parameter 'password' of 'request_email_change'",
             ),
@@ -1039,16 +1039,16 @@ class _AccountPagesBase(Cell):
         """on account_page_change_password_post(req: Request, _form: FormOfChangePasswordInput) — pages.cell"""
         self.account_frame()
         await self.app.Accounts.me(req)
-        _value = self.soma_valid(_form)
+        _entered = self.soma_valid(_form)
         result = await self.app.Accounts.change_password(
             req,
             self.app.codecs.typed(
-                _value["current_password"],
+                _entered["current_password"],
                 "String [min_length(1), max_length(200)]",
                 "parameter 'current_password' of 'change_password'",
             ),
             self.app.codecs.typed(
-                _value["password"],
+                _entered["password"],
                 "String [min_length(8), max_length(200)]",
                 "parameter 'password' of 'change_password'",
             ),
@@ -1124,11 +1124,11 @@ class _AccountPagesBase(Cell):
         """on account_page_delete_account_post(req: Request, _form: FormOfDeleteAccountInput) — pages.cell"""
         self.account_frame()
         await self.app.Accounts.me(req)
-        _value = self.soma_valid(_form)
+        _entered = self.soma_valid(_form)
         result = await self.app.Accounts.delete_account(
             req,
             self.app.codecs.typed(
-                _value["password"],
+                _entered["password"],
                 "String [min_length(1), max_length(200)]",
                 "parameter 'password' of 'delete_account'",
             ),
@@ -1218,15 +1218,15 @@ class _AccountPagesBase(Cell):
     ) -> Value:
         """on email_page_change_email_post(_req: Request, _form: FormOfChangeEmailInput) — pages.cell"""
         self.account_frame()
-        _value = self.soma_valid(_form)
+        _entered = self.soma_valid(_form)
         result = await self.app.Accounts.change_email(
             _req,
             self.app.codecs.typed(
-                _value["email"],
+                _entered["email"],
                 "String [email, max_length(254)]",
                 "parameter 'email' of 'change_email'",
             ),
-            _value["token"],
+            _entered["token"],
         )
         return std.redirect_after(result, std.redirect("/account", "/email", 303))
 
@@ -1314,11 +1314,11 @@ class _AccountPagesBase(Cell):
                     )
                 except FAILURES as _error:
                     _accept_opening_outcome = self.soma_caught(_error)
-                _outcome = _accept_opening_outcome
+                opening_outcome = _accept_opening_outcome
                 _by_accept_opening_outcome = (
-                    self.soma_failure(_outcome, "message")
-                    if ops.entry(_outcome, "error") is not None
-                    and self.soma_failure(_outcome, "status") < 500
+                    self.soma_failure(opening_outcome, "message")
+                    if ops.entry(opening_outcome, "error") is not None
+                    and self.soma_failure(opening_outcome, "status") < 500
                     else None
                 )
                 _items: Value = [

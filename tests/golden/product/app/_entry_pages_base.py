@@ -326,14 +326,14 @@ class _EntryPagesBase(Cell):
     ) -> Value:
         """on login_page_login_post(_req: Request, back: String = "/", _form: FormOfLoginInput) — pages.cell"""
         self.entry_frame()
-        _value = self.soma_valid(_form)
+        _entered = self.soma_valid(_form)
         result = await self.app.Accounts.login(
             _req,
             self.app.codecs.typed(
-                _value["email"], "String [email, max_length(254)]", "parameter 'email' of 'login'"
+                _entered["email"], "String [email, max_length(254)]", "parameter 'email' of 'login'"
             ),
             self.app.codecs.typed(
-                _value["password"],
+                _entered["password"],
                 "String [min_length(1), max_length(200)]",
                 "parameter 'password' of 'login'",
             ),
@@ -428,10 +428,10 @@ class _EntryPagesBase(Cell):
     ) -> Value:
         """on link_page_request_link_post(_req: Request, _form: FormOfRequestLinkInput) — pages.cell"""
         self.entry_frame()
-        _value = self.soma_valid(_form)
+        _entered = self.soma_valid(_form)
         result = await self.app.Accounts.request_link(
             self.app.codecs.typed(
-                _value["email"],
+                _entered["email"],
                 "String [email, max_length(254)]",
                 "parameter 'email' of 'request_link'",
             )
@@ -522,17 +522,17 @@ class _EntryPagesBase(Cell):
     ) -> Value:
         """on password_page_set_password_post(_req: Request, _form: FormOfSetPasswordInput) — pages.cell"""
         self.entry_frame()
-        _value = self.soma_valid(_form)
+        _entered = self.soma_valid(_form)
         result = await self.app.Accounts.set_password(
             _req,
             self.app.codecs.typed(
-                _value["email"],
+                _entered["email"],
                 "String [email, max_length(254)]",
                 "parameter 'email' of 'set_password'",
             ),
-            _value["token"],
+            _entered["token"],
             self.app.codecs.typed(
-                _value["password"],
+                _entered["password"],
                 "String [min_length(8), max_length(200)]",
                 "parameter 'password' of 'set_password'",
             ),

@@ -505,8 +505,8 @@ class _NotePagesBase(Cell):
     ) -> Value:
         """on note_list_add_note_post(req: Request, org: Int, _form: FormOfDraft) — main.cell"""
         await self.app.OrgPages.org_frame(req, org)
-        _value = self.soma_valid(_form)
-        result = await self.app.Notes.add_note(req, org, _value)
+        _entered = self.soma_valid(_form)
+        result = await self.app.Notes.add_note(req, org, _entered)
         return std.redirect_after(result, self.app.Ui.back(req, f"/orgs/{org}", "", ""))
 
     @handler(
@@ -602,10 +602,10 @@ class _NotePagesBase(Cell):
         if ops.eq(n["author"], ops.entry(req, "user")) or await self.app.Orgs.is_admin(
             org, ops.entry(req, "user")
         ):
-            _value = self.soma_valid(
+            _entered = self.soma_valid(
                 self.soma_binding(std.typed_bind_form("FormOfDraft", _form, n))
             )
-            result = await self.app.Notes.replace_note(n["id"], _value)
+            result = await self.app.Notes.replace_note(n["id"], _entered)
             return std.redirect_after(
                 result, self.app.Ui.back(req, f"/orgs/{org}", "".join(["row-", str(n["id"])]), "")
             )

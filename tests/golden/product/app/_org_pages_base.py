@@ -276,7 +276,7 @@ class _OrgPagesBase(Cell):
                 self.app.Ui.button(_view, "Invite", f"/orgs/{org}/members/-/invite", ops.typed({}))
             ]
         _page = _query["page"]
-        _matches = team["members"]
+        _matches: list[Value] = [m for m in preempt.paced(team["members"]) if m["org"] == org]
         _rows: list[Value] = std.take(std.drop(_matches, (_page - 1) * 25), 26)
         if ops.eq(_rows, []) and _page > 1:
             return self.app.Ui.earlier_page(_view, "", _page)
@@ -301,7 +301,7 @@ class _OrgPagesBase(Cell):
                     _view["words"],
                 ),
             ]
-            _chosen_3: Value
+            _chosen: Value
             if ops.eq(m["user"], ops.entry(req, "user")) and ops.ne(
                 m["user"], ops.entry(team, "owner")
             ):
@@ -319,14 +319,14 @@ class _OrgPagesBase(Cell):
                     )
                 except FAILURES as _error_2:
                     _remove_member_opening_outcome = self.soma_caught(_error_2)
-                _outcome = _remove_member_opening_outcome
+                opening_outcome = _remove_member_opening_outcome
                 _by_remove_member_opening_outcome = (
-                    self.soma_failure(_outcome, "message")
-                    if ops.entry(_outcome, "error") is not None
-                    and self.soma_failure(_outcome, "status") < 500
+                    self.soma_failure(opening_outcome, "message")
+                    if ops.entry(opening_outcome, "error") is not None
+                    and self.soma_failure(opening_outcome, "status") < 500
                     else None
                 )
-                _chosen_3 = [
+                _chosen = [
                     self.app.Ui.button(
                         _view,
                         "Leave",
@@ -335,109 +335,102 @@ class _OrgPagesBase(Cell):
                         ops.typed(_by_remove_member_opening_outcome),
                     )
                 ]
-            else:
+            elif is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
+                _text_2 = f"/orgs/{org}/members/-/set_role"
+                _user_2: Value = m["user"]
+                try:
+                    _digest_outcome_2 = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                except FAILURES as _error_3:
+                    _digest_outcome_2 = self.soma_caught(_error_3)
+                _map_2: Value = {
+                    "row_user": _user_2,
+                    "_args": ops.entry(_digest_outcome_2, "value"),
+                }
+                _by_set_role_opening_outcome: Value
+                try:
+                    _set_role_opening_outcome = ops.succeeded(
+                        await self.app.Orgs._set_role_opening(org, ops.typed(m["email"]))
+                    )
+                except FAILURES as _error_4:
+                    _set_role_opening_outcome = self.soma_caught(_error_4)
+                opening_outcome_2 = _set_role_opening_outcome
+                _by_set_role_opening_outcome = (
+                    self.soma_failure(opening_outcome_2, "message")
+                    if ops.entry(opening_outcome_2, "error") is not None
+                    and self.soma_failure(opening_outcome_2, "status") < 500
+                    else None
+                )
+                _items: Value = [
+                    self.app.Ui.button(
+                        _view,
+                        "Change role",
+                        _text_2,
+                        ops.typed(_map_2),
+                        ops.typed(_by_set_role_opening_outcome),
+                    )
+                ]
                 _chosen_2: Value
-                if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
-                    _text_2 = f"/orgs/{org}/members/-/set_role"
-                    _user_2: Value = m["user"]
+                if ops.eq(ops.entry(team, "owner"), ops.entry(req, "user")):
+                    _text_3 = f"/orgs/{org}/members/-/set_owner"
+                    _user_3: Value = m["user"]
                     try:
-                        _digest_outcome_2 = ops.succeeded(
+                        _digest_outcome_3 = ops.succeeded(
                             self.app.Ui.digest(ops.typed([m["email"]]))
                         )
-                    except FAILURES as _error_3:
-                        _digest_outcome_2 = self.soma_caught(_error_3)
-                    _map_2: Value = {
-                        "row_user": _user_2,
-                        "_args": ops.entry(_digest_outcome_2, "value"),
-                    }
-                    _by_set_role_opening_outcome: Value
-                    try:
-                        _set_role_opening_outcome = ops.succeeded(
-                            await self.app.Orgs._set_role_opening(org, ops.typed(m["email"]))
-                        )
-                    except FAILURES as _error_4:
-                        _set_role_opening_outcome = self.soma_caught(_error_4)
-                    _outcome_2 = _set_role_opening_outcome
-                    _by_set_role_opening_outcome = (
-                        self.soma_failure(_outcome_2, "message")
-                        if ops.entry(_outcome_2, "error") is not None
-                        and self.soma_failure(_outcome_2, "status") < 500
-                        else None
-                    )
-                    _items: Value = [
+                    except FAILURES as _error_5:
+                        _digest_outcome_3 = self.soma_caught(_error_5)
+                    _chosen_2 = [
                         self.app.Ui.button(
                             _view,
-                            "Change role",
-                            _text_2,
-                            ops.typed(_map_2),
-                            ops.typed(_by_set_role_opening_outcome),
-                        )
-                    ]
-                    _chosen: Value
-                    if ops.eq(ops.entry(team, "owner"), ops.entry(req, "user")):
-                        _text_3 = f"/orgs/{org}/members/-/set_owner"
-                        _user_3: Value = m["user"]
-                        try:
-                            _digest_outcome_3 = ops.succeeded(
-                                self.app.Ui.digest(ops.typed([m["email"]]))
-                            )
-                        except FAILURES as _error_5:
-                            _digest_outcome_3 = self.soma_caught(_error_5)
-                        _chosen = [
-                            self.app.Ui.button(
-                                _view,
-                                "Make owner",
-                                _text_3,
-                                ops.typed(
-                                    {
-                                        "row_user": _user_3,
-                                        "_args": ops.entry(_digest_outcome_3, "value"),
-                                    }
-                                ),
-                            )
-                        ]
-                    else:
-                        _chosen = []
-                    _sum: Value = _items + _chosen
-                    _text_4 = f"/orgs/{org}/members/-/remove_member_2"
-                    _user_4: Value = m["user"]
-                    try:
-                        _digest_outcome_4 = ops.succeeded(
-                            self.app.Ui.digest(ops.typed([m["email"]]))
-                        )
-                    except FAILURES as _error_6:
-                        _digest_outcome_4 = self.soma_caught(_error_6)
-                    _map_3: Value = {
-                        "row_user": _user_4,
-                        "_args": ops.entry(_digest_outcome_4, "value"),
-                    }
-                    _by_remove_member_opening2_outcome: Value
-                    try:
-                        _remove_member_opening2_outcome = ops.succeeded(
-                            await self.app.Orgs._remove_member_opening2(org, ops.typed(m["email"]))
-                        )
-                    except FAILURES as _error_7:
-                        _remove_member_opening2_outcome = self.soma_caught(_error_7)
-                    _outcome_3 = _remove_member_opening2_outcome
-                    _by_remove_member_opening2_outcome = (
-                        self.soma_failure(_outcome_3, "message")
-                        if ops.entry(_outcome_3, "error") is not None
-                        and self.soma_failure(_outcome_3, "status") < 500
-                        else None
-                    )
-                    _chosen_2 = _sum + [
-                        self.app.Ui.button(
-                            _view,
-                            "Remove",
-                            _text_4,
-                            ops.typed(_map_3),
-                            ops.typed(_by_remove_member_opening2_outcome),
+                            "Make owner",
+                            _text_3,
+                            ops.typed(
+                                {
+                                    "row_user": _user_3,
+                                    "_args": ops.entry(_digest_outcome_3, "value"),
+                                }
+                            ),
                         )
                     ]
                 else:
                     _chosen_2 = []
-                _chosen_3 = _chosen_2
-            return {"id": _text_5, "cells": _items_2, "buttons": _chosen_3}
+                _sum: Value = _items + _chosen_2
+                _text_4 = f"/orgs/{org}/members/-/remove_member_2"
+                _user_4: Value = m["user"]
+                try:
+                    _digest_outcome_4 = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                except FAILURES as _error_6:
+                    _digest_outcome_4 = self.soma_caught(_error_6)
+                _map_3: Value = {
+                    "row_user": _user_4,
+                    "_args": ops.entry(_digest_outcome_4, "value"),
+                }
+                _by_remove_member_opening2_outcome: Value
+                try:
+                    _remove_member_opening2_outcome = ops.succeeded(
+                        await self.app.Orgs._remove_member_opening2(org, ops.typed(m["email"]))
+                    )
+                except FAILURES as _error_7:
+                    _remove_member_opening2_outcome = self.soma_caught(_error_7)
+                opening_outcome_3 = _remove_member_opening2_outcome
+                _by_remove_member_opening2_outcome = (
+                    self.soma_failure(opening_outcome_3, "message")
+                    if ops.entry(opening_outcome_3, "error") is not None
+                    and self.soma_failure(opening_outcome_3, "status") < 500
+                    else None
+                )
+                _chosen = _sum + [
+                    self.app.Ui.button(
+                        _view,
+                        "Remove",
+                        _text_4,
+                        ops.typed(_map_3),
+                        ops.typed(_by_remove_member_opening2_outcome),
+                    )
+                ]
+            else:
+                _chosen = []
+            return {"id": _text_5, "cells": _items_2, "buttons": _chosen}
 
         _parts = _parts + [
             self.app.Ui.table(
@@ -451,7 +444,7 @@ class _OrgPagesBase(Cell):
                             "m",
                             _step,
                             batched=True,
-                            keys=[self.soma_keys_1_member_list, org, is_admin, team, req],
+                            keys=[self.soma_keys_2_member_list, org, is_admin, team, req],
                         ),
                     )
                 ),
@@ -464,7 +457,9 @@ class _OrgPagesBase(Cell):
         if is_admin and ops.ne(team["invitations"], []):
             _parts = _parts + [self.app.Ui.heading(_view, "Invitations")]
             _t2_page = _query["t2_page"]
-            _t2_matches = team["invitations"]
+            _t2_matches: list[Value] = [
+                i for i in preempt.paced(team["invitations"]) if i["org"] == org
+            ]
             _t2_rows: list[Value] = std.take(std.drop(_t2_matches, (_t2_page - 1) * 25), 26)
             if ops.eq(_t2_rows, []) and _t2_page > 1:
                 return self.app.Ui.earlier_page(_view, "t2_", _t2_page)
@@ -614,16 +609,16 @@ class _OrgPagesBase(Cell):
         await self.app.Orgs.team(org)
         is_admin = await self.app.Orgs.is_admin(org, ops.entry(req, "user"))
         if is_admin:
-            _value = self.soma_valid(_form)
+            _entered = self.soma_valid(_form)
             result = await self.app.Orgs.invite(
                 req,
                 org,
                 self.app.codecs.typed(
-                    _value["email"],
+                    _entered["email"],
                     "String [email, max_length(254)]",
                     "parameter 'email' of 'invite'",
                 ),
-                _value["role"],
+                _entered["role"],
             )
             return std.redirect_after(
                 result, self.app.Ui.back(req, f"/orgs/{org}/members", "", "invite")
@@ -647,7 +642,13 @@ class _OrgPagesBase(Cell):
         team = await self.app.Orgs.team(org)
         await self.app.Orgs.is_admin(org, ops.entry(req, "user"))
         _matches: list[Value] = std.take(
-            [m for m in preempt.paced(team["members"]) if ops.eq(m["user"], row_user)], 2
+            [
+                m
+                for m in preempt.paced(team["members"])
+                if m["org"] == org
+                if ops.eq(m["user"], row_user)
+            ],
+            2,
         )
         _match: Value = std.first(_matches)
         if _match is None:
@@ -727,7 +728,13 @@ class _OrgPagesBase(Cell):
         team = await self.app.Orgs.team(org)
         await self.app.Orgs.is_admin(org, ops.entry(req, "user"))
         _matches: list[Value] = std.take(
-            [m for m in preempt.paced(team["members"]) if ops.eq(m["user"], row_user)], 2
+            [
+                m
+                for m in preempt.paced(team["members"])
+                if m["org"] == org
+                if ops.eq(m["user"], row_user)
+            ],
+            2,
         )
         _match: Value = std.first(_matches)
         if _match is None:
@@ -766,7 +773,13 @@ class _OrgPagesBase(Cell):
         team = await self.app.Orgs.team(org)
         is_admin = await self.app.Orgs.is_admin(org, ops.entry(req, "user"))
         _matches: list[Value] = std.take(
-            [m for m in preempt.paced(team["members"]) if ops.eq(m["user"], row_user)], 2
+            [
+                m
+                for m in preempt.paced(team["members"])
+                if m["org"] == org
+                if ops.eq(m["user"], row_user)
+            ],
+            2,
         )
         _match: Value = std.first(_matches)
         if _match is None:
@@ -864,7 +877,13 @@ class _OrgPagesBase(Cell):
         team = await self.app.Orgs.team(org)
         is_admin = await self.app.Orgs.is_admin(org, ops.entry(req, "user"))
         _matches: list[Value] = std.take(
-            [m for m in preempt.paced(team["members"]) if ops.eq(m["user"], row_user)], 2
+            [
+                m
+                for m in preempt.paced(team["members"])
+                if m["org"] == org
+                if ops.eq(m["user"], row_user)
+            ],
+            2,
         )
         _match: Value = std.first(_matches)
         if _match is None:
@@ -882,10 +901,10 @@ class _OrgPagesBase(Cell):
                     raise ops.rejected(
                         409, "This has changed since the page was loaded. Check it, and try again."
                     )
-                _value = self.soma_valid(
+                _entered = self.soma_valid(
                     self.soma_binding(std.typed_bind_form("FormOfSetRoleInput", _form, m))
                 )
-                result = await self.app.Orgs.set_role(org, m["email"], _value["role"])
+                result = await self.app.Orgs.set_role(org, m["email"], _entered["role"])
                 return std.redirect_after(
                     result,
                     self.app.Ui.back(
@@ -911,7 +930,13 @@ class _OrgPagesBase(Cell):
         team = await self.app.Orgs.team(org)
         is_admin = await self.app.Orgs.is_admin(org, ops.entry(req, "user"))
         _matches: list[Value] = std.take(
-            [m for m in preempt.paced(team["members"]) if ops.eq(m["user"], row_user)], 2
+            [
+                m
+                for m in preempt.paced(team["members"])
+                if m["org"] == org
+                if ops.eq(m["user"], row_user)
+            ],
+            2,
         )
         _match: Value = std.first(_matches)
         if _match is None:
@@ -1000,7 +1025,13 @@ class _OrgPagesBase(Cell):
         team = await self.app.Orgs.team(org)
         is_admin = await self.app.Orgs.is_admin(org, ops.entry(req, "user"))
         _matches: list[Value] = std.take(
-            [m for m in preempt.paced(team["members"]) if ops.eq(m["user"], row_user)], 2
+            [
+                m
+                for m in preempt.paced(team["members"])
+                if m["org"] == org
+                if ops.eq(m["user"], row_user)
+            ],
+            2,
         )
         _match: Value = std.first(_matches)
         if _match is None:
@@ -1046,7 +1077,13 @@ class _OrgPagesBase(Cell):
         team = await self.app.Orgs.team(org)
         is_admin = await self.app.Orgs.is_admin(org, ops.entry(req, "user"))
         _matches: list[Value] = std.take(
-            [m for m in preempt.paced(team["members"]) if ops.eq(m["user"], row_user)], 2
+            [
+                m
+                for m in preempt.paced(team["members"])
+                if m["org"] == org
+                if ops.eq(m["user"], row_user)
+            ],
+            2,
         )
         _match: Value = std.first(_matches)
         if _match is None:
@@ -1126,7 +1163,13 @@ class _OrgPagesBase(Cell):
         team = await self.app.Orgs.team(org)
         is_admin = await self.app.Orgs.is_admin(org, ops.entry(req, "user"))
         _matches: list[Value] = std.take(
-            [m for m in preempt.paced(team["members"]) if ops.eq(m["user"], row_user)], 2
+            [
+                m
+                for m in preempt.paced(team["members"])
+                if m["org"] == org
+                if ops.eq(m["user"], row_user)
+            ],
+            2,
         )
         _match: Value = std.first(_matches)
         if _match is None:
@@ -1171,7 +1214,13 @@ class _OrgPagesBase(Cell):
         is_admin = await self.app.Orgs.is_admin(org, ops.entry(req, "user"))
         if is_admin and ops.ne(team["invitations"], []):
             _matches: list[Value] = std.take(
-                [i for i in preempt.paced(team["invitations"]) if ops.eq(i["email"], row_email)], 2
+                [
+                    i
+                    for i in preempt.paced(team["invitations"])
+                    if i["org"] == org
+                    if ops.eq(i["email"], row_email)
+                ],
+                2,
             )
             _match: Value = std.first(_matches)
             if _match is None:
@@ -1232,7 +1281,13 @@ class _OrgPagesBase(Cell):
         is_admin = await self.app.Orgs.is_admin(org, ops.entry(req, "user"))
         if is_admin and ops.ne(team["invitations"], []):
             _matches: list[Value] = std.take(
-                [i for i in preempt.paced(team["invitations"]) if ops.eq(i["email"], row_email)], 2
+                [
+                    i
+                    for i in preempt.paced(team["invitations"])
+                    if i["org"] == org
+                    if ops.eq(i["email"], row_email)
+                ],
+                2,
             )
             _match: Value = std.first(_matches)
             if _match is None:
@@ -1295,7 +1350,7 @@ class _OrgPagesBase(Cell):
                 self.app.Ui.button(_view, "Invite", f"/orgs/{org}/members/-/invite", ops.typed({}))
             ]
         _page = _query["page"]
-        _matches = team["members"]
+        _matches: list[Value] = [m for m in preempt.paced(team["members"]) if m["org"] == org]
         _rows: list[Value] = std.take(std.drop(_matches, (_page - 1) * 25), 26)
         if ops.eq(_rows, []) and _page > 1:
             return self.app.Ui.earlier_page(_view, "", _page)
@@ -1320,7 +1375,7 @@ class _OrgPagesBase(Cell):
                     _view["words"],
                 ),
             ]
-            _chosen_3: Value
+            _chosen: Value
             if ops.eq(m["user"], ops.entry(req, "user")) and ops.ne(
                 m["user"], ops.entry(team, "owner")
             ):
@@ -1340,14 +1395,14 @@ class _OrgPagesBase(Cell):
                     )
                 except FAILURES as _error_2:
                     _remove_member_opening_outcome = self.soma_caught(_error_2)
-                _outcome = _remove_member_opening_outcome
+                opening_outcome = _remove_member_opening_outcome
                 _by_remove_member_opening_outcome = (
-                    self.soma_failure(_outcome, "message")
-                    if ops.entry(_outcome, "error") is not None
-                    and self.soma_failure(_outcome, "status") < 500
+                    self.soma_failure(opening_outcome, "message")
+                    if ops.entry(opening_outcome, "error") is not None
+                    and self.soma_failure(opening_outcome, "status") < 500
                     else None
                 )
-                _chosen_3 = [
+                _chosen = [
                     self.app.Ui.button(
                         _view,
                         "Leave",
@@ -1356,113 +1411,104 @@ class _OrgPagesBase(Cell):
                         ops.typed(_by_remove_member_opening_outcome),
                     )
                 ]
-            else:
+            elif is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
+                _text_2 = f"/orgs/{org}/members/-/set_role"
+                _user_2: Value = m["user"]
+                try:
+                    _digest_outcome_2 = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                except FAILURES as _error_3:
+                    _digest_outcome_2 = self.soma_caught(_error_3)
+                _map_2: Value = {
+                    "row_user": _user_2,
+                    "_args": ops.entry(_digest_outcome_2, "value"),
+                }
+                _by_set_role_opening_outcome: Value
+                try:
+                    _set_role_opening_outcome = ops.succeeded(
+                        self.app.Orgs.soma_straight__set_role_opening(soma_rows, org, m["email"])
+                    )
+                except FAILURES as _error_4:
+                    _set_role_opening_outcome = self.soma_caught(_error_4)
+                opening_outcome_2 = _set_role_opening_outcome
+                _by_set_role_opening_outcome = (
+                    self.soma_failure(opening_outcome_2, "message")
+                    if ops.entry(opening_outcome_2, "error") is not None
+                    and self.soma_failure(opening_outcome_2, "status") < 500
+                    else None
+                )
+                _items: Value = [
+                    self.app.Ui.button(
+                        _view,
+                        "Change role",
+                        _text_2,
+                        ops.typed(_map_2),
+                        ops.typed(_by_set_role_opening_outcome),
+                    )
+                ]
                 _chosen_2: Value
-                if is_admin and ops.ne(m["user"], ops.entry(team, "owner")):
-                    _text_2 = f"/orgs/{org}/members/-/set_role"
-                    _user_2: Value = m["user"]
+                if ops.eq(ops.entry(team, "owner"), ops.entry(req, "user")):
+                    _text_3 = f"/orgs/{org}/members/-/set_owner"
+                    _user_3: Value = m["user"]
                     try:
-                        _digest_outcome_2 = ops.succeeded(
+                        _digest_outcome_3 = ops.succeeded(
                             self.app.Ui.digest(ops.typed([m["email"]]))
                         )
-                    except FAILURES as _error_3:
-                        _digest_outcome_2 = self.soma_caught(_error_3)
-                    _map_2: Value = {
-                        "row_user": _user_2,
-                        "_args": ops.entry(_digest_outcome_2, "value"),
-                    }
-                    _by_set_role_opening_outcome: Value
-                    try:
-                        _set_role_opening_outcome = ops.succeeded(
-                            self.app.Orgs.soma_straight__set_role_opening(
-                                soma_rows, org, m["email"]
-                            )
-                        )
-                    except FAILURES as _error_4:
-                        _set_role_opening_outcome = self.soma_caught(_error_4)
-                    _outcome_2 = _set_role_opening_outcome
-                    _by_set_role_opening_outcome = (
-                        self.soma_failure(_outcome_2, "message")
-                        if ops.entry(_outcome_2, "error") is not None
-                        and self.soma_failure(_outcome_2, "status") < 500
-                        else None
-                    )
-                    _items: Value = [
+                    except FAILURES as _error_5:
+                        _digest_outcome_3 = self.soma_caught(_error_5)
+                    _chosen_2 = [
                         self.app.Ui.button(
                             _view,
-                            "Change role",
-                            _text_2,
-                            ops.typed(_map_2),
-                            ops.typed(_by_set_role_opening_outcome),
-                        )
-                    ]
-                    _chosen: Value
-                    if ops.eq(ops.entry(team, "owner"), ops.entry(req, "user")):
-                        _text_3 = f"/orgs/{org}/members/-/set_owner"
-                        _user_3: Value = m["user"]
-                        try:
-                            _digest_outcome_3 = ops.succeeded(
-                                self.app.Ui.digest(ops.typed([m["email"]]))
-                            )
-                        except FAILURES as _error_5:
-                            _digest_outcome_3 = self.soma_caught(_error_5)
-                        _chosen = [
-                            self.app.Ui.button(
-                                _view,
-                                "Make owner",
-                                _text_3,
-                                ops.typed(
-                                    {
-                                        "row_user": _user_3,
-                                        "_args": ops.entry(_digest_outcome_3, "value"),
-                                    }
-                                ),
-                            )
-                        ]
-                    else:
-                        _chosen = []
-                    _sum: Value = _items + _chosen
-                    _text_4 = f"/orgs/{org}/members/-/remove_member_2"
-                    _user_4: Value = m["user"]
-                    try:
-                        _digest_outcome_4 = ops.succeeded(
-                            self.app.Ui.digest(ops.typed([m["email"]]))
-                        )
-                    except FAILURES as _error_6:
-                        _digest_outcome_4 = self.soma_caught(_error_6)
-                    _map_3: Value = {
-                        "row_user": _user_4,
-                        "_args": ops.entry(_digest_outcome_4, "value"),
-                    }
-                    _by_remove_member_opening2_outcome: Value
-                    try:
-                        _remove_member_opening2_outcome = ops.succeeded(
-                            self.app.Orgs.soma_straight__remove_member_opening2(
-                                soma_rows, org, m["email"]
-                            )
-                        )
-                    except FAILURES as _error_7:
-                        _remove_member_opening2_outcome = self.soma_caught(_error_7)
-                    _outcome_3 = _remove_member_opening2_outcome
-                    _by_remove_member_opening2_outcome = (
-                        self.soma_failure(_outcome_3, "message")
-                        if ops.entry(_outcome_3, "error") is not None
-                        and self.soma_failure(_outcome_3, "status") < 500
-                        else None
-                    )
-                    _chosen_2 = _sum + [
-                        self.app.Ui.button(
-                            _view,
-                            "Remove",
-                            _text_4,
-                            ops.typed(_map_3),
-                            ops.typed(_by_remove_member_opening2_outcome),
+                            "Make owner",
+                            _text_3,
+                            ops.typed(
+                                {
+                                    "row_user": _user_3,
+                                    "_args": ops.entry(_digest_outcome_3, "value"),
+                                }
+                            ),
                         )
                     ]
                 else:
                     _chosen_2 = []
-                _chosen_3 = _chosen_2
-            return {"id": _text_5, "cells": _items_2, "buttons": _chosen_3}
+                _sum: Value = _items + _chosen_2
+                _text_4 = f"/orgs/{org}/members/-/remove_member_2"
+                _user_4: Value = m["user"]
+                try:
+                    _digest_outcome_4 = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
+                except FAILURES as _error_6:
+                    _digest_outcome_4 = self.soma_caught(_error_6)
+                _map_3: Value = {
+                    "row_user": _user_4,
+                    "_args": ops.entry(_digest_outcome_4, "value"),
+                }
+                _by_remove_member_opening2_outcome: Value
+                try:
+                    _remove_member_opening2_outcome = ops.succeeded(
+                        self.app.Orgs.soma_straight__remove_member_opening2(
+                            soma_rows, org, m["email"]
+                        )
+                    )
+                except FAILURES as _error_7:
+                    _remove_member_opening2_outcome = self.soma_caught(_error_7)
+                opening_outcome_3 = _remove_member_opening2_outcome
+                _by_remove_member_opening2_outcome = (
+                    self.soma_failure(opening_outcome_3, "message")
+                    if ops.entry(opening_outcome_3, "error") is not None
+                    and self.soma_failure(opening_outcome_3, "status") < 500
+                    else None
+                )
+                _chosen = _sum + [
+                    self.app.Ui.button(
+                        _view,
+                        "Remove",
+                        _text_4,
+                        ops.typed(_map_3),
+                        ops.typed(_by_remove_member_opening2_outcome),
+                    )
+                ]
+            else:
+                _chosen = []
+            return {"id": _text_5, "cells": _items_2, "buttons": _chosen}
 
         _parts = _parts + [
             self.app.Ui.table(
@@ -1479,7 +1525,9 @@ class _OrgPagesBase(Cell):
         if is_admin and ops.ne(team["invitations"], []):
             _parts = _parts + [self.app.Ui.heading(_view, "Invitations")]
             _t2_page = _query["t2_page"]
-            _t2_matches = team["invitations"]
+            _t2_matches: list[Value] = [
+                i for i in preempt.paced(team["invitations"]) if i["org"] == org
+            ]
             _t2_rows: list[Value] = std.take(std.drop(_t2_matches, (_t2_page - 1) * 25), 26)
             if ops.eq(_t2_rows, []) and _t2_page > 1:
                 return self.app.Ui.earlier_page(_view, "t2_", _t2_page)
@@ -1583,7 +1631,13 @@ class _OrgPagesBase(Cell):
         team = self.app.Orgs.soma_straight_team(soma_rows, org)
         self.app.Orgs.soma_straight_is_admin(soma_rows, org, ops.entry(req, "user"))
         _matches: list[Value] = std.take(
-            [m for m in preempt.paced(team["members"]) if ops.eq(m["user"], row_user)], 2
+            [
+                m
+                for m in preempt.paced(team["members"])
+                if m["org"] == org
+                if ops.eq(m["user"], row_user)
+            ],
+            2,
         )
         _match: Value = std.first(_matches)
         if _match is None:
@@ -1658,7 +1712,13 @@ class _OrgPagesBase(Cell):
         team = self.app.Orgs.soma_straight_team(soma_rows, org)
         is_admin = self.app.Orgs.soma_straight_is_admin(soma_rows, org, ops.entry(req, "user"))
         _matches: list[Value] = std.take(
-            [m for m in preempt.paced(team["members"]) if ops.eq(m["user"], row_user)], 2
+            [
+                m
+                for m in preempt.paced(team["members"])
+                if m["org"] == org
+                if ops.eq(m["user"], row_user)
+            ],
+            2,
         )
         _match: Value = std.first(_matches)
         if _match is None:
@@ -1734,7 +1794,13 @@ class _OrgPagesBase(Cell):
         team = self.app.Orgs.soma_straight_team(soma_rows, org)
         is_admin = self.app.Orgs.soma_straight_is_admin(soma_rows, org, ops.entry(req, "user"))
         _matches: list[Value] = std.take(
-            [m for m in preempt.paced(team["members"]) if ops.eq(m["user"], row_user)], 2
+            [
+                m
+                for m in preempt.paced(team["members"])
+                if m["org"] == org
+                if ops.eq(m["user"], row_user)
+            ],
+            2,
         )
         _match: Value = std.first(_matches)
         if _match is None:
@@ -1813,7 +1879,13 @@ class _OrgPagesBase(Cell):
         team = self.app.Orgs.soma_straight_team(soma_rows, org)
         is_admin = self.app.Orgs.soma_straight_is_admin(soma_rows, org, ops.entry(req, "user"))
         _matches: list[Value] = std.take(
-            [m for m in preempt.paced(team["members"]) if ops.eq(m["user"], row_user)], 2
+            [
+                m
+                for m in preempt.paced(team["members"])
+                if m["org"] == org
+                if ops.eq(m["user"], row_user)
+            ],
+            2,
         )
         _match: Value = std.first(_matches)
         if _match is None:
@@ -1884,7 +1956,13 @@ class _OrgPagesBase(Cell):
         is_admin = self.app.Orgs.soma_straight_is_admin(soma_rows, org, ops.entry(req, "user"))
         if is_admin and ops.ne(team["invitations"], []):
             _matches: list[Value] = std.take(
-                [i for i in preempt.paced(team["invitations"]) if ops.eq(i["email"], row_email)], 2
+                [
+                    i
+                    for i in preempt.paced(team["invitations"])
+                    if i["org"] == org
+                    if ops.eq(i["email"], row_email)
+                ],
+                2,
             )
             _match: Value = std.first(_matches)
             if _match is None:
@@ -1945,7 +2023,7 @@ class _OrgPagesBase(Cell):
         soma_keys.call(self.app.Orgs.soma_keys_team, org)
         soma_keys.call(self.app.Orgs.soma_keys_is_admin, org, ops.entry(req, "user"))
 
-    def soma_keys_1_member_list(
+    def soma_keys_2_member_list(
         self: OrgPages,
         soma_keys: read_ahead.KeyCollector,
         org: Value,

@@ -701,7 +701,7 @@ class Ui(_UiBase):
             return self._field(view, field, box)
         if field["multiple"] and ops.ne(field["kind"], "file"):
             inputs: list[Value] = [
-                self._input(field, ops.typed(text), label)
+                self._input_element(field, ops.typed(text), label)
                 for text in preempt.paced(
                     [text for text in preempt.paced(field["texts"]) if ops.ne(text, "")] + [""]
                 )
@@ -728,14 +728,14 @@ class Ui(_UiBase):
                     "<label><span>",
                     std.in_text(label),
                     "</span>",
-                    std.in_text(self._input(field, field["text"], None)),
+                    std.in_text(self._input_element(field, field["text"], None)),
                     "</label>",
                 ]
             )
         )
         reminder: Value = (
             std.markup(
-                f"<p class='ui-error'>{std.in_text(self.word(view, 'If you had chosen a file, choose it again.'))}</p>"
+                f"<p class='ui-reminder'>{std.in_text(self.word(view, 'If you had chosen a file, choose it again.'))}</p>"
             )
             if ops.eq(field["kind"], "file")
             and ops.eq(view["method"], "POST")
@@ -832,9 +832,9 @@ class Ui(_UiBase):
             )
         )
 
-    @handler("_input", "field: FormField", "text: String", "label: String?")
-    def _input(self, field: FormField, text: str, label: str | None = None) -> Value:
-        """on _input(field: FormField, text: String, label: String?) — ui.cell"""
+    @handler("_input_element", "field: FormField", "text: String", "label: String?")
+    def _input_element(self, field: FormField, text: str, label: str | None = None) -> Value:
+        """on _input_element(field: FormField, text: String, label: String?) — ui.cell"""
         is_required: bool = field["required"] and (
             not field["multiple"] or ops.eq(field["kind"], "file")
         )
