@@ -63,8 +63,9 @@ def _covered_forms(program: Program, traces: dict[str, RouteTrace]) -> set[str]:
 
     They repeat the page's guards and write nothing, so the page's entry speaks for them.
     """
-    names = ((route_name(form), route_name(page)) for form, page in forms_of_pages(program))
-    return {form for form, page in names if traces[form].bypasses_only_as(traces[page])}
+    pages = {route_name(form): route_name(page) for form, page in forms_of_pages(program)}
+    forms = pages.keys() & traces.keys()
+    return {form for form in forms if traces[form].bypasses_only_as(traces[pages[form]])}
 
 
 def _slot_entries(program: Program, uses: list[Use]) -> dict[str, Entry]:

@@ -359,7 +359,7 @@ also html()
     -     --C-- --- escapes
 redirect(address: String = "/", fallback_or_status: as String | Int?, status: Int = 302) -> Response
     -     --C-- ---
-redirect_after(result: Any, redirect: Any) -> Response
+redirect_after(result: Any, redirect: Map) -> Response
     -     --C-- --- late
 sse(event: as Text…) -> Response
     -     --C-- ---

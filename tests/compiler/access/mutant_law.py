@@ -14,6 +14,7 @@ from somac.access.changes import Kind
 from somac.access.comparison import changes_since
 from somac.check import check
 from somac.frontend.diagnostics import Severity
+from somac.frontend.nodes import PAGE_PART
 from somac.frontend.parser import parse
 from somac.load import load, load_text
 from somac.manifest import load_manifest
@@ -93,7 +94,8 @@ class MutantTrial:
         if body is None:
             return None
         graph, successors = effects_of(self._program).graph, rights_of(self._program).successors
-        routes = recording.entry_points(self._program)
+        entries = recording.entry_points(self._program)
+        routes = [x for x in entries if not (x.handler and x.handler.page_role == PAGE_PART)]
         reached = {route_name(x): graph.reachable([x], successors) for x in routes}
         users = (
             name for name, bodies in reached.items() if any(x.root is body.root for x in bodies)

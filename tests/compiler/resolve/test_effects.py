@@ -38,7 +38,7 @@ STATE_READS = "get_status valid_transitions"
 IRREVOCABLE = "http_post http_request ws_send subscribe write_file write_csv"
 WRITES = f"{STATE} next_id publish progress hand_over reset_rate_limit {IRREVOCABLE}"
 CHANGES = f"{WRITES} sign_in sign_out http_get link ws_connect"
-VARYING = "now now_ms utc_now today random shuffle uuid job_status"
+VARYING = "now now_ms utc_now today random shuffle uuid job_status hidden_fields"
 EXTERNAL = f"""{CHANGES} env call_key issue_token hash_password sleep delegate read_file read_csv
     read_files par_read_files load_template load include stream_csv stream_jsonl send_file"""
 HARMLESS = "print check_password sse_progress join_files"

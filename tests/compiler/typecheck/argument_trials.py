@@ -68,6 +68,7 @@ _VALID_BY_TYPE = {
 }
 VALID = {
     # By `builtin.parameter` or `parameter`, where `_VALID_BY_TYPE` has no valid value.
+    "redirect_after.redirect": 'redirect("/")',
     "join_files.parts": '[{ name: "a", content_type: "a/b", content: bytes("tea") }]',
     # Untyped, since it depends on its value whether typed rows accept a computed field name.
     **dict.fromkeys(("rows", "left", "right"), "[from_json(to_json({ id: 1 }))]"),
