@@ -103,7 +103,8 @@ def test_stored_input_gets_a_warning_exactly_if_the_slot_rejects_it(project, par
     checks = f"""test "status" {{
         let response = {request}
         assert response.status == {422 if is_late else status}
-        assert contains(to_json(response), " holds ") == {str(is_late).lower()}
+        let quotes_value = contains(to_json(response), "too long")  // as only validation does
+        assert (response.status == 422 && !quotes_value) == {str(is_late).lower()}
     }}"""
     project.write({"main": PROGRAM % (params, body) + checks})
     assert project.codes() == (["A485"] if is_late else [])

@@ -47,6 +47,7 @@ DEPEND_ON_THE_VALUE = {
     *("word_count.records", "par_word_count.records"),  # records with a `content` work
     "join_files.records",  # so do those with the fields of a File
     *("reset_rate_limit.map", "reset_rate_limit.record", "reset_rate_limit.file"),  # other keys
+    *("redirect_after.map", "redirect_after.record", "redirect_after.file"),  # a response is a Map
     "agg.lambda",  # it is a key unless it comes last, which A484 reports
     "delegate.variant",  # it works if a cell has the variant's name
     *("hand_over.date", "hand_over.datetime", "hand_over.uuid"),  # Strings that name no workflow
