@@ -131,7 +131,7 @@ def label_of_any_row(source, key, otherwise, row_with=rows.RowSource.row_with):
 
 PLANTED_BUGS = {
     "guards are not copied": (buttons, "_GUARDS", ("user",), "the route refuses"),
-    "no tenant filter": (rows.RowSource, "_tenant_tests", lambda *_: [], "hidden"),
+    "no tenant filter": (rows.RowSource, "_keep_to_tenant", lambda *_: None, "hidden"),
     "limits are not shared": (buttons.LoweredButton, "_target_limits", copied_limits, "429"),
     "a label ignores `where`": (rows.RowSource, "row_with", label_of_any_row, "hidden texts"),
 }
