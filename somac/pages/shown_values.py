@@ -37,7 +37,8 @@ def _steady_parts(scope: PageScope, value: n.Expr) -> Iterator[n.Expr]:
     if not scope.is_volatile(value):
         yield value
     elif isinstance(value, n.Call | n.Binary):
-        for operand in value.args if isinstance(value, n.Call) else (value.left, value.right):
+        operands = value.args if isinstance(value, n.Call) else (value.left, value.right)
+        for operand in operands:
             if not isinstance(operand, n.Lambda):
                 yield from _steady_parts(scope, operand)
 
