@@ -90,8 +90,8 @@ class ConvertedSlot:
             return [(key, self._converted_in_place(key, entry)) for key, entry in rows]
         if wanted.among is not None:
             keys = sorted(wanted.among)
-            found = zip(keys, gather([partial(self.get, key) for key in keys]), strict=True)
-            return first_of_range([row for row in found if row[1] is not None], wanted)
+            looked_up = zip(keys, gather([partial(self.get, key) for key in keys]), strict=True)
+            return first_of_range([row for row in looked_up if row[1] is not None], wanted)
         if wanted.last and wanted.limit is not None:
             # The tables are merged in ascending order, so the last rows need the whole range.
             merged = list(self._merged(wanted._replace(limit=None)))

@@ -117,7 +117,7 @@ class Overlay(Generic[T]):
             reads = [partial(_entries, self.base.get, table, wanted, key) for key in own.by_key]
             found: list[Any] = gather([partial(read, wanted), *reads])
             page, *replaced = found
-            hidden = sum(wanted.has(one) for old in replaced for one in old)
+            hidden = sum(wanted.has(entry) for old in replaced for entry in old)
             matches = [*page.matches, (b"", own.count(wanted) - hidden)]
         else:
             page = own.over(read, wanted.reading("keys"), partial(self._row, table))

@@ -457,7 +457,7 @@ class EventHub:
         """Drop the subscribers that are furthest behind, while the budget is used up."""
         if self._queued.has_room:
             return
-        behind = [one for one in self._subscribers if one.backlog_bytes > limits.LIGHT_BYTES]
+        behind = [x for x in self._subscribers if x.backlog_bytes > limits.LIGHT_BYTES]
         behind.sort(key=lambda subscription: subscription.backlog_bytes)
         while behind and not self._queued.has_room:
             slowest = behind.pop()

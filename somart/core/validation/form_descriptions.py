@@ -90,9 +90,7 @@ def _choices(record: RecordType, control: Control) -> list[dict[str, str]]:
         return []
     base = item_type(control.kind).base
     if isinstance(base, SumType):
-        labels = {
-            one.name: record.types.label(base.name, one.name) for one in base.variants.values()
-        }
+        labels = {x.name: record.types.label(base.name, x.name) for x in base.variants.values()}
     else:
         labels = {"true": "Yes", "false": "No"}
     return [{"value": value, "label": label} for value, label in labels.items()]

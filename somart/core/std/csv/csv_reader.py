@@ -53,15 +53,15 @@ def read_rows(content: str, options: CSVOptions) -> list[Value]:
     if options.date_format is not None or options.timezone is not None:
         option = "timezone" if options.date_format is None else "date_format"
         raise invalid_value(f"{option} needs a row type, which says what the dates are")
-    sheet, found = read_records(content, options)
+    sheet, records = read_records(content, options)
     header = sheet.header
     if sheet.is_empty:
         return []
-    for record in paced(found):
+    for record in paced(records):
         if len(record.fields) > len(header.fields):
             raise CSVError(record.line, surplus_problem(record, header))
     names = [unescape_formula(name) for name in header.fields]
-    columns = _named_columns(names, [record.fields for record in paced(found)], header.line)
+    columns = _named_columns(names, [record.fields for record in paced(records)], header.line)
     values = [_column_values(name, column, options) for name, column in columns.items()]
     rows = paced(zip(*values, strict=True))
     if not options.header:
