@@ -190,12 +190,16 @@ class RuleLowering:
                 read.rows != "key" and not read.link for read in part.reads
             )
             tests = [test for test in tests if is_total and test.node is part.node]
-        tests = [test for test in tests if self._may_compare_amounts(part, test.node)]
-        return self._method(routine, part, tests=tests) if tests else ""
+        has_amounts = any(self._may_compare_amounts(part, test) for test in tests)
+        # Otherwise one false comparison would excuse a write to another row that breaks the next.
+        has_several = len(tests) > 1 and len(part.reads) > 1
+        return self._method(routine, part, tests=tests) if has_amounts or has_several else ""
 
-    def _may_compare_amounts(self, part: RuleReads, test: n.Binary) -> bool:
+    def _may_compare_amounts(self, part: RuleReads, test: RequiredTest) -> bool:
         """Return whether both sides may be numbers, and neither is the row's key or its part."""
-        sides, types = (test.left, test.right), self._module.kinds.types
+        if test.op == "!=" or isinstance(test.node, n.Field):
+            return False
+        sides, types = (test.node.left, test.node.right), self._module.kinds.types
         if part.over == "keys" and test.op == "==":
             owners = (side.target if isinstance(side, n.Method) else side for side in sides)
             if n.Name(part.lambdas[0].param) in owners:

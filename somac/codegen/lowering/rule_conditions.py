@@ -4,7 +4,7 @@
 
 With a probe, the comparison reports its operands. With the written rows, the sum has only those:
 
-    _soma_probe.compares(0, q["taken"], "==", sum_by(filter(_soma_probe.rows(1, (q, "id")), …), …))
+    _soma_probe.compares(0, q["taken"], sum_by(filter(_soma_probe.rows(1, (q, "id")), …), …))
 
 See `somart/core/rules/probe.py`.
 """
@@ -15,14 +15,14 @@ from collections.abc import Mapping, Sequence
 
 from ...frontend import nodes as n
 from ...plan.pipelines import Instance
-from ...resolve.data_flow.rule_aggregates import Balances, Input, RequiredTest, Sum
+from ...resolve.data_flow.rule_aggregates import Balances, Input, Position, RequiredTest, Sum
 from ...resolve.data_flow.rule_reads import RuleReads
 from ..analysis import type_inference as k
 from ..naming.routines import Routine
 from ..naming.variable_names import RULE_PARAMETERS
 from ..python.code_writer import CodeWriter
 from ..python.literals import literal, string
-from ..python.py_expr import AND, OR, PyExpr
+from ..python.py_expr import PyExpr
 from .calls import handler_arguments
 from .context import ModuleContext
 from .routine import RoutineLowering
@@ -41,7 +41,7 @@ class ConditionLowering(RoutineLowering):
         super().__init__(module, routine, writer, instance)
         self.aggregates: Aggregates = {}
         self.cell = routine.cell  # whose class gets the method
-        self._probed: dict[int, tuple[int, str]] = {}
+        self._probed: dict[int, tuple[int, RequiredTest]] = {}
         self._probed_calls: Mapping[int, tuple[Routine, str]] = {}
         self._sums: dict[int, tuple[int, Sum]] = {}
         self._helpers: Mapping[int, str] = {}
@@ -53,7 +53,7 @@ class ConditionLowering(RoutineLowering):
 
         `calls` has the helpers that report further ones, and their methods, by the id of the call.
         """
-        self._probed = {id(test.node): (number, test.op) for number, test in tests.items()}
+        self._probed = {id(test.node): (number, test) for number, test in tests.items()}
         self._probed_calls = calls
 
     def use_written_rows(self, part: RuleReads, sums: Balances, helpers: Mapping[int, str]) -> None:
@@ -64,23 +64,32 @@ class ConditionLowering(RoutineLowering):
     def expr(self, node: n.Node) -> PyExpr:
         if id(node) in self._sums:
             return self._written_rows(*self._sums[id(node)])
-        if id(node) in self.aggregates:
+        if id(node) in self.aggregates and id(node) not in self._probed_calls:
             return self._computed_once(node)
+        if isinstance(node, n.Field) and id(node) in self._probed:
+            field = self.spill(super().expr(node), node).text
+            return self._reported(node, "==", field, "True", f"{field} is True")
         return super().expr(node)
 
     def compare(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary) -> PyExpr:
         if id(node) not in self._probed:
             return super().compare(op, left, right, node)
         left, right = self.spill(left, node.left), self.spill(right, node.right)
-        number, required = self._probed[id(node)]
-        probed = f"{PROBE}.compares({number}, {left.text}, {string(required)}, {right.text})"
-        is_negated = required != node.op
-        if self._sums:  # a part of a sum decides nothing by itself
-            return PyExpr(f"(not {probed})" if is_negated else f"bool({probed})", k.BOOL)
-        otherwise = super().compare(op, left, right, node)
-        if is_negated:
-            return PyExpr(f"not {probed} and {otherwise.at(AND)}", k.BOOL, AND)
-        return PyExpr(f"bool({probed}) or {otherwise.at(AND)}", k.BOOL, OR)
+        if not self._sums:
+            outcome = super().compare(op, left, right, node).text
+            return self._reported(node, node.op, left.text, right.text, outcome)
+        number, test = self._probed[id(node)]  # a part of a sum decides nothing by itself
+        probed = f"{PROBE}.compares({number}, {left.text}, {right.text})"
+        return PyExpr(f"bool({probed})" if test.op == node.op else f"(not {probed})", k.BOOL)
+
+    def _reported(self, node: n.Node, op: str, left: str, right: str, outcome: str) -> PyExpr:
+        """Return a test whose `outcome` passes through the probe, in the sense that is required."""
+        number, test = self._probed[id(node)]
+        method = "may_fail" if test.position is Position.ALTERNATIVE else "requires"
+        call = f"{PROBE}.{method}({number}, {left}, {string(test.op)}, {right}"
+        if test.op == op:
+            return PyExpr(f"bool({call}, {outcome}))", k.BOOL)
+        return PyExpr(f"(not {call}, not ({outcome})))", k.BOOL)
 
     def call_of(self, node: n.Call) -> PyExpr:
         if id(node) not in self._probed_calls:

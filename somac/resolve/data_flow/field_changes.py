@@ -19,7 +19,7 @@ from ...frontend.catalogue.builtins import BUILTINS, Items
 from ...frontend.program import Program
 from ..annotations.slot_annotations import slot_annotations
 from ..code.bodies import Body
-from ..code.call_syntax import written_entries, written_fields
+from ..code.call_syntax import literal_string, written_entries, written_fields
 from ..code.callgraph import CallEdge
 from ..code.effects import Operation, effects_of
 from .fresh_keys import inserting_handlers
@@ -209,6 +209,10 @@ class _Tracer:
                 return [(arm.body, path) for arm in results]
             case n.Fail():
                 return []
+            case n.Unit() if path:  # a helper's result for a missing row
+                return []
+            case n.Method(items, n.INDEX, (n.Int(),)):
+                return [(items, (_ITEM, *path))]
             case n.Record() | n.RecordBuilder() if path:
                 if any(name is None for name, _ in written_entries(node)):
                     return None
@@ -223,9 +227,15 @@ class _Tracer:
         return None
 
     def _lacks(self, body: Body, spread: n.Node, field: str) -> bool:
-        """Return whether `spread` adds other fields to a parameter whose type lacks a field."""
-        while isinstance(spread, n.Update) and field not in written_fields(spread):
-            spread = spread.base
+        """Return whether the literals and parameters that `spread` is made of lack a field."""
+        match spread:
+            case n.Update(base=base) if field not in written_fields(spread):
+                return self._lacks(body, base, field)
+            case n.Call("without", (record, *names)):
+                strings = (x for name in names for x in walk(name) if isinstance(x, n.Str))
+                return field in map(literal_string, strings) or self._lacks(body, record, field)
+            case n.MapLit():
+                return all(name not in (None, field) for name, _ in written_entries(spread))
         params = body.handler.params if body.handler else ()
         types = (param.type.name for param in params if n.Name(param.name) == spread)
         records = filter(None, map(self._resolution.program.records.get, types))

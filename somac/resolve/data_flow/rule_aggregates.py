@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from typing import NamedTuple
 
 from ...frontend import nodes as n
@@ -23,8 +24,7 @@ from ..code.effects import effects_of
 from ..code.name_resolution import resolve
 from .rule_reads import Read, RuleReads, builtin_of, comparisons, is_range, printed
 
-_MEASURED = ("<", "<=", ">", ">=", "==")
-_OPPOSITES = {"<": ">=", "<=": ">", ">": "<=", ">=": "<", "!=": "=="}
+_OPPOSITES = {"<": ">=", "<=": ">", ">": "<=", ">=": "<", "!=": "==", "==": "!="}
 _MAX_NESTED_HELPERS = 4
 _TOTALS = ("sum", "sum_by", "count", "len")
 _ROW_BY_ROW = ("filter", "map", "pluck")
@@ -37,16 +37,29 @@ class Input(NamedTuple):
     step: str | int | None = None
 
 
+class Position(Enum):
+    """Where a comparison stands in its rule."""
+
+    RESULT = auto()
+    """In the value of the condition."""
+    EARLIER = auto()
+    """In a variable, an arm of a `match`, or the test before `return false`."""
+    ALTERNATIVE = auto()
+    """Before `||` or `return true`, so that it may fail if what follows holds."""
+
+
 class RequiredTest(NamedTuple):
     """A comparison that must hold for its rule to hold, unless it is under a guard that fails.
 
     Under a negation, `op` is the opposite of the node's. `calls` lead to the helper that has it.
+    A Bool field counts as compared with `true`.
     """
 
-    node: n.Binary
+    node: n.Binary | n.Field
     op: str
     is_guarded: bool
     calls: tuple[tuple[n.Call, Body], ...]
+    position: Position
 
 
 class Sum(NamedTuple):
@@ -91,6 +104,11 @@ class _Context(NamedTuple):
     outcome: bool = True
     is_guarded: bool = False
     calls: tuple[tuple[n.Call, Body], ...] = ()
+    position: Position = Position.RESULT
+
+    def at(self, position: Position) -> _Context:
+        """Return the context of a part. Each part of an alternative is an alternative."""
+        return self if self.position is Position.ALTERNATIVE else self._replace(position=position)
 
     def guarded(self, is_guarded: bool) -> _Context:
         return self._replace(is_guarded=self.is_guarded or is_guarded)
@@ -109,11 +127,21 @@ def _required(node: n.Node | None, context: _Context) -> Iterator[RequiredTest]:
             yield from _required(left, context)
             yield from _required(right, context)
         case n.Binary("&&" | "||" as op, left, right):
+            if not isinstance(left, n.Unary):  # `!guard || …` says when the rule applies
+                yield from _required(left, context.at(Position.ALTERNATIVE))
             yield from _required(right, context.guarded(op == "&&" or not _tests_absence(left)))
-        case n.Binary(op):
-            required = op if context.outcome else _OPPOSITES.get(op, "")
-            if required in _MEASURED:
-                yield RequiredTest(node, required, context.is_guarded, context.calls)
+        case n.Binary(op, left, right) if op in _OPPOSITES and n.Unit() not in (left, right):
+            required = op if context.outcome else _OPPOSITES[op]
+            yield RequiredTest(node, required, context.is_guarded, context.calls, context.position)
+        case n.Field():
+            required = "==" if context.outcome else "!="
+            yield RequiredTest(node, required, context.is_guarded, context.calls, context.position)
+        case n.Match(_, arms):
+            for arm in arms:
+                yield from _required(arm.body, context.at(Position.EARLIER))
+        case n.Name() if let := _definition(context.program, context.body, node):
+            if (var := resolve(context.program).scopes(context.body).var(node)) and var.reads == 1:
+                yield from _required(let.value, context.at(Position.EARLIER))
         case n.Call() if len(context.calls) < _MAX_NESTED_HELPERS:
             yield from _required_by_helper(node, context)
 
@@ -130,8 +158,13 @@ def _required_by_helper(call: n.Call, context: _Context) -> Iterator[RequiredTes
     yield from _required(helper.root, inner)
     # A comparison that a loop returns may concern another item after the write.
     for node in walk(helper.root, lambda outer: not isinstance(outer, n.Lambda | n.For | n.While)):
-        if isinstance(node, n.Return):
-            yield from _required(node.value, inner.guarded(True))
+        match node:
+            case n.Return(value):
+                yield from _required(value, inner.guarded(True))
+            case n.If(test, n.Block((n.Return(n.Bool(result)) | n.ExprStmt(n.Bool(result)),))):
+                is_wanted = result == context.outcome
+                position = Position.ALTERNATIVE if is_wanted else Position.EARLIER
+                yield from _required(test, inner.at(position)._replace(outcome=is_wanted))
 
 
 def _tests_absence(node: n.Node) -> bool:
@@ -151,7 +184,8 @@ def balances(program: Program, body: Body, part: RuleReads) -> Balances | None:
     balanced = Balances()
     finder = _SumFinder(program, part, balanced)
     for test in required_tests(program, body, part):
-        if test.op != "==" or test.calls:
+        is_own = not test.calls and test.position is Position.RESULT
+        if not (is_own and test.op == "==" and isinstance(test.node, n.Binary)):
             continue
         known = len(balanced.sums)
         finder.add_terms(body, test.node.left)

@@ -104,7 +104,7 @@ class Condition(Check):
     async def probe(self, method: str, sums: Mapping[int, WrittenRows], one: Id) -> Probe:
         """Evaluate the part's `measure` or `change` for an id."""
         arguments, probe = await fetched(self._arguments, one), Probe(sums)
-        probe.holds = not await self._outcome(*arguments, probe, method=method)
+        probe.finish(not await self._outcome(*arguments, probe, method=method))
         return probe
 
     def _arguments(self, one: Id) -> tuple[Value, ...]:

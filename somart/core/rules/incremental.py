@@ -196,7 +196,7 @@ class IncrementalCheck:
         if float in map(type, (*before.differences.values(), *after.differences.values())):
             return True  # their sum depends on the order
         is_total = one == UNUSED_ID
-        if is_total and before.excesses() and not await fetched(self._had_rows):
+        if is_total and any(before.differences.values()) and not await fetched(self._had_rows):
             return True  # the first write has to satisfy it
         if before.differences == after.differences:
             return False
@@ -306,11 +306,9 @@ class IncrementalCheck:
         if condition.part.measure and (is_suspect or condition.rule.kind == RULE):
             measure = partial(condition.probe, condition.part.measure, {})
             before, after = await self._before(measure, one), await measure(one)
-            old, new = before.excesses(), after.excesses()
-            compared = new.keys() & before.differences.keys()
-            if not all(number in old and new[number] <= old[number] for number in compared):
+            if after.is_worse_than(before):
                 return False
-            if after.holds and new and len(compared) == len(new):
+            if after.failures and after.fails_only_as(before):
                 return True
         return not (await fetched(self._writes_row_of, one) or one in await self._growing_ids())
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import operator
 from collections import defaultdict
 from collections.abc import Mapping
 from decimal import Decimal
@@ -16,13 +15,6 @@ Input = tuple[Value, str | int | None]
 """A variable of a rule, and the only field or component of it that an aggregate uses."""
 
 _NUMBERS = (int, Decimal, float)
-_COMPARISONS = {
-    "<": operator.lt,
-    "<=": operator.le,
-    ">": operator.gt,
-    ">=": operator.ge,
-    "==": operator.eq,
-}
 
 
 def value_of(given: Input) -> Value:
@@ -57,36 +49,70 @@ def _group(selector: Value) -> str | None:
 
 
 class Probe:
-    """One evaluation. `sums` has the rows for each summed read, by its position.
+    """One evaluation, in which false comparisons pass. It `holds` if nothing else is false.
 
-    The condition `holds` if all but its probed comparisons of numbers do. Those leave the
-    `differences` of their sides, by their number. `inputs` are what its sums have depended on.
+    With only the written rows in its `sums`, by their positions, it notes the `differences` of the
+    sides of equalities, and the `inputs` of the sums. Otherwise it notes which comparisons were
+    `evaluated`, and the `failures` among them: the distance of two numbers, or other operands.
     """
 
     def __init__(self, sums: Mapping[int, WrittenRows]) -> None:
         self._sums = sums
-        self._operators: dict[int, str] = {}
+        self._alternatives: dict[int, Value] = {}  # those that have failed since the last success
         self.holds = False
         self.differences: dict[int, Value] = {}
         self.inputs: list[object] = []
+        self.evaluated: set[int] = set()
+        self.failures: dict[int, Value] = {}
 
-    def compares(self, number: int, left: Value, op: str, right: Value) -> bool:
-        """Note a comparison of numbers, and let it pass. Return False for other operands."""
+    def compares(self, number: int, left: Value, right: Value) -> bool:
+        """Note an equality of sums, and let it pass. Return False for other operands."""
         if type(left) not in _NUMBERS or type(right) not in _NUMBERS:
             return False
-        self._operators[number] = op
         self.differences[number] = ops.sub(left, right)
         return True
+
+    def requires(self, number: int, left: Value, op: str, right: Value, is_true: bool) -> bool:
+        """Note a comparison, and let it pass unless later code may rely on its operands."""
+        self.may_fail(number, left, op, right, is_true)
+        self.failures |= self._alternatives
+        self._alternatives = {}
+        return is_true or not (left is None or right is None)
+
+    def may_fail(self, number: int, left: Value, op: str, right: Value, is_true: bool) -> bool:
+        """Note a comparison that counts only if its alternatives fail too."""
+        self.evaluated.add(number)
+        if is_true:
+            self._alternatives = {}
+        elif op != "!=" and type(left) in _NUMBERS and type(right) in _NUMBERS:
+            self._alternatives[number] = abs(ops.sub(left, right))
+        else:
+            self._alternatives[number] = encode([left, right])
+        return is_true
+
+    def finish(self, holds: bool) -> None:
+        """Note the result of the evaluation."""
+        self.holds = holds
+        if not holds:
+            self.failures |= self._alternatives
+
+    def is_worse_than(self, before: Probe) -> bool:
+        """Return whether a comparison has become false, or its numbers have moved further apart."""
+        for number in self.failures.keys() & before.evaluated:
+            new, old = self.failures[number], before.failures.get(number)
+            if old is None or (type(new) in _NUMBERS and type(old) in _NUMBERS and new > old):
+                return True
+        return False
+
+    def fails_only_as(self, before: Probe) -> bool:
+        """Return whether all that is false is numbers that were compared, or is just as before."""
+        return self.holds and all(
+            number in before.failures
+            and (type(failure) in _NUMBERS or failure == before.failures[number])
+            for number, failure in self.failures.items()
+        )
 
     def rows(self, position: int, selector: Input, *others: Input) -> list[Value]:
         """Return the written rows that a sum with these inputs may contain."""
         self.inputs.append(encode([*map(value_of, (selector, *others))]))
         return self._sums[position].matching(value_of(selector))
-
-    def excesses(self) -> dict[int, Value]:
-        """Return by how much each false comparison is off."""
-        return {
-            number: abs(difference)
-            for number, difference in self.differences.items()
-            if not _COMPARISONS[self._operators[number]](difference, 0)
-        }

@@ -147,6 +147,9 @@ def outcome_of_write(write, rule=SAME_CURRENCY, source=ORDERS):
         "let order = _order(id)  order = { ...order, note: given.note }  _save(order)",
         'for o in orders.values |> filter(o => o.note == "") { _save({ ...o, note: "a" }) }',
         "orders.delete(id)",
+        'orders.set(id, { ...(_order(id)), ...without(given, "currency") })',
+        "orders.set(id, merge(_order(id), { note: given.note }))",
+        "let all = orders.values  orders.set(id, { ...all[0], note: given.note })",
     ],
 )
 def test_a_write_that_keeps_the_field_of_a_parent_is_cheap(write):

@@ -70,6 +70,12 @@ RANGE_HELPERS = """
     on _is_outside(left: Int) -> Bool {
         if left > 50 { return left > 100 }
         return left < 0
+    }
+    on _by_returns(left: Int) -> Bool {
+        if left < 0 { return false }
+        let fits = left <= 100
+        if fits { return true }
+        false
     }"""
 RANGE_CELL = """
 cell Ranges {
@@ -88,6 +94,9 @@ cell Ranges {
         "!(quotas.values |> any(q => q.left < 0 || q.left > 100))",
         "!(quotas.values |> any(q => q.taken == 0 && !_in_range(q)))",
         "(quotas.values |> count(q => _is_outside(q.left))) == 0",
+        "for q in quotas { (q.left >= 0 || q.taken > 0) && q.left <= 100 }",
+        "for q in quotas { match q.taken { 1 -> true, _ -> _in_range(q) } }",
+        "for q in quotas { _by_returns(q.left) }",
     ],
 )
 @pytest.mark.parametrize("backend", BACKENDS[:1], indirect=True)
@@ -108,6 +117,33 @@ def test_a_partial_repair_succeeds_through_helpers_and_negations(backend, rule):
             await shop("restock", 1, -5)
         async with backend.deploy(source) as shop:
             assert [(await shop.accepts("restock", *call), *call) for _, *call in calls] == calls
+
+    trio.run(test)
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        "_fits(q)",
+        f'({SUM}) <= q.left || to_string(q.id) == "0"',
+        f'to_string(q.id) != "1" && ({SUM}) <= q.left',
+        f"!(({SUM}) > q.left && {{ is_limited: true }}.is_limited)",
+    ],
+)
+@pytest.mark.parametrize("backend", BACKENDS[:1], indirect=True)
+def test_an_old_violation_does_not_excuse_a_growing_sum(backend, condition):
+    calls = [(True, "restock", 1, 2), (False, "resize", 500), (True, "resize", 4)]
+    helpers = f"""on _fits(q: Quota) -> Bool {{ ({SUM}) <= q.left }}
+        on resize(seats: Int) {{
+            for id in holds.keys {{ holds.set(id, {{ quota: 1, seats }}) }}
+        }}"""
+    rule = f'rule "r" [scan] for q in quotas {{ {condition} }} {helpers}'
+
+    async def test():
+        async with backend.deploy(SHOP.replace("RULES", helpers)) as shop:
+            await shop("sell", 1, 5, 0)
+        async with backend.deploy(SHOP.replace("RULES", rule)) as shop:
+            assert [(await shop.accepts(*call), *call) for _, *call in calls] == calls
 
     trio.run(test)
 
