@@ -19,6 +19,9 @@ PROGRAM = """cell Api CELL {
     on pin(pin: Int) [GET "/pin", public, rate_limit(9, "1h", pin)] { [1] }
     on anybody() [GET "/anybody", public, rate_limit(9, "1h", user)] { [1] }
     on page() [GET "/page", user] { markup("<p>a</p>") }
+    on signup() [GET "/signup", public] {
+        response(200, markup("<form>{hidden_fields()}</form>"), "Cache-Control", "public")
+    }
     on gone() [GET "/gone", user] { fail(404, "gone") }
     on feed() [GET "/feed", user] { sse("news") }
     on file() [GET "/file", user] {
@@ -39,6 +42,11 @@ def logged_in(cell=""):
     read = signer.read
     signer.read = lambda token: read(token)._replace(stale=True)
     return lambda path: served.ask("GET", path, headers={"Cookie": cookie}).headers
+
+
+def test_no_shared_cache_stores_the_key_of_a_form():
+    served = Served(PROGRAM.replace("CELL", ""))
+    assert served.ask("GET", "/signup").headers["cache-control"] == PRIVATE
 
 
 def test_caching_comes_from_the_handler_then_the_cell_then_the_default():

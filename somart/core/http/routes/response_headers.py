@@ -14,6 +14,7 @@ from itertools import filterfalse
 from ...model.program_spec import HandlerInfo
 from ...values.media_types import essence
 from ...values.response_marker import SET_COOKIE
+from ..messages.browser_requests import KEY_FIELD
 from ..messages.message import JSON_TYPE, PRIVATE, Headers, Request, Response
 from ..messages.trusted_proxies import is_local_site
 
@@ -26,6 +27,7 @@ _IS_SECURE = re.compile(r";\s*secure\s*(;|$)", re.IGNORECASE)
 _FOR_PROXIES = re.compile(r".+-cache-control|surrogate-control|x-accel-expires", re.IGNORECASE)
 """The headers that a CDN or nginx obeys in place of `Cache-Control`."""
 _PRIVATE_HEADERS = (("Cache-Control", PRIVATE),)
+_FORM_KEY = f"name='{KEY_FIELD}'".encode()
 _DATA_TYPES = (JSON_TYPE, "")
 _PAGE_TYPES = ("text/html", "application/xhtml+xml")
 _DROPPED_COOKIE = (
@@ -103,12 +105,14 @@ class ResponseHeaders:
         if request.user is not None and is_unstated:
             _replace(response, "Cache-Control", f"private, {caching}")
         is_shared = not caching or any(map(_allows_sharing, response.headers))
-        if _value(response, SET_COOKIE):
-            if is_shared:  # a cache would give the cookie to everybody (RFC 9111 §7.3)
-                response.headers = tuple(filterfalse(_allows_sharing, response.headers))
-                _replace(response, "Cache-Control", private)
-        elif not is_shared:
-            response.headers += response.renewal
+        has_cookie = bool(_value(response, SET_COOKIE))
+        if not is_shared:
+            if not has_cookie:
+                response.headers += response.renewal
+        elif has_cookie or (is_page and _FORM_KEY in response.body):
+            # A cache would give the cookie (RFC 9111 §7.3), or the form's key, to everybody.
+            response.headers = tuple(filterfalse(_allows_sharing, response.headers))
+            _replace(response, "Cache-Control", private if has_cookie or is_for_user else PRIVATE)
         elif is_page or any(map(_allows_sharing, response.headers)):
             self._vary_by_caller(request, response)
 
