@@ -139,7 +139,8 @@ class _InventoryBase(Cell):
         return _holds
 
     async def _rule_2(self: Inventory, _id: str, _soma_probe: Value) -> Value:
-        _holds_2 = await self.get_status_async(_id) == "new"
+        _get_status = await self.get_status_async(_id)
+        _holds_2 = bool(_soma_probe.may_fail(0, _get_status, "==", "new", _get_status == "new"))
         if not _holds_2:
             _quantity_2: Value
             _order_2: Value = await self.orders.get(_id)
@@ -148,7 +149,7 @@ class _InventoryBase(Cell):
             else:
                 _quantity_2 = ops.entry(_order_2, "quantity")
             _quantity_3: Value = _quantity_2 if _quantity_2 is not None else 0
-            _holds_2 = bool(_soma_probe.compares(0, _quantity_3, ">", 0)) or ops.gt(_quantity_3, 0)
+            _holds_2 = bool(_soma_probe.requires(1, _quantity_3, ">", 0, ops.gt(_quantity_3, 0)))
         return _holds_2
 
     def soma_straight_order_of(self: Inventory, soma_rows: std.Snapshot, order: Value) -> Value:

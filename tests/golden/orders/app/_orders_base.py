@@ -155,7 +155,8 @@ class _OrdersBase(Cell):
         return _holds
 
     async def _rule_2(self: Orders, _id: str, _soma_probe: Value) -> Value:
-        _holds_2 = await self.get_status_async(_id) == "open"
+        _get_status = await self.get_status_async(_id)
+        _holds_2 = bool(_soma_probe.may_fail(0, _get_status, "==", "open", _get_status == "open"))
         if not _holds_2:
             _cents_2: Value
             _order_2: Value = await self.orders.get(_id)
@@ -164,7 +165,7 @@ class _OrdersBase(Cell):
             else:
                 _cents_2 = _order_2["cents"]
             _cents_3 = _cents_2 if _cents_2 is not None else 0
-            _holds_2 = bool(_soma_probe.compares(0, _cents_3, ">", 0)) or _cents_3 > 0
+            _holds_2 = bool(_soma_probe.requires(1, _cents_3, ">", 0, _cents_3 > 0))
         return _holds_2
 
     def soma_straight_roles_of(self: Orders, soma_rows: std.Snapshot, caller: Value) -> Value:
