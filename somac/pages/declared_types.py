@@ -16,7 +16,7 @@ from ..frontend.expansion.derived_records import PATCH
 from ..frontend.expansion.type_forms import refined
 from ..frontend.expansion.wire_notes import WIRE, note_of, with_options
 from ..frontend.program import Program, handlers_of
-from ..workflows.syntax import ANY, item_of, list_of, text
+from ..workflows.syntax import ANY, LIST, MAP, item_of, list_of, text
 from .syntax import noted
 
 Variables = Mapping[str, n.TypeRef]
@@ -65,6 +65,19 @@ class DeclaredTypes:
             for name, shared in self.fields(field.type, depth + 1).items():
                 fields.setdefault(name, shared)
         return fields
+
+    def ends_within(self, declared: n.TypeRef, levels: int) -> bool:
+        """Return whether records, Maps and variants nest in a type by at most some levels."""
+        variants = self._program.sums.get(declared.name, {}).values()
+        members = [kind for x in variants for kind in (*x.types, *dict(x.fields).values())]
+        members += [field.type for field in self.fields(declared).values()]
+        if declared.name in (LIST.name, MAP.name):
+            item = item_of(declared)
+            is_flat = declared.name == LIST.name != item.name and self.ends_within(item, 0)
+            members = [] if is_flat else [item]
+        if not members:
+            return True
+        return levels > 0 and all(self.ends_within(member, levels - 1) for member in members)
 
     def of(self, node: n.Expr, variables: Variables) -> n.TypeRef:
         """Return the type of an expression, or `Any` if no declaration states it."""

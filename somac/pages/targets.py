@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from somart.core.model.stored_types import FORM_PART_LEVELS
+
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.base import limits
@@ -102,7 +104,7 @@ class Target:
             if field.name in self.partial.get(param.name, ()):
                 continue
             if not (self._is_filled(field.name) or self._can_be_sent(field)):
-                message = f"a form has no control for all of '{field.name}'"
+                message = f"'{field.name}' nests too deeply for a form, or contains itself"
                 raise InvalidPage(message, self._button.target, "pass it, or give it a default")
             if self.inputs.setdefault(field.name, field) is not field:
                 message = f"the form would have two fields named '{field.name}'"
@@ -115,18 +117,12 @@ class Target:
 
     def _can_be_sent(self, field: n.Param, depth: int = 0) -> bool:
         """Return whether a field has controls for all that it requires."""
-        declared = field.type
         if field.may_be_missing or depth > limits.RECORD_DEPTH:
             return True
-        if declared.name == s.LIST.name:
-            if all(note.name != "min_length" for note in declared.constraints):
-                return True
-            declared = s.item_of(declared)
-        variants = self._pages.program.sums.get(declared.name, {}).values()
-        if declared.name in (s.MAP.name, s.LIST.name) or any(x.shape != "unit" for x in variants):
-            return False
-        inner = self._pages.types.fields(declared).values()
-        return all(self._can_be_sent(member, depth + 1) for member in inner)
+        declared = s.item_of(field.type) if field.type.name == s.LIST.name else field.type
+        if inner := self._pages.types.fields(declared).values():
+            return all(self._can_be_sent(member, depth + 1) for member in inner)
+        return self._pages.types.ends_within(field.type, FORM_PART_LEVELS)
 
     def _default(self, param: n.Param) -> n.Expr:
         if not param.may_be_missing:

@@ -105,6 +105,7 @@ class FormRecords:
             _defaulted("optional", _type("Bool", span), n.Bool(False, span=span)),
             _defaulted("multiple", _type("Bool", span), n.Bool(False, span=span)),
             _defaulted("choices", _list(self.choice(span), span), n.ListLit((), span=span)),
+            _defaulted("parts", _list("Any", span), n.ListLit((), span=span)),
         )
         return self._declared(FORM_FIELD, members, span)
 

@@ -92,20 +92,25 @@ def type_facts(program: Program) -> dict[str, Any]:
             for name, options in wire_options(program).items()
         },
         "labels": dict(_labels(program)),
-        "multiline": [
-            f"{name}.{field.name}"
-            for name, record in program.records.items()
-            for field in record.fields
-            if note_of(field.type, MULTILINE) is not None
-        ],
+        "multiline": [name for name, x in _fields(program) if note_of(x, MULTILINE) is not None],
     }
 
 
-def _labels(program: Program) -> Iterator[tuple[str, str]]:
+def _fields(program: Program) -> Iterator[tuple[str, n.TypeRef]]:
+    """Yield the type of each `Record.field` and `Type.Variant.field`."""
     for name, record in program.records.items():
         for field in record.fields:
-            if label := note_of(field.type, LABEL):
-                yield f"{name}.{field.name}", label
+            yield f"{name}.{field.name}", field.type
+    for name, variants in program.sums.items():
+        for variant in variants.values():
+            for field_name, declared in variant.fields:
+                yield f"{name}.{variant.name}.{field_name}", declared
+
+
+def _labels(program: Program) -> Iterator[tuple[str, str]]:
+    for name, declared in _fields(program):
+        if label := note_of(declared, LABEL):
+            yield name, label
     for name, variants in program.sums.items():
         for variant in variants.values():
             if variant.label:

@@ -31,6 +31,8 @@ SUBMISSION = "raw_submission"
 """The member of a form that `bind_form` reads. It may have secrets, so it is never sent."""
 HIDDEN = "hidden"
 """The member of a form that has the name and the value of each of its hidden inputs."""
+FORM_PART_LEVELS = 4
+"""How deeply a Map or a variant may nest other values, and still have controls in a form."""
 
 Constraint = tuple[str, str]
 """A name such as `max_length`, and its argument as JSON, if it has one."""

@@ -63,6 +63,7 @@ class Codecs:
             record.fields = as_data(
                 {field.name: self._build(field.declared) for field in stored.fields}
             )
+            record.types = types
             install_form_test(record)
             record.defaults = {
                 field.name: decode_default(*field.default)
@@ -96,6 +97,8 @@ class Codecs:
                 )
                 for variant in stored.variants
             }
+            for payload in payloads.values():
+                payload.full_name = f"{name}.{payload.name}"
             options = types.options(name)
             codec = TaggedUnion if options.tag else SumType
             self.declared[name] = codec(name, stored, payloads, options)
@@ -109,7 +112,6 @@ class Codecs:
             codec = t.FileType if options.is_file else RecordType
             record = codec(name, stored.partial, options)
             self.declared[name] = record
-            record.types = types
             record.is_added = partial(self._is_added, stored.stored)
             found.append((record, stored))
         return found

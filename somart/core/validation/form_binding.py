@@ -11,6 +11,7 @@ from ..values import Value
 from .browser_controls import as_browsers_send, item_type, normalized, zone_in
 from .declared_types import BoolType, ListType, RecordType, is_file
 from .form_controls import Control, control_name, controls_of
+from .form_parts import ENTRIES, VARIANT, as_parts
 from .form_values import Fields, shown_texts, shown_values
 from .forms import Form, grouped
 from .list_versions import list_version, sent_versions, unversioned
@@ -76,6 +77,9 @@ class Binding:
 
     def is_untouched(self, control: Control, sent: list[Value], stored: Value) -> bool:
         """Return whether a control was sent as it was shown, or is not on the page."""
+        if is_sent_in_parts(control, sent):
+            parts = as_parts(control.kind, stored)
+            return self.is_record_untouched(control.in_parts, nested_form(sent), parts)
         if any(type(value) is not str for value in sent):
             return False
         if not control.has_text:
@@ -110,7 +114,7 @@ class Binding:
             if control.record is None:
                 is_same = self.is_untouched(control, sent, value)
             elif control.is_list:
-                is_same = not (sent or value)
+                is_same = not (nested_form(sent) or value)
             else:
                 is_same = self.is_record_untouched(control, nested_form(sent), value)
             if not is_same:
@@ -137,6 +141,11 @@ def _is_within(name: str, control: Control) -> bool:
 def nested_form(sent: list[Value]) -> Form:
     """Return the controls of a nested record, from the values of its field."""
     return next((part for part in sent if isinstance(part, Form)), Form())
+
+
+def is_sent_in_parts(control: Control, sent: list[Value]) -> bool:
+    """Return whether a page has drawn the `parts` of a control. Others send `a[key]`, or JSON."""
+    return control.parts is not None and not nested_form(sent).keys().isdisjoint((ENTRIES, VARIANT))
 
 
 def with_stored(

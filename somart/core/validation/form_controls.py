@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 from ..base.secret_text import is_secret_field
 from .browser_controls import item_type
-from .declared_types import ListType, RecordType, Type, is_string
+from .declared_types import ListType, RecordType, Type, is_binary, is_string
+from .form_parts import parts_record
 
 
 class Control(NamedTuple):
@@ -22,6 +23,10 @@ class Control(NamedTuple):
     """The name with the versions of the Lists around it (see `list_versions.py`)."""
     may_be_left_out: bool
     """Whether it is in a row or an optional record, all of whose controls may stay empty."""
+    row_name: str
+    """The name within the innermost row, or else within the form."""
+    parts: RecordType | None
+    """The record by which a page shows a Map or a variant with fields (see `form_parts.py`)."""
 
     @property
     def record(self) -> RecordType | None:
@@ -43,12 +48,20 @@ class Control(NamedTuple):
         """Whether a page can show a stored value, so that the browser sends it back."""
         return self.kind.plain and not self.hides_input
 
+    @property
+    def in_parts(self) -> Control:
+        """The nested record of its `parts`."""
+        assert self.parts is not None
+        return self._replace(kind=self.parts, parts=None)
+
     def row(self, number: int, version: str = "") -> Control:
         """Return one item of a List."""
         name = control_name(self.name, number)
         page_name = control_name(self.page_name, f"{number}{version}")
         kind = item_type(self.kind)
-        return self._replace(name=name, page_name=page_name, kind=kind, may_be_left_out=True)
+        return self._replace(
+            name=name, page_name=page_name, row_name="", kind=kind, may_be_left_out=True
+        )
 
 
 def controls_of(record: RecordType, parent: Control | None = None) -> Iterator[Control]:
@@ -61,7 +74,12 @@ def controls_of(record: RecordType, parent: Control | None = None) -> Iterator[C
         name = control_name(parent.name if parent else "", wire)
         page_name = control_name(parent.page_name if parent else "", wire)
         is_secret = is_secret and field not in record.options.not_secret
-        yield Control(field, wire, name, kind, is_secret, page_name, may_be_left_out)
+        row_name = control_name(parent.row_name if parent else "", wire)
+        has_own_controls = kind.plain or nested_record(kind) or is_binary(kind)
+        parts = None if has_own_controls else parts_record(record, field)
+        yield Control(
+            field, wire, name, kind, is_secret, page_name, may_be_left_out, row_name, parts
+        )
 
 
 def nested_record(kind: Type) -> RecordType | None:

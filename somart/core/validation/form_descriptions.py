@@ -36,13 +36,20 @@ def _described(record: RecordType, control: Control) -> dict[str, Value]:
         "minimum": rules.get("ge") or rules.get("gt") or rules.get("min_length"),
         "maximum": rules.get("le") or rules.get("lt"),
         "step": _step(item),
-        "label": record.types.label(record.name, control.field),
+        "label": field_label(record, control.field),
         "kind": _kind(record, control),
         "required": _is_required(record, control),
         "optional": control.kind.optional,
         "multiple": control.is_list,
         "choices": _choices(record, control),
     }
+
+
+def field_label(record: RecordType, field: str) -> str:
+    """Return the label of a field. Those of a tuple variant have only a position."""
+    if not field.isdigit():
+        return record.types.label(record.full_name, field)
+    return "Value" if len(record.fields) == 1 else f"Value {int(field) + 1}"
 
 
 def _constraints(kind: Type) -> dict[str, str]:
@@ -57,13 +64,13 @@ def _step(item: Type) -> str | None:
 
 
 def _kind(record: RecordType, control: Control) -> str:
-    """Return the `type` of an HTML input, "textarea", "select", or "none" if no control fits."""
+    """Return the `type` of an HTML input, "textarea", "select", "parts", or "none"."""
     item = item_type(control.kind)
     rules = _constraints(item)
     if is_binary(control.kind):
         return "file"
     if not control.kind.plain:
-        return "none"
+        return "parts" if control.parts else "none"
     if control.hides_input:
         return "password"
     if isinstance(item.base, SumType | BoolType):
@@ -71,7 +78,7 @@ def _kind(record: RecordType, control: Control) -> str:
     if "email" in rules:
         return "email"
     is_long = int(rules.get("max_length", 0)) >= _LONG_TEXT and "pattern" not in rules
-    if is_long or f"{record.name}.{control.field}" in record.types.multiline:
+    if is_long or f"{record.full_name}.{control.field}" in record.types.multiline:
         return "textarea"
     return _KINDS.get(item.base.name, "text")
 

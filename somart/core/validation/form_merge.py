@@ -1,6 +1,7 @@
 """Merges a submitted edit, field by field, with what others have stored since its page was made.
 
-The page has a digest of each field as it was shown. A List of records is one field.
+The page has a digest of each field as it was shown. A List of records is one field, as are a Map
+and a variant.
 
     the user     others       result
     any          unchanged    the user's value
@@ -19,10 +20,11 @@ from urllib.parse import parse_qsl, urlencode
 from ..values import Value, text
 from .browser_controls import as_browsers_send, item_type, normalized
 from .declared_types import RecordType
-from .form_binding import UNBOUND, Binding, nested_form, stored_field
+from .form_binding import UNBOUND, Binding, is_sent_in_parts, nested_form, stored_field
 from .form_controls import Control, controls_of
-from .form_descriptions import description
+from .form_descriptions import description, field_label
 from .form_messages import FormError, conflict
+from .form_parts import ENTRIES, VARIANT, as_parts
 from .form_values import Fields, items_of, shown_texts, shown_values
 from .forms import Form, grouped, listed_items, unsent_control
 from .mismatch import TypeMismatch
@@ -49,7 +51,7 @@ def _merged_fields(
     for control in controls_of(record, parent):
         if control.record and not control.is_list:
             yield from _merged_fields(control.record, shown.get(control.field), control)
-        elif control.record or control.has_text:
+        elif control.record or control.parts or control.has_text:
             yield control, shown.get(control.field)
 
 
@@ -76,7 +78,7 @@ class Merge:
             if control.record and not control.is_list:
                 if inner := self.form(control.record, nested_form(sent), value, control):
                     form[control.wire] = [inner]
-            elif control.name in self._seen and (control.record or control.has_text):
+            elif control.name in self._seen and _is_merged(control, sent):
                 if merged := self._field(record, control, sent, value):
                     form[control.wire] = merged
                 else:
@@ -99,8 +101,16 @@ class Merge:
         return sent
 
 
+def _is_merged(control: Control, sent: list[Value]) -> bool:
+    return control.record is not None or control.has_text or is_sent_in_parts(control, sent)
+
+
 def _as_sent(control: Control, value: Value, zone: tzinfo) -> list[Value]:
     """Return what a browser sends for the untouched controls of a value, as in a grouped form."""
+    if control.parts:
+        (form,) = _as_sent(control.in_parts, as_parts(control.kind, value), zone)
+        form.setdefault(ENTRIES if ENTRIES in control.parts.fields else VARIANT, [""])
+        return [form]
     if (record := control.record) is None:
         return list(shown_texts(control, value, zone))
     if control.is_list:
@@ -118,6 +128,8 @@ def _digest(control: Control, sent: list[Value], zone: str) -> str:
 
 def _meaning(control: Control, sent: list[Value], zone: str) -> list[Value]:
     """Return what was entered, apart from its spelling. Empty controls and rows give nothing."""
+    if is_sent_in_parts(control, sent):
+        control = control.in_parts
     if (record := control.record) is None:
         words = [word for value in sent if (word := _word(control, value, zone))]
         # A selection is sent in the order of its options.
@@ -146,6 +158,11 @@ def _word(control: Control, value: Value, zone: str) -> str:
 
 def _summary(record: RecordType, control: Control, value: Value, zone: tzinfo) -> str:
     """Return a stored value for the message of a conflict."""
+    if control.parts:
+        parts = as_parts(control.kind, value) or {}
+        members = controls_of(control.parts, control.in_parts)
+        texts = (_summary(control.parts, x, parts.get(x.field), zone) for x in members)
+        return ", ".join(filter(None, texts))
     if (inner := control.record) is None:
         choices = description(record, control)["choices"]
         labels = {choice["value"]: choice["label"] for choice in choices}
@@ -155,6 +172,6 @@ def _summary(record: RecordType, control: Control, value: Value, zone: tzinfo) -
     if control.is_list:
         rows = enumerate(items_of(control, value))
         return "; ".join(_summary(record, control.row(at), row, zone) for at, row in rows)
-    parts = controls_of(inner, control) if type(value) is dict else ()
-    shown = ((x.field, _summary(inner, x, value.get(x.field), zone)) for x in parts)
-    return ", ".join(f"{inner.types.label(inner.name, x)} {part}" for x, part in shown if part)
+    fields = controls_of(inner, control) if type(value) is dict else ()
+    shown = ((x.field, _summary(inner, x, value.get(x.field), zone)) for x in fields)
+    return ", ".join(f"{field_label(inner, x)} {part}" for x, part in shown if part)

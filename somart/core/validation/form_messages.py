@@ -29,6 +29,7 @@ REQUIRED = FormError("required", "This field is required.")
 INVALID = FormError("invalid", "Enter a valid value.")
 TOO_LARGE = FormError("max_size", "Choose a smaller file.")
 STALE = FormError("stale", "This list has changed since the page was loaded. Edit it again.")
+REPEATED_KEY = FormError("invalid", "Give each value a key of its own.")
 _BY_TYPE = {
     **dict.fromkeys(("Int", "BigInt"), "Enter a whole number."),
     **dict.fromkeys(("Float", "Decimal"), "Enter a number."),

@@ -8,14 +8,32 @@ from itertools import count
 from typing import NamedTuple
 
 from ..model.stored_types import SUBMISSION
-from ..values import Value, text
+from ..values import Value, Variant, text
 from .browser_controls import SEEN_FIELD, ZONE_FIELD, is_readable, item_type, normalized
 from .constraints import unconstrained
 from .declared_types import WITHIN, ListType, RecordType, Type, is_file, is_string
-from .form_binding import REMOVE_FIELD, UNBOUND, Binding, nested_form, stored_field, with_stored
+from .form_binding import (
+    REMOVE_FIELD,
+    UNBOUND,
+    Binding,
+    is_sent_in_parts,
+    nested_form,
+    stored_field,
+    with_stored,
+)
 from .form_controls import Control, controls_of
+from .form_descriptions import field_label
 from .form_merge import Merge, seen_digests
-from .form_messages import INVALID, REQUIRED, STALE, FormError, error_for, unmet_constraint
+from .form_messages import (
+    INVALID,
+    REPEATED_KEY,
+    REQUIRED,
+    STALE,
+    FormError,
+    error_for,
+    unmet_constraint,
+)
+from .form_parts import ENTRIES, as_parts, from_entries, from_payload
 from .form_values import (
     Fields,
     as_declared,
@@ -24,6 +42,8 @@ from .form_values import (
     filled_rows,
     form_value,
     shown_texts,
+    with_parts,
+    with_stored_parts,
 )
 from .forms import Form, grouped, listed_items, outer_name, read_field, unsent_control
 from .list_versions import list_version, unversioned_form
@@ -127,28 +147,94 @@ class _SubmissionReader:
         kind, is_bound = control.kind, stored is not UNBOUND
         is_cleared = not record.partial and _may_send_nothing(kind)
         is_read = is_used and bool(sent or is_bound or record.needs(control.field) or is_cleared)
-        conflict = self._conflicts.get(control.name)
+        if is_sent_in_parts(control, sent):
+            return self._parts(record, control, nested_form(sent), is_used, stored)
         if (inner := control.record) is None:
-            if conflict:
-                shows = field_value(record, control, _texts(kind, sent), stored, conflict)
-                return _Outcome(None, shows, False)
-            if is_read and is_bound:
-                return self._edited(record, control, sent, stored)
-            value, error = (
-                self._control(record, control.field, sent) if is_read else (_OMITTED, None)
-            )
-            shows = field_value(record, control, _texts(kind, sent), stored, error)
-            return _Outcome(value, shows, error is None)
+            outcome = self._single(record, control, sent, is_read, stored)
+            if not control.parts:
+                return outcome
+            shown = record.defaults.get(control.field) if stored is UNBOUND else stored
+            shows = with_stored_parts(outcome.shows, control, shown, self._binding.zone)
+            return outcome._replace(shows=shows)
         if control.is_list:
-            label = record.types.label(record.name, control.field)
+            label = field_label(record, control.field)
             outcome = self._rows(control, label, nested_form(sent), is_read, stored)
-            if conflict:
+            if conflict := self._conflicts.get(control.name):
                 return self._rejected(label, conflict, outcome.shows)
         else:
             is_left_out = kind.optional and self._is_left_out(control, sent, stored)
             is_used = is_read and not is_left_out
             outcome = self.record(inner, nested_form(sent), control, is_used, stored)
         return outcome if is_read else outcome._replace(value=_OMITTED)
+
+    def _single(
+        self, record: RecordType, control: Control, sent: list[Value], is_read: bool, stored: Value
+    ) -> _Outcome:
+        """Read a field that has one `FormField`."""
+        texts = _texts(control.kind, sent)
+        if conflict := self._conflicts.get(control.name):
+            return _Outcome(None, field_value(record, control, texts, stored, conflict), False)
+        if is_read and stored is not UNBOUND:
+            return self._edited(record, control, sent, stored)
+        value, error = self._control(record, control.field, sent) if is_read else (_OMITTED, None)
+        return _Outcome(value, field_value(record, control, texts, stored, error), error is None)
+
+    def _parts(
+        self, record: RecordType, control: Control, form: Form, is_used: bool, stored: Value
+    ) -> _Outcome:
+        """Read a Map, a variant or a List of these, from the controls of its parts."""
+        assert control.parts is not None
+        read = self._entries if ENTRIES in control.parts.fields else self._variant
+        value, shows, is_valid = read(record, control, grouped(form), is_used, stored)
+        error = self._conflicts.get(control.name)
+        if isinstance(value, FormError):
+            error = error or value
+        field = with_parts(field_value(record, control, [], None, error), control, shows)
+        return _Outcome(value, field, is_valid and error is None)
+
+    def _entries(
+        self, record: RecordType, control: Control, form: Form, is_used: bool, stored: Value
+    ) -> _Outcome:
+        """Read the rows of a Map or a List. If they do not fit together, the value is an error."""
+        assert control.parts is not None
+        kind, label = control.kind, field_label(record, control.field)
+        (rows,) = controls_of(control.parts, control.in_parts)
+        old_rows = stored_field(as_parts(kind, stored), ENTRIES)
+        sent = nested_form(form.get(ENTRIES, []))
+        entries, shown, is_valid = self._rows(rows, label, sent, is_used, old_rows)
+        value = None if entries is None else from_entries(kind, entries)
+        if kind.optional and not value and value != stored:
+            value = None
+        elif isinstance(value, dict) and (len(value) < len(entries) or "" in value):
+            value = REPEATED_KEY
+        elif value is not None:
+            value = unmet_constraint(kind, value) or value
+        return _Outcome(value, {ENTRIES: shown}, is_valid)
+
+    def _variant(
+        self, record: RecordType, control: Control, form: Form, is_used: bool, stored: Value
+    ) -> _Outcome:
+        """Read the chosen variant. If one is required and missing, the value is an error."""
+        assert control.parts is not None
+        old = as_parts(control.kind, stored)
+        selection, *payloads = controls_of(control.parts, control.in_parts)
+        sent = form[selection.wire]
+        value, shown, is_valid = self._single(control.parts, selection, sent, is_used, UNBOUND)
+        shows = {selection.field: shown}
+        for payload in payloads:
+            assert payload.record is not None
+            is_chosen = type(value) is Variant and value.name == payload.field
+            fields = nested_form(form.get(payload.wire, []))
+            old_fields = stored_field(old, payload.field)
+            outcome = self.record(payload.record, fields, payload, is_chosen, old_fields)
+            shows[payload.field] = outcome.shows
+            is_valid = is_valid and outcome.is_valid
+            if outcome.value is not None:
+                value = from_payload(value, outcome.value)
+        if value is None and is_valid:
+            value, error = self._control(record, control.field, [])
+            value = error or value
+        return _Outcome(value, shows, is_valid)
 
     def _is_left_out(self, control: Control, sent: list[Value], stored: Value) -> bool:
         """Return whether an optional record, or a row, is no part of the value."""
@@ -177,10 +263,10 @@ class _SubmissionReader:
         if (sent := _numbered_rows(form, stored_count)) is None:
             return self._rejected(label, INVALID._replace(message="These rows cannot be read."), [])
         for at, old in old_rows.items():
-            if self._binding.holds_unshown(control.row(at), old):  # its controls may send nothing
-                sent.setdefault(at, Form())
-            elif at not in sent and control.row(at).name in self._binding.removed:
+            if at not in sent and control.row(at).name in self._binding.removed:
                 self.removed_rows.append(control.row(at, version).page_name)
+            elif self._binding.holds_unshown(control.row(at), old):  # it may send nothing
+                sent.setdefault(at, Form())
         rows = []
         for at, part in sorted(sent.items()):
             own, old = control.row(at, version), old_rows.get(at, UNBOUND)

@@ -14,9 +14,10 @@ from ..values import Value, text
 from ..values.dates import parse_datetime
 from .browser_controls import item_type
 from .declared_types import RESULT, WITHIN, BoolType, RecordType, Type, is_file
-from .form_controls import Control, controls_of, nested_record
-from .form_descriptions import description
+from .form_controls import Control, control_name, controls_of, nested_record
+from .form_descriptions import description, field_label
 from .form_messages import FormError
+from .form_parts import ENTRIES, as_parts
 from .list_versions import list_version
 from .mismatch import TypeMismatch
 
@@ -73,6 +74,7 @@ def field_value(
     field["error"] = error.message if error else None
     field["code"] = error.code if error else None
     field["files"] = list(_stored_files(control, stored, removed))
+    field["parts"] = []
     field |= description(record, control)
     is_kept_unshown = control.hides_input and type(stored) in (str, bytes, dict, list) and stored
     if control.may_be_left_out or is_kept_unshown:
@@ -129,11 +131,58 @@ def _filled_fields(
         field, value = control.field, shown.get(control.field)
         if (inner := control.record) is None:
             fields[field] = field_value(record, control, shown_texts(control, value, zone), value)
+            if control.parts:
+                fields[field] = with_stored_parts(fields[field], control, value, zone)
         elif control.is_list:
             fields[field] = filled_rows(control, inner, value, zone)
         else:
             fields[field] = _filled_fields(inner, value, control, zone)
     return fields
+
+
+def with_stored_parts(field: Fields, control: Control, stored: Value, zone: tzinfo) -> Fields:
+    """Return the `FormField` of a control with the `parts` that show a stored value."""
+    assert control.parts is not None
+    shows = _filled_fields(control.parts, as_parts(control.kind, stored), control.in_parts, zone)
+    return with_parts(field, control, shows)
+
+
+def with_parts(field: Fields, control: Control, shows: Fields) -> Fields:
+    """Return the `FormField` of a control with its `parts`, whose own fields are in `shows`.
+
+    These are a List of entries, or a selection and then the fields of each variant.
+    """
+    assert control.parts is not None
+    first, *payloads = _described_parts(control.parts, control.in_parts, shows)
+    if ENTRIES in shows:
+        # Without entries, nothing else would tell that the page has this control.
+        marker = {"kind": "hidden", "name": control_name(control.page_name, ENTRIES)}
+        return field | {"parts": [marker, first | {"label": field["label"]}]}
+    selection = first | {member: field[member] for member in ("label", "required", "optional")}
+    variants = [
+        payload | {"kind": "variant", "checked": payload["name"] == first["text"]}
+        for payload in payloads
+    ]
+    return field | {"parts": [selection, *variants]}
+
+
+def _described_parts(record: RecordType, parent: Control | None, shows: Fields) -> list[Fields]:
+    """Return the fields of a record in their order, so that a page can draw them without types."""
+    parts = []
+    for control in controls_of(record, parent):
+        part = shows[control.field]
+        label = field_label(record, control.field)
+        if control.record and control.is_list:
+            rows = [_described_parts(control.record, control.row(0), row) for row in part]
+            unnamed = _filled_fields(control.record, None, None, UTC)
+            blank = _described_parts(control.record, None, unnamed)
+            part = {"kind": "rows", "name": control.row_name, "label": label}
+            part |= {"rows": rows, "blank": blank}
+        elif control.record:
+            inner = _described_parts(control.record, control, part)
+            part = {"kind": "group", "name": control.field, "label": label, "parts": inner}
+        parts.append(part)
+    return parts
 
 
 def filled_rows(control: Control, record: RecordType, stored: Value, zone: tzinfo) -> list[Fields]:

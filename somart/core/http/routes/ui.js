@@ -170,6 +170,20 @@
     input.focus();
   });
 
+  // --- variants ----------------------------------------------------------------------------------
+
+  function showChosenVariant(select) {
+    for (const fields of all(":scope > [data-variant]", select.closest(".ui-field").parentNode)) {
+      fields.hidden = fields.dataset.variant !== select.value;
+      // A browser would refuse to submit the form, and could not say why.
+      if (fields.hidden) for (const input of all("input:invalid", fields)) input.value = "";
+    }
+  }
+
+  const VARIANT = "select[name$='[_variant]']";
+  on("change", VARIANT, showChosenVariant);
+  addEventListener("pageshow", () => all(VARIANT).forEach(showChosenVariant)); // it may be restored
+
   // --- mailed tokens -----------------------------------------------------------------------------
 
   /** Move the address's fragment into its form. The tab keeps it while that form is rejected. */
@@ -230,7 +244,7 @@
     // Nobody minds losing what they have typed to log in.
     const watched = "form[data-unsaved]:not([data-fragment], :has([autocomplete=current-password]))";
     for (const form of all(watched)) {
-      const isRejected = form.querySelector("[aria-invalid], .ui-errors") && form.querySelector(CONTROLS);
+      const isRejected = form.querySelector("[aria-invalid], .ui-errors, .ui-error") && form.querySelector(CONTROLS);
       loadedContent.set(form, isRejected ? null : contentOf(form));
     }
   }
@@ -296,7 +310,7 @@
   }
 
   function placeFocus() {
-    const target = document.querySelector(".ui-form :is(.ui-errors, [aria-invalid])") ?? anchoredRow();
+    const target = document.querySelector(".ui-form :is(.ui-errors, [aria-invalid], .ui-error)") ?? anchoredRow();
     if (!target) return;
     if (target.tabIndex < 0) target.tabIndex = -1;
     target.focus();

@@ -183,6 +183,7 @@ _FIELD_TYPES: dict[str, dict[str, str]] = {
         "optional": "Bool",
         "multiple": "Bool",
         "choices": "List<FormChoice>",
+        "parts": "List<Any>",
     },
     "FormFieldsOfDraft": {"title": "FormField", "body": "FormField"},
     "FormOfDraft": {
@@ -617,6 +618,7 @@ class FormField(TypedDict):
     optional: NotRequired[bool]
     multiple: NotRequired[bool]
     choices: NotRequired[list[FormChoice]]
+    parts: NotRequired[list[Value]]
 
 
 class FormFieldsOfDraft(TypedDict):

@@ -305,6 +305,7 @@ class FormField(TypedDict):
     optional: bool
     multiple: bool
     choices: list[FormChoice]
+    parts: list[Value]
 
 
 class FormFieldsOfDraft(TypedDict):

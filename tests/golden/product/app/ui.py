@@ -658,6 +658,119 @@ class Ui(_UiBase):
     @handler("control", "view: PageView", "field: FormField")
     def control(self, view: PageView, field: FormField) -> Value:
         """on control(view: PageView, field: FormField) — ui.cell"""
+        if ops.ne(field["kind"], "parts"):
+            return self._control(view, field)
+        return self._field(view, field, self._parts(view, field["parts"], 12))
+
+    @handler("_parts", "view: PageView", "parts: List<Any>", "levels: Int")
+    def _parts(self, view: PageView, parts: list[Value], levels: int) -> Value:
+        """on _parts(view: PageView, parts: List<Any>, levels: Int) — ui.cell"""
+        if levels <= 0:
+            return []
+        if preempt.due:
+            preempt.poll()
+
+        def _step(part: Value) -> Value:
+            kind: str = ops.text(ops.entry(part, "kind"))
+            if kind == "hidden":
+                return self._hidden(
+                    self.app.codecs.typed(
+                        ops.entry(part, "name"), "String", "parameter 'name' of '_hidden'"
+                    ),
+                    "",
+                )
+            elif kind == "parts":
+                return self._field(
+                    view,
+                    self.app.codecs.typed(part, "FormField", "parameter 'field' of '_field'"),
+                    self._parts(
+                        view,
+                        self.app.codecs.typed(
+                            ops.entry(part, "parts"), "List<Any>", "parameter 'parts' of '_parts'"
+                        ),
+                        levels - 1,
+                    ),
+                )
+            elif kind == "group":
+                return self.group(
+                    view,
+                    self.app.codecs.typed(
+                        ops.entry(part, "label"), "String", "parameter 'label' of 'group'"
+                    ),
+                    self._parts(
+                        view,
+                        self.app.codecs.typed(
+                            ops.entry(part, "parts"), "List<Any>", "parameter 'parts' of '_parts'"
+                        ),
+                        levels - 1,
+                    ),
+                )
+            elif kind == "rows":
+                drawn: list[Value] = std.map(
+                    ops.entry(part, "rows"),
+                    Lambda(
+                        "row",
+                        lambda row: self._parts(
+                            view,
+                            self.app.codecs.typed(
+                                row, "List<Any>", "parameter 'parts' of '_parts'"
+                            ),
+                            levels - 1,
+                        ),
+                    ),
+                )
+                return self.rows(
+                    view,
+                    self.app.codecs.typed(
+                        ops.entry(part, "name"), "String", "parameter 'name' of 'rows'"
+                    ),
+                    self.app.codecs.typed(
+                        ops.entry(part, "label"), "String", "parameter 'label' of 'rows'"
+                    ),
+                    drawn,
+                    self._parts(
+                        view,
+                        self.app.codecs.typed(
+                            ops.entry(part, "blank"), "List<Any>", "parameter 'parts' of '_parts'"
+                        ),
+                        levels - 1,
+                    ),
+                )
+            elif kind == "variant":
+                fields = self._parts(
+                    view,
+                    self.app.codecs.typed(
+                        ops.entry(part, "parts"), "List<Any>", "parameter 'parts' of '_parts'"
+                    ),
+                    levels - 1,
+                )
+                return std.markup(
+                    "".join(
+                        [
+                            "<div",
+                            std.optional_attribute(
+                                " data-variant='", std.in_attribute, ops.entry(part, "name")
+                            ),
+                            std.boolean_attribute(
+                                " hidden='", not ops.condition(ops.entry(part, "checked"))
+                            ),
+                            ">",
+                            std.in_text(fields),
+                            "</div>",
+                        ]
+                    )
+                )
+            else:
+                return self._control(
+                    view,
+                    self.app.codecs.typed(part, "FormField", "parameter 'field' of '_control'"),
+                )
+
+        return std.map(parts, Lambda("part", _step))
+
+    @handler("_control", "view: PageView", "field: FormField")
+    def _control(self, view: PageView, field: FormField) -> Value:
+        """on _control(view: PageView, field: FormField) — ui.cell"""
         label = self._label(view, field)
         if ops.eq(field["kind"], "none"):
             if ops.entry(field, "error") is not None:

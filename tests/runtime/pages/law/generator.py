@@ -37,8 +37,10 @@ FIELDS = {
     "box": FieldType("Box", "{ width: n, note: marked(n + 400) }"),
     "spare": FieldType("Box?", "{ width: n, note: marked(n + 500) }"),
     "lines": FieldType("List<Line> = []", "[{ text: marked(n + 600), qty: 1, tag: () }]"),
+    "sizes": FieldType("Map<String, Int [ge(0)]>", '{ "{marked(n + 900)}": n }'),
+    "cover": FieldType("Cover", "Printed { text: marked(n + 950) }"),
 }
-_RECORDS = ("box", "spare", "lines")
+_RECORDS = ("box", "spare", "lines", "sizes", "cover")
 
 KEYS = (
     {"id": "Int"},
@@ -53,6 +55,7 @@ _HINTS = {"tag": [None, None, None, 1, 1, 3, 4], "amount": [1, 1, 2], "org": [1,
 _PROGRAM = """
 type Name = String [min_length(1), max_length(80)]
 cell type Tone { variants { Low = "low", High = "high" [label("Very high")] } }
+cell type Cover { variants { Bare, Printed { text: String [min_length(1)] } } }
 cell type Box { width: Int [ge(0)], note: String [min_length(1)] }
 cell type Line { text: String [min_length(1)], qty: Int [ge(1)], tag: Int? }
 cell type Member { org: Int, user: String, is_admin: Bool }

@@ -38,6 +38,8 @@ class Route:
             return self._expanded(variants[0] | schema) | {"optional": is_optional}
         if isinstance(kinds := schema.get("type"), list):
             schema |= {"type": kinds[0], "optional": "null" in kinds}
+        if "oneOf" in schema:
+            schema["oneOf"] = [self._expanded(variant) for variant in schema["oneOf"]]
         if "items" in schema:
             schema["items"] = self._expanded(schema["items"])
         if "properties" in schema:
@@ -77,6 +79,10 @@ class Typist:
             return rng.choice(self._hints[name])
         if schema.get("optional") and rng.random() < 0.3:
             return None
+        if "oneOf" in schema:
+            return self.value("", rng.choice(schema["oneOf"]))
+        if item := _map_item(schema):
+            return {self._marked_text(): self.value("", item) for _ in range(rng.randrange(3))}
         if "enum" in schema:
             return rng.choice(schema["enum"])
         match schema.get("format"), schema.get("type"):
@@ -104,8 +110,21 @@ class Typist:
         return self._last_text
 
 
+def _map_item(schema):
+    return "properties" not in schema and schema.get("additionalProperties")
+
+
 def controls(name, schema, value):
     """Return what a browser sends for a value, as a List of texts for each control."""
+    if "oneOf" in schema:
+        (variant,) = value if isinstance(value, dict) else [value]
+        chosen = [x for x in schema["oneOf"] if variant in x.get("properties", ())]
+        fields = controls(name, chosen[0], value) if chosen else {}
+        return fields | {f"{name}[_variant]": [variant]}
+    if item := _map_item(schema):
+        rows = {"type": "array", "items": {"properties": {"key": {}, "value": item}}}
+        entries = [{"key": key, "value": inner} for key, inner in value.items()]
+        return controls(f"{name}[_entries]", rows, entries) | {f"{name}[_entries]": [""]}
     if "properties" in schema:
         return {
             control: texts
