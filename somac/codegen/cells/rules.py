@@ -21,7 +21,7 @@ from somart.core.model.rule_spec import (
 )
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import walk
+from ...frontend.ast_walk import children, walk
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.foreign_keys import CASCADE, REFERENCES, SET_NULL
 from ...frontend.declarations.row_rules import change_of
@@ -155,7 +155,8 @@ class RuleLowering:
             spec = spec._replace(guards=tuple(sorted(guards)))
         if read.quantifier is not None:
             method = self._method(routine, part, partners=read)
-            spec = spec._replace(pair_method=method, items=read.items)
+            measure = self._measure(routine, part, partners=read)
+            spec = spec._replace(pair_method=method, pair_measure=measure, items=read.items)
         plans = plans_for(self._program, self._cell)
         index = plans.referring.get(read)
         if index is None or read.parent is None or read.link is None:
@@ -182,7 +183,7 @@ class RuleLowering:
         aggregates = shared_aggregates(self._program, source, part)
         return {at: inputs for at, inputs in aggregates.items() if at not in deferred}
 
-    def _measure(self, routine: Routine, part: RuleReads) -> str:
+    def _measure(self, routine: Routine, part: RuleReads, partners: Read | None = None) -> str:
         """Add a method that tells a probe by how much a part is false, if it compares anything."""
         tests = required_tests(self._program, routine.source, part)
         if routine.source.kind != "rule":  # of an invariant, only a total has a tolerance
@@ -193,11 +194,11 @@ class RuleLowering:
         has_amounts = any(self._may_compare_amounts(part, test) for test in tests)
         # Otherwise one false comparison would excuse a write to another row that breaks the next.
         has_several = len(tests) > 1 and len(part.reads) > 1
-        return self._method(routine, part, tests=tests) if has_amounts or has_several else ""
+        return self._method(routine, part, partners, tests) if has_amounts or has_several else ""
 
     def _may_compare_amounts(self, part: RuleReads, test: RequiredTest) -> bool:
         """Return whether both sides may be numbers, and neither is the row's key or its part."""
-        if test.op == "!=" or isinstance(test.node, n.Field):
+        if test.op == "!=" or not isinstance(test.node, n.Binary):
             return False
         sides, types = (test.node.left, test.node.right), self._module.kinds.types
         if part.over == "keys" and test.op == "==":
@@ -230,11 +231,15 @@ class RuleLowering:
     ) -> str:
         """Add a method that evaluates a part, and return its name.
 
-        It takes the result of the read `partners` as a parameter, or else a probe for the `tests`.
+        It takes the result of the read `partners` as a parameter, and a probe for the `tests`.
         """
         planned, stages = pipelines_of(self._program).of(routine.source), {*map(id, part.stages)}
-        if partners:
-            stages |= {id(partners.node), id(partners.quantifier)}
+        if partners and partners.quantifier:
+            stages |= {
+                id(partners.node),
+                id(partners.quantifier),
+                *map(id, children(partners.quantifier)),
+            }
         instance = replace(  # the stages get a List instead of a query
             planned,
             deferred={at: plan for at, plan in planned.deferred.items() if at not in stages},
@@ -242,16 +247,21 @@ class RuleLowering:
         )
         lowering = ConditionLowering(self._module, routine, CodeWriter(part.node.span), instance)
         lowering.aggregates = self._aggregates(routine, part)
+        params = []
         if partners:
             lowering.substitutes[id(partners.node)] = _parameter(_PARTNERS, k.LIST)
-            return self._lower(lowering, part, f"{_PARTNERS}: list[Value]")
+            params.append(f"{_PARTNERS}: list[Value]")
         if tests:
-            self._probe(lowering, dict(enumerate(tests)))
-            return self._lower(lowering, part, f"{PROBE}: Value")
-        return self._lower(lowering, part)
+            self._probe(lowering, part, dict(enumerate(tests)))
+            params.append(f"{PROBE}: Value")
+        return self._lower(lowering, part, *params)
 
     def _probe(
-        self, lowering: ConditionLowering, tests: Mapping[int, RequiredTest], depth: int = 0
+        self,
+        lowering: ConditionLowering,
+        part: RuleReads,
+        tests: Mapping[int, RequiredTest],
+        depth: int = 0,
     ) -> None:
         """Have the numbered `tests`, whose first `depth` calls lead to this code, report.
 
@@ -266,11 +276,12 @@ class RuleLowering:
         for call, inner_tests in by_call.items():
             _, body = next(iter(inner_tests.values())).calls[depth]
             helper, out = self._module.routines.of(body.root), CodeWriter(body.root.span)
-            copy = ConditionLowering(
-                self._module, helper, out, pipelines_of(self._program).of(body)
-            )
+            # A query would keep its comparisons from the probe. A whole slot is read in any case.
+            is_scan = not part.over and any(read.rows == "any" for read in part.reads)
+            instance = Instance(body) if is_scan else pipelines_of(self._program).of(body)
+            copy = ConditionLowering(self._module, helper, out, instance)
             copy.cell = self._cell
-            self._probe(copy, inner_tests, depth + 1)
+            self._probe(copy, part, inner_tests, depth + 1)
             copies[call] = helper, self._lower_helper(copy)
         lowering.probe(own, copies)
 

@@ -64,12 +64,14 @@ class ConditionLowering(RoutineLowering):
     def expr(self, node: n.Node) -> PyExpr:
         if id(node) in self._sums:
             return self._written_rows(*self._sums[id(node)])
-        if id(node) in self.aggregates and id(node) not in self._probed_calls:
-            return self._computed_once(node)
-        if isinstance(node, n.Field) and id(node) in self._probed:
-            field = self.spill(super().expr(node), node).text
-            return self._reported(node, "==", field, "True", f"{field} is True")
-        return super().expr(node)
+        is_shared = id(node) in self.aggregates and id(node) not in self._probed_calls
+        value = self._computed_once(node) if is_shared else super().expr(node)
+        if id(node) not in self._probed or isinstance(node, n.Binary):
+            return value
+        truth = self.spill(value, node).text
+        # The result of a call does not tell whether its operands have changed.
+        operand = truth if isinstance(node, n.Field) else "NotImplemented"
+        return self._reported(node, "==", operand, "True", f"{truth} is True")
 
     def compare(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary) -> PyExpr:
         if id(node) not in self._probed:
@@ -85,7 +87,9 @@ class ConditionLowering(RoutineLowering):
     def _reported(self, node: n.Node, op: str, left: str, right: str, outcome: str) -> PyExpr:
         """Return a test whose `outcome` passes through the probe, in the sense that is required."""
         number, test = self._probed[id(node)]
-        method = "may_fail" if test.position is Position.ALTERNATIVE else "requires"
+        method = "requires_instead" if test.is_guarded else "requires"
+        if test.position is Position.ALTERNATIVE:
+            method = "may_fail"
         call = f"{PROBE}.{method}({number}, {left}, {string(test.op)}, {right}"
         if test.op == op:
             return PyExpr(f"bool({call}, {outcome}))", k.BOOL)

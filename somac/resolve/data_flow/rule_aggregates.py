@@ -52,10 +52,10 @@ class RequiredTest(NamedTuple):
     """A comparison that must hold for its rule to hold, unless it is under a guard that fails.
 
     Under a negation, `op` is the opposite of the node's. `calls` lead to the helper that has it.
-    A Bool field counts as compared with `true`.
+    Any other Bool counts as compared with `true`.
     """
 
-    node: n.Binary | n.Field
+    node: n.Binary | n.Field | n.Method | n.Call
     op: str
     is_guarded: bool
     calls: tuple[tuple[n.Call, Body], ...]
@@ -119,6 +119,7 @@ def _required(node: n.Node | None, context: _Context) -> Iterator[RequiredTest]:
         case n.Block((*_, last)) | n.ExprStmt(last):
             yield from _required(last, context)
         case n.If(condition, then, otherwise):
+            yield from _required_by_test(node, otherwise, context)
             for branch in (then, otherwise):
                 yield from _required(branch, context.guarded(condition != n.Bool(True)))
         case n.Unary("!", operand):
@@ -130,10 +131,14 @@ def _required(node: n.Node | None, context: _Context) -> Iterator[RequiredTest]:
             if not isinstance(left, n.Unary):  # `!guard || …` says when the rule applies
                 yield from _required(left, context.at(Position.ALTERNATIVE))
             yield from _required(right, context.guarded(op == "&&" or not _tests_absence(left)))
-        case n.Binary(op, left, right) if op in _OPPOSITES and n.Unit() not in (left, right):
+        case n.Binary(op) if op in _OPPOSITES:
             required = op if context.outcome else _OPPOSITES[op]
             yield RequiredTest(node, required, context.is_guarded, context.calls, context.position)
-        case n.Field():
+        case n.Call() if helper := _copied_helper(node, context):
+            yield from _required_by_helper(node, helper, context)
+        case n.Call(name, (_, n.Lambda() as test)) if name == ("all" if context.outcome else "any"):
+            yield from _required(test.written, context.at(Position.EARLIER))
+        case n.Field() | n.Method() | n.Call():
             required = "==" if context.outcome else "!="
             yield RequiredTest(node, required, context.is_guarded, context.calls, context.position)
         case n.Match(_, arms):
@@ -142,29 +147,51 @@ def _required(node: n.Node | None, context: _Context) -> Iterator[RequiredTest]:
         case n.Name() if let := _definition(context.program, context.body, node):
             if (var := resolve(context.program).scopes(context.body).var(node)) and var.reads == 1:
                 yield from _required(let.value, context.at(Position.EARLIER))
-        case n.Call() if len(context.calls) < _MAX_NESTED_HELPERS:
-            yield from _required_by_helper(node, context)
 
 
-def _required_by_helper(call: n.Call, context: _Context) -> Iterator[RequiredTest]:
+def _required_by_test(
+    branch: n.If, alternative: n.Node | None, context: _Context
+) -> Iterator[RequiredTest]:
+    """Yield the comparisons in the test of an `if` that has a literal as one of its results."""
+    results = {True: _literal(branch.then), False: _literal(alternative)}
+    for is_wanted, position in ((False, Position.EARLIER), (True, Position.ALTERNATIVE)):
+        for outcome, result in results.items():
+            if result == (context.outcome == is_wanted):
+                inner = context.at(position)._replace(outcome=outcome == is_wanted)
+                yield from _required(branch.condition, inner)
+                return
+
+
+def _literal(block: n.Node | None) -> bool | None:
+    match block:
+        case n.Block((*_, n.Return(n.Bool(result)) | n.ExprStmt(n.Bool(result)))):
+            return result
+    return None
+
+
+def _copied_helper(call: n.Call, context: _Context) -> Body | None:
+    """Return the helper of a call, if the rule's cell can have a copy of it."""
     helper = resolve(context.program).callee(context.body, call)
     if helper is None or not helper.takes(len(call.args)):
-        return
-    # The rule's cell gets a copy of the helper, which could not batch another cell's reads.
+        return None
+    # The copy could not batch another cell's reads.
     is_foreign = helper.cell is not context.body.cell
     if is_foreign and effects_of(context.program).summary(helper) & Effect.IMPURE:
-        return
+        return None
+    return helper if len(context.calls) < _MAX_NESTED_HELPERS else None
+
+
+def _required_by_helper(call: n.Call, helper: Body, context: _Context) -> Iterator[RequiredTest]:
     inner = context._replace(body=helper, calls=(*context.calls, (call, helper)))
-    yield from _required(helper.root, inner)
+    *earlier, last = helper.block.statements or (None,)
     # A comparison that a loop returns may concern another item after the write.
     for node in walk(helper.root, lambda outer: not isinstance(outer, n.Lambda | n.For | n.While)):
-        match node:
-            case n.Return(value):
-                yield from _required(value, inner.guarded(True))
-            case n.If(test, n.Block((n.Return(n.Bool(result)) | n.ExprStmt(n.Bool(result)),))):
-                is_wanted = result == context.outcome
-                position = Position.ALTERNATIVE if is_wanted else Position.EARLIER
-                yield from _required(test, inner.at(position)._replace(outcome=is_wanted))
+        if isinstance(node, n.Return):
+            yield from _required(node.value, inner.guarded(True))
+        elif isinstance(node, n.If) and node is not last:
+            rest = helper.block if earlier[-1:] == [node] else None
+            yield from _required_by_test(node, node.otherwise or rest, inner.guarded(True))
+    yield from _required(last, inner.guarded(any(isinstance(line, n.If) for line in earlier)))
 
 
 def _tests_absence(node: n.Node) -> bool:

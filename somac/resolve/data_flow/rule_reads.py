@@ -250,7 +250,11 @@ class _BodyReads:
 
     def _mark_quantifier(self, node: n.Node, builtin: str) -> None:
         name, args = self._builtin(node)
-        if name != builtin or not args or (read := self._reads.get(id(args[0]))) is None:
+        if name != builtin or not args:
+            return
+        selection, selected = self._builtin(args[0])
+        rows = selected[0] if selection == "filter" else args[0]
+        if (read := self._reads.get(id(rows))) is None:
             return
         source = self._effects.at(self._body, read.node)
         if source and source.name in ("values", "keys") and not source.args:

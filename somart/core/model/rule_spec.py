@@ -25,7 +25,8 @@ class RuleRead(NamedTuple):
     only decide whether the rule applies to a row.
 
     The second range of a rule has a `pair_method`. That is the method of its part with one more
-    parameter, a List of `items` ("values" or "keys") that replaces the result of this read.
+    parameter, a List of `items` ("values" or "keys") that replaces the result of this read. Its
+    `pair_measure` is the part's `measure` with the same parameter.
     """
 
     table: str
@@ -39,6 +40,7 @@ class RuleRead(NamedTuple):
     needs_row: bool = False
     skips_null: bool = False
     pair_method: str = ""
+    pair_measure: str = ""
     items: str = ""
     further_fields: tuple[str, ...] = ()
     key_part: int | None = None
@@ -70,7 +72,7 @@ class RulePart(NamedTuple):
     @property
     def methods(self) -> list[str]:
         """All the methods that a check may call."""
-        pairs = (read.pair_method for read in self.reads)
+        pairs = (method for x in self.reads for method in (x.pair_method, x.pair_measure))
         return list(filter(None, (self.method, self.measure, self.change, *pairs)))
 
 

@@ -101,10 +101,23 @@ class Condition(Check):
         old, new = (None if one is None else source.value(one) for one in (before, after))
         return "" if equal(old, new) else await self._outcome([source.key(key)], old)
 
-    async def probe(self, method: str, sums: Mapping[int, WrittenRows], one: Id) -> Probe:
-        """Evaluate the part's `measure` or `change` for an id."""
+    async def probe(
+        self,
+        method: str,
+        sums: Mapping[int, WrittenRows],
+        one: Id,
+        partners: list[Value] | None = None,
+    ) -> Probe:
+        """Evaluate the part's `measure` or `change` for an id, or a read's `pair_measure`."""
         arguments, probe = await fetched(self._arguments, one), Probe(sums)
-        probe.finish(not await self._outcome(*arguments, probe, method=method))
+        if partners is not None:
+            arguments += (partners,)
+        try:
+            probe.finish(not await self._outcome(*arguments, probe, method=method))
+        except (TypeError, AttributeError, KeyError):
+            if not probe.failures:  # otherwise the code has relied on a test that was let pass
+                raise
+            probe.finish(False)
         return probe
 
     def _arguments(self, one: Id) -> tuple[Value, ...]:

@@ -42,7 +42,7 @@ from ..txn.transaction import CURRENT, drive, fetched
 from ..values import Value, text
 from .condition import UNUSED_ID, Condition, Id, field_of
 from .constraint import Source, for_all, sharing_aggregates
-from .probe import WrittenRows
+from .probe import Probe, WrittenRows
 from .references import Referrers
 
 Changes = Mapping[TableHandle, Collection[Key]]
@@ -313,7 +313,7 @@ class IncrementalCheck:
         return not (await fetched(self._writes_row_of, one) or one in await self._growing_ids())
 
     async def _has_new_conflict(self, one: Id) -> bool:
-        """Return whether an id conflicts with a written row with which it did not before."""
+        """Return whether an id conflicts with a written row, and did not before, or less so."""
         for read, (source, *_) in zip(self._reads, self._condition.tables, strict=True):
             if not read.pair_method:
                 continue
@@ -321,15 +321,25 @@ class IncrementalCheck:
                 conflict = partial(self._conflict, read, source, key)
                 if not await conflict(new, one):
                     continue
-                earlier = await self._before(partial(conflict, old), one) if old else ""
-                if not earlier:
+                if not (old and await self._before(partial(conflict, old), one)):
                     return True
+                if read.pair_measure:
+                    measure = partial(self._pair_probe, read, source, key)
+                    before = await self._before(partial(measure, old), one)
+                    if (await measure(new, one)).is_worse_than(before):
+                        return True
         return False
 
     async def _conflict(
         self, read: RuleRead, source: Source, key: Key, entry: TableEntry, one: Id
     ) -> str:
         return await self._condition.pair_problem(read, [_partner(read, source, key, entry)], one)
+
+    async def _pair_probe(
+        self, read: RuleRead, source: Source, key: Key, entry: TableEntry, one: Id
+    ) -> Probe:
+        partners = [_partner(read, source, key, entry)]
+        return await self._condition.probe(read.pair_measure, {}, one, partners)
 
     async def _growing_ids(self) -> set[Id]:
         """Return the ids that get a further child to count, which may exceed a limit still more."""

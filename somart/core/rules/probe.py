@@ -48,6 +48,15 @@ def _group(selector: Value) -> str | None:
     return str(selector) if type(selector) in (int, str) else None
 
 
+def _failure(left: Value, op: str, right: Value) -> Value:
+    """Return the distance of two numbers, or else what is equal only for the same operands."""
+    if left is NotImplemented:
+        return object()
+    if op != "!=" and type(left) in _NUMBERS and type(right) in _NUMBERS:
+        return abs(ops.sub(left, right))
+    return encode([left, right])
+
+
 class Probe:
     """One evaluation, in which false comparisons pass. It `holds` if nothing else is false.
 
@@ -58,7 +67,7 @@ class Probe:
 
     def __init__(self, sums: Mapping[int, WrittenRows]) -> None:
         self._sums = sums
-        self._alternatives: dict[int, Value] = {}  # those that have failed since the last success
+        self._alternatives: dict[int, Value] = {}  # those of the current `||` that have failed
         self.holds = False
         self.differences: dict[int, Value] = {}
         self.inputs: list[object] = []
@@ -73,28 +82,41 @@ class Probe:
         return True
 
     def requires(self, number: int, left: Value, op: str, right: Value, is_true: bool) -> bool:
-        """Note a comparison, and let it pass unless later code may rely on its operands."""
-        self.may_fail(number, left, op, right, is_true)
-        self.failures |= self._alternatives
+        """Note a comparison that the rule requires in any case, and let it pass."""
         self._alternatives = {}
-        return is_true or not (left is None or right is None)
+        return self.requires_instead(number, left, op, right, is_true)
+
+    def requires_instead(
+        self, number: int, left: Value, op: str, right: Value, is_true: bool
+    ) -> bool:
+        """Note a comparison whose alternatives, if any, have failed, and let it pass."""
+        self.evaluated.add(number)
+        if not is_true:
+            self._add(self._alternatives | {number: _failure(left, op, right)})
+            self._alternatives = {}
+        return True
+
+    def _add(self, failures: Mapping[int, Value]) -> None:
+        """A comparison under `all` may fail for several rows."""
+        for number, failure in failures.items():
+            earlier = self.failures.get(number)
+            if type(earlier) in _NUMBERS and type(failure) in _NUMBERS:
+                self.failures[number] = ops.add(earlier, failure)
+            else:
+                self.failures[number] = failure if earlier is None else object()
 
     def may_fail(self, number: int, left: Value, op: str, right: Value, is_true: bool) -> bool:
-        """Note a comparison that counts only if its alternatives fail too."""
+        """Note a comparison that counts only if what follows fails too."""
         self.evaluated.add(number)
-        if is_true:
-            self._alternatives = {}
-        elif op != "!=" and type(left) in _NUMBERS and type(right) in _NUMBERS:
-            self._alternatives[number] = abs(ops.sub(left, right))
-        else:
-            self._alternatives[number] = encode([left, right])
+        if not is_true:  # `limit == 0 || …` names a special case, and is no goal to approach
+            self._alternatives[number] = "" if op == "==" else _failure(left, op, right)
         return is_true
 
     def finish(self, holds: bool) -> None:
         """Note the result of the evaluation."""
         self.holds = holds
         if not holds:
-            self.failures |= self._alternatives
+            self._add(self._alternatives)
 
     def is_worse_than(self, before: Probe) -> bool:
         """Return whether a comparison has become false, or its numbers have moved further apart."""

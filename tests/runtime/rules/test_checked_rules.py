@@ -97,6 +97,7 @@ cell Ranges {
         "for q in quotas { (q.left >= 0 || q.taken > 0) && q.left <= 100 }",
         "for q in quotas { match q.taken { 1 -> true, _ -> _in_range(q) } }",
         "for q in quotas { _by_returns(q.left) }",
+        "for q in quotas { if q.left < 0 { false } else { q.left <= 100 } }",
     ],
 )
 @pytest.mark.parametrize("backend", BACKENDS[:1], indirect=True)
@@ -128,12 +129,20 @@ def test_a_partial_repair_succeeds_through_helpers_and_negations(backend, rule):
         f'({SUM}) <= q.left || to_string(q.id) == "0"',
         f'to_string(q.id) != "1" && ({SUM}) <= q.left',
         f"!(({SUM}) > q.left && {{ is_limited: true }}.is_limited)",
+        "holds.values |> filter(h => h.quota == q.id) |> all(h => h.seats <= q.left)",
+        "!(holds.values |> any(h => h.quota == q.id && h.seats > q.left))",
+        "_fits_if_stocked(q)",
     ],
 )
 @pytest.mark.parametrize("backend", BACKENDS[:1], indirect=True)
 def test_an_old_violation_does_not_excuse_a_growing_sum(backend, condition):
-    calls = [(True, "restock", 1, 2), (False, "resize", 500), (True, "resize", 4)]
+    calls = [(False, "resize", 500), (True, "resize", 4), (True, "resize", 0)]
     helpers = f"""on _fits(q: Quota) -> Bool {{ ({SUM}) <= q.left }}
+        on _fits_if_stocked(q: Quota) -> Bool {{
+            let next = quotas[q.id + 1]
+            if ({SUM}) > q.left {{ return next != () && next.left > 0 }}
+            true
+        }}
         on resize(seats: Int) {{
             for id in holds.keys {{ holds.set(id, {{ quota: 1, seats }}) }}
         }}"""
