@@ -14,6 +14,7 @@ from ..frontend.program import Program, handlers_of, sections
 from ..frontend.source import Span
 from ..resolve.code.bodies import handler_body
 from ..resolve.code.effects import effects_of
+from ..resolve.data_flow.rule_reads import is_range
 from ..workflows import syntax as s
 from .declared_types import DeclaredTypes, Variables
 from .syntax import VIEW, InvalidPage, placed, record_type
@@ -80,6 +81,17 @@ class CellPages:
         callees = filter(None, map(self.types.handler, calls))
         has_own_call = any(cell.name != self._library for cell, _ in callees)
         return has_own_call or any(isinstance(node, n.Require) for node in walk(code))
+
+    def tenant_slot_in(self, code: list[n.Node]) -> n.Slot | None:
+        """Return a slot with a tenant whose rows some code lists, itself or through handlers."""
+        effects, nodes = effects_of(self.program), [node for root in code for node in walk(root)]
+        callees = filter(None, (self.types.handler(x.name) for x in nodes if isinstance(x, n.Call)))
+        slots = [self.types.slot(x.target, {}) for x in nodes if isinstance(x, n.Field)]
+        for body in effects.graph.reachable(handler_body(*callee) for callee in callees):
+            reads = effects.within(body, walk(body.root))
+            slots += (read.slot[1] for read in reads if read.slot and is_range(read.name))
+        has_tenant = (x for x in slots if x and any(y.name == n.TENANT for y in x.properties))
+        return next(has_tenant, None)
 
     def effects_of_call(self, name: str) -> Effect:
         if callee := self.types.handler(name):

@@ -89,7 +89,9 @@ class Lookups:
         return [lookup for field, lookup in self._pages.lookups.items() if field not in used]
 
     def _lower(self, lookup: n.Lookup, scope: Variables) -> LookupUse:
-        rows = RowSource(self._pages, lookup.rows, scope, search="(name)", labels_all="", scan="")
+        rows = RowSource(
+            self._pages, lookup.rows, scope, None, search="(name)", labels_all="", scan=""
+        )
         key, *others = rows.key_types().values()
         if others or key.name not in ("Int", "String", "UUID"):
             message = "the key of a lookup must be one Int, String or UUID"

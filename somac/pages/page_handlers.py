@@ -27,7 +27,16 @@ from .buttons import LoweredButton
 from .columns import Cells
 from .page_scope import PageScope
 from .rows import RowSource
-from .syntax import InvalidPage, form_of, items, keyword_span, placed, placed_lines, without_notes
+from .syntax import (
+    InvalidPage,
+    form_of,
+    items,
+    keyword_span,
+    names_in,
+    placed,
+    placed_lines,
+    without_notes,
+)
 from .tables import FILTERS, QUERY, LoweredTable
 from .targets import branch_of
 
@@ -88,6 +97,8 @@ class LoweredPage:
 
     def _part(self, part: n.Node) -> s.Lines:
         match part:
+            case n.Let(name, value) if self._scope.is_volatile(value) and self._is_passed(name):
+                return [part, s.let("_", name)]  # only the button's post may use it
             case n.Let() | n.Assign() | n.Require() | n.Return():
                 return [part]
             case n.If(condition, then, otherwise):
@@ -113,6 +124,10 @@ class LoweredPage:
                 return [_adding(self._button(part, None).markup())]
         fix = "move it to a helper; to repeat markup, write `rows |> map(row => markup(…))`"
         raise InvalidPage("a page cannot have this statement", part, fix)
+
+    def _is_passed(self, variable: str) -> bool:
+        buttons = [node for node in walk(self._scope.page.body) if isinstance(node, n.Button)]
+        return variable in names_in(buttons)
 
     def _show(self, show: n.Show) -> s.Lines:
         written: Sequence[Any] = show.columns.statements

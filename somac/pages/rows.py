@@ -10,10 +10,11 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.base.spelling import nearest
 from ..frontend.declarations.foreign_keys import KEY, fields_of
+from ..frontend.declarations.route_paths import PLACEHOLDER
 from ..workflows import syntax as s
 from .cell_pages import CellPages
 from .declared_types import Variables
-from .syntax import InvalidPage, interpolated, options_of, pipe
+from .syntax import InvalidPage, interpolated, names_in, options_of, pipe
 
 _ID = "id"
 
@@ -22,7 +23,12 @@ class RowSource:
     """`[options] for row in source where condition`, among `variables`. Raises InvalidPage."""
 
     def __init__(
-        self, pages: CellPages, rows: n.PageRows, variables: Variables, **examples: str
+        self,
+        pages: CellPages,
+        rows: n.PageRows,
+        variables: Variables,
+        page: n.Page | None,
+        **examples: str,
     ) -> None:
         self._rows = rows
         self.name = n.Name(rows.row.name, span=rows.row.span)
@@ -36,7 +42,7 @@ class RowSource:
         """What precedes the names in the query that belong to this table."""
         self.keys = self.named("key") or [_ID]
         self._tests = [*filter(None, [rows.condition])]
-        self._keep_to_tenant(pages, variables)
+        self._keep_to_tenant(pages, variables, page)
 
     def named(self, word: str) -> list[str]:
         """Return the fields that an option names."""
@@ -111,7 +117,7 @@ class RowSource:
             # If a key fits several rows, nobody can tell which of them the user has meant.
             return [
                 s.let("_matches", pipe(self.where(self.query(), is_wanted), "take", n.Int(2))),
-                s.let("_match", s.call("first", "_matches")),
+                s.let("_match", pipe("_matches", "first")),
                 s.when(s.is_absent("_match"), [otherwise]),
                 s.when(s.binary(s.call("len", "_matches"), ">", n.Int(1)), [otherwise]),
                 n.Let(self.row, n.Name("_match"), span=self._rows.row.span),
@@ -135,7 +141,7 @@ class RowSource:
 
     # --- tenants ---
 
-    def _keep_to_tenant(self, pages: CellPages, variables: Variables) -> None:
+    def _keep_to_tenant(self, pages: CellPages, variables: Variables, page: n.Page | None) -> None:
         """Compare the tenant of a slot's rows with the page's, before any steps of a pipe."""
         read = self._all
         while type(read) is n.Call and read.args and not pages.types.handler(read.name):
@@ -146,6 +152,8 @@ class RowSource:
         if slot is None:  # the rows come from a helper or a variable
             if pages.tenant in variables and self._has_tenant_field(pages.tenant, variables):
                 self._tests.insert(0, s.equal(self.field(pages.tenant), pages.tenant))
+            elif pages.tenant in variables:
+                self._require_selection(pages, page)
             return
         marks = (prop for prop in slot.properties if prop.name == n.TENANT)
         path = next((x.value for mark in marks for x in mark.args[:1] if type(x) is n.Str), None)
@@ -168,6 +176,21 @@ class RowSource:
             self._tests.insert(0, test)
         else:
             self._all = self._filtered_first(self._all, read, test)
+
+    def _require_selection(self, pages: CellPages, page: n.Page | None) -> None:
+        """Reject rows of a tenant's slot that depend on neither the tenant nor the page's path."""
+        code: list[n.Node] = [self._rows.source, *self._tests]
+        lets = [node for node in walk(page.body) if isinstance(node, n.Let)] if page else []
+        for let in reversed(lets):
+            if let.name in names_in(code):
+                code.append(let.value)
+        in_path = PLACEHOLDER.findall(page.routes[0].path) if page else []
+        if names_in(code).isdisjoint([pages.tenant, *in_path]) and (
+            slot := pages.tenant_slot_in(code)
+        ):
+            message = f"this would list the rows of '{slot.name}' of all the user's tenants"
+            fix = f"select them by `{pages.tenant}`, or write `[all_tenants]`"
+            raise InvalidPage(message, self._rows.source, fix)
 
     def _has_tenant_field(self, tenant: str, variables: Variables) -> bool:
         own = variables[tenant].name

@@ -11,7 +11,7 @@ from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import Effect
 from ..workflows import syntax as s
 from .page_scope import PageScope
-from .syntax import choice, items, names_in
+from .syntax import choice, items, names_in, pipe
 
 ARGUMENTS = "_args"
 """The parameter of a button's address that has the digest of its arguments."""
@@ -36,11 +36,28 @@ def _steady_parts(scope: PageScope, value: n.Expr) -> Iterator[n.Expr]:
     """Yield a value, or if it depends on the clock, the operands that do not."""
     if not scope.is_volatile(value):
         yield value
-    elif isinstance(value, n.Call | n.Binary):
-        operands = value.args if isinstance(value, n.Call) else (value.left, value.right)
-        for operand in operands:
-            if not isinstance(operand, n.Lambda):
-                yield from _steady_parts(scope, operand)
+        return
+    operands: Iterable[n.Expr | None] = ()
+    match scope.definition(value):
+        case n.Call(_, parts) | n.ListLit(parts):
+            operands = parts
+        case n.Binary(_, left, right):
+            operands = (left, right)
+        case n.Unary(_, operand):
+            operands = (operand,)
+        case n.If(condition, then, otherwise):
+            operands = (condition, _result(then), _result(otherwise))
+    for part in operands:
+        if not isinstance(part, n.Lambda | None):
+            yield from _steady_parts(scope, part)
+
+
+def _result(branch: n.Block | n.If | None) -> n.Expr | None:
+    """Return the value of a branch, unless it may need the branch's own variables."""
+    match branch:
+        case n.Block((n.ExprStmt(value),)) | (n.If() as value):
+            return value
+    return None
 
 
 def stored_part(scope: PageScope, row: n.Expr) -> n.Expr | None:
@@ -59,4 +76,4 @@ def stored_part(scope: PageScope, row: n.Expr) -> n.Expr | None:
                 names.append(choice(s.is_absent(entry.left), key, s.text("")))
         elif not isinstance(entry, n.Field) and scope.is_volatile(entry):
             names.append(key)
-    return s.call("without", row, items(names)) if names else row
+    return pipe(row, "without", items(names)) if names else row

@@ -45,6 +45,7 @@ class LoweredTable:
             scope.pages,
             table.rows,
             scope.variables,
+            scope.page,
             search="(name)",
             filter="(status)",
             sort="(id desc, name)",

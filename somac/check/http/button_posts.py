@@ -5,15 +5,18 @@ The prover and the access table rely on the first, and skip these posts (design/
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 
 from somart.core.base.secret_text import is_secret_field
 
 from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.expansion.form_records import BIND_FORM
+from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.effects import combined
+from ...typecheck.model import Type
 from ..context import CheckContext, error
 
 
@@ -41,17 +44,32 @@ def _unfilled_fields(
     context: CheckContext, form: n.Node, row: n.Node, is_post: bool
 ) -> Iterator[Diagnostic]:
     """Report a `from` row that lacks fields of the form. Saving would reset them."""
-    if isinstance(row, n.Call) and row.name == "without":  # it leaves out the suggestions
+    dropped: list[str] = []
+    while isinstance(row, n.Call) and row.name == "without":
+        if not row.synonym:  # the generated one leaves out the suggestions
+            strings = (x for name in row.args[1:] for x in walk(name) if isinstance(x, n.Str))
+            dropped += filter(None, map(literal_string, strings))
         row = row.args[0]
     if is_post and isinstance(row, n.MapLit):  # the first values of a new row
         return
-    types, fields = context.types, context.types.declarations.fields
-    given, value = fields(types.of(row).present), (fields(types.of(form)) or {}).get("value")
-    if given is None or value is None:
-        return
-    wanted = (fields(value.present) or {}).items()
-    kept = (name for name, kind in wanted if not (is_secret_field(name) and kind == kind.present))
-    if missing := ", ".join(f"'{name}'" for name in kept if name not in given):
+    types = context.types
+    value = (types.declarations.fields(types.of(form)) or {}).get("value")
+    lacking = _lacking_fields(context, types.of(row), value, dropped) if value else ()
+    if missing := ", ".join(f"'{name}'" for name in lacking):
         message = f"this row lacks {missing}, which saving its form would reset"
         fix = 'use the stored row, or add a field that is not stored: `{ ...row, reason: "" }`'
         yield error("E630", "invalid_page", message, row, fix)
+
+
+def _lacking_fields(
+    context: CheckContext, row: Type, wanted: Type, dropped: Container[str] = ()
+) -> Iterator[str]:
+    """Yield the paths of the fields that a row's type is known to lack, or that are `dropped`."""
+    given, fields = (context.types.declarations.fields(x.present) for x in (row, wanted))
+    if given is None or fields is None or (row.present == wanted.present and not dropped):
+        return
+    for name, kind in fields.items():
+        if name in given and name not in dropped:
+            yield from (f"{name}.{inner}" for inner in _lacking_fields(context, given[name], kind))
+        elif not (is_secret_field(name) and kind == kind.present):
+            yield name

@@ -321,7 +321,10 @@ class IncrementalCheck:
                 conflict = partial(self._conflict, read, source, key)
                 if not await conflict(new, one):
                     continue
-                if not (old and await self._before(partial(conflict, old), one)):
+                if old is None:
+                    return True
+                earlier = await self._before(partial(conflict, old), one)
+                if not earlier:
                     return True
                 if read.pair_measure:
                     measure = partial(self._pair_probe, read, source, key)

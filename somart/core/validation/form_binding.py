@@ -6,12 +6,13 @@ from collections.abc import Container
 from datetime import UTC, tzinfo
 from functools import cached_property
 
+from ..base.secret_text import is_secret_field
 from ..model.time_zones import UnknownZone, zone_of
 from ..values import Value
 from .browser_controls import as_browsers_send, item_type, normalized, zone_in
 from .declared_types import BoolType, ListType, RecordType, is_file
 from .form_controls import Control, control_name, controls_of
-from .form_parts import ENTRIES, VARIANT, as_parts
+from .form_parts import as_parts, marker_of
 from .form_values import Fields, shown_texts, shown_values
 from .forms import Form, grouped
 from .list_versions import list_version, sent_versions, unversioned
@@ -121,6 +122,13 @@ class Binding:
                 return False
         return True
 
+    def erases_secret(self, control: Control, sent: list[Value], stored: Value) -> bool:
+        """Return whether a handwritten control for a Map or a variant has left a secret empty."""
+        blank = [name for name, values in nested_form(sent).items() if "" in values]
+        if not (control.parts and any(control.is_secret or is_secret_field(x) for x in blank)):
+            return False
+        return self.holds_unshown(control.in_parts, as_parts(control.kind, stored))
+
     def holds_unshown(self, control: Control, stored: Value) -> bool:
         """Return whether a stored value has a file, a secret or another part without a text."""
         stored = self.remaining(control, stored)
@@ -145,7 +153,7 @@ def nested_form(sent: list[Value]) -> Form:
 
 def is_sent_in_parts(control: Control, sent: list[Value]) -> bool:
     """Return whether a page has drawn the `parts` of a control. Others send `a[key]`, or JSON."""
-    return control.parts is not None and not nested_form(sent).keys().isdisjoint((ENTRIES, VARIANT))
+    return control.parts is not None and marker_of(control.parts) in nested_form(sent)
 
 
 def with_stored(

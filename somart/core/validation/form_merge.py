@@ -24,7 +24,7 @@ from .form_binding import UNBOUND, Binding, is_sent_in_parts, nested_form, store
 from .form_controls import Control, controls_of
 from .form_descriptions import description, field_label
 from .form_messages import FormError, conflict
-from .form_parts import ENTRIES, VARIANT, as_parts
+from .form_parts import as_parts, marker_of
 from .form_values import Fields, items_of, shown_texts, shown_values
 from .forms import Form, grouped, listed_items, unsent_control
 from .mismatch import TypeMismatch
@@ -109,7 +109,7 @@ def _as_sent(control: Control, value: Value, zone: tzinfo) -> list[Value]:
     """Return what a browser sends for the untouched controls of a value, as in a grouped form."""
     if control.parts:
         (form,) = _as_sent(control.in_parts, as_parts(control.kind, value), zone)
-        form.setdefault(ENTRIES if ENTRIES in control.parts.fields else VARIANT, [""])
+        form.setdefault(marker_of(control.parts), [""])
         return [form]
     if (record := control.record) is None:
         return list(shown_texts(control, value, zone))

@@ -10,7 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
-from ..model.stored_types import FORM_PART_LEVELS, NO_OPTIONS, StoredRecord, StoredSum, StoredTypes
+from ..model.stored_types import (
+    FORM_PART_LEVELS,
+    NO_OPTIONS,
+    StoredRecord,
+    StoredSum,
+    StoredTypes,
+    WireOptions,
+)
 from ..values import Value, Variant, text
 from .declared_types import (
     ListType,
@@ -61,7 +68,8 @@ def _parts_of(base: Type, types: StoredTypes) -> RecordType:
 
 
 def _record(types: StoredTypes, fields: dict[str, Type]) -> RecordType:
-    record = RecordType("Entry")
+    # Without its key, nobody could tell which secret a row of a Map has.
+    record = RecordType("Entry", options=WireOptions(not_secret=("key",)))
     record.fields, record.types = fields, types
     return record
 
@@ -75,6 +83,11 @@ def _names_of(base: SumType) -> SumType:
 
 def _key_type(base: MapType) -> Type:
     return base.key or StringType("String")
+
+
+def marker_of(parts: RecordType) -> str:
+    """Return the field that a page always sends for the controls of a `parts_record`."""
+    return ENTRIES if ENTRIES in parts.fields else VARIANT
 
 
 def as_parts(kind: Type, value: Value) -> Value:

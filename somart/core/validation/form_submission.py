@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
+from decimal import Decimal
 from itertools import count
 from typing import NamedTuple
 
@@ -11,7 +12,7 @@ from ..model.stored_types import SUBMISSION
 from ..values import Value, Variant, text
 from .browser_controls import SEEN_FIELD, ZONE_FIELD, is_readable, item_type, normalized
 from .constraints import unconstrained
-from .declared_types import WITHIN, ListType, RecordType, Type, is_file, is_string
+from .declared_types import WITHIN, ListType, RecordType, Type, is_file, is_string, json_in
 from .form_binding import (
     REMOVE_FIELD,
     UNBOUND,
@@ -53,6 +54,7 @@ from .work_budget import spend
 
 _FIELD_WORK = 3
 _MOST_STORED_ROWS = 10**9
+_SHOWN_AS_JSON = (bool, int, float, Decimal, list, dict)
 _OMITTED = object()
 """Stands for a field that gets its default, or stays absent from a patch."""
 
@@ -205,7 +207,7 @@ class _SubmissionReader:
         value = None if entries is None else from_entries(kind, entries)
         if kind.optional and not value and value != stored:
             value = None
-        elif isinstance(value, dict) and (len(value) < len(entries) or "" in value):
+        elif isinstance(value, dict) and _lacks_keys(value, entries, stored):
             value = REPEATED_KEY
         elif value is not None:
             value = unmet_constraint(kind, value) or value
@@ -299,6 +301,10 @@ class _SubmissionReader:
             texts = texts or shown_texts(control, kept, binding.zone)
         elif type(kept) is list and is_file(kind):
             value, error = _with_uploads(kind, kept, _values(kind, sent))
+        elif binding.erases_secret(control, sent, kept):
+            value, error = None, REQUIRED
+        elif type(kind.base) is Type and type(kept) in _SHOWN_AS_JSON and any(sent[-1:]):
+            value, error = _as_json(sent)
         elif kept is UNBOUND and not any(sent):  # an empty control is no new value
             value, error = self._control(record, control.field, [])
             if value is _OMITTED and record.partial:  # the patch would keep what was removed
@@ -331,6 +337,19 @@ class _SubmissionReader:
             return _converted(kind, entered), None
         except TypeMismatch:
             return None, error_for(kind, entered)
+
+
+def _lacks_keys(value: Fields, entries: list[Fields], stored: Value) -> bool:
+    """Return whether the user has repeated a key of a Map, or left one empty."""
+    return len(value) < len(entries) or ("" in value and stored_field(stored, "") is UNBOUND)
+
+
+def _as_json(sent: list[Value]) -> _Reading:
+    """Read the new text of an `Any` whose stored value is no String, and was shown as JSON."""
+    try:
+        return json_in(text(sent[-1]), "JSON"), None
+    except TypeMismatch:
+        return None, INVALID
 
 
 def _validated(kind: Type, stored: Value) -> _Reading:

@@ -16,6 +16,7 @@ from ..values import Value, text
 from ..values.file_references import content_of, file_values
 from .declared_types import is_file
 from .form_controls import Control, controls_of
+from .form_parts import as_parts
 from .forms import LIST_VERSION, MAX_FORM_DEPTH, Form
 
 _POSITION = re.compile(rf"\[([0-9]{{1,18}})({LIST_VERSION})\]")
@@ -45,7 +46,9 @@ def _identities(control: Control, stored: Value) -> Iterator[tuple[str, ...]]:
 
     A digest of a secret would let a reader guess it, so the texts beside it stand for it.
     """
-    if control.record is None:
+    if control.parts:
+        yield from _identities(control.in_parts, as_parts(control.kind, stored))
+    elif control.record is None:
         for file in file_values(stored):
             content = content_of(file)
             digest = sha256(content).hexdigest() if isinstance(content, bytes) else content.digest

@@ -30,6 +30,7 @@ cell Clinic [public, frame(berlin)] {
     on plan(name: String, at: DateTime) [POST "/api/plans"] { book({ name, at }) }
     on blank() { { name: "Guest", at: utc_now() } }
     on opposite(visit: Visit) -> Bool { !visit.done && now_ms() > 0 }
+    on take(id: Int) [POST "/api/{id}/take"] { mark(id, true) }
     on remove(id: Int) [DELETE "/api/{id}"] { visits.delete(id) }
 
     lookup vets [labels_all, scan] for v in staff where v.active { v.name }
@@ -49,6 +50,10 @@ cell Clinic [public, frame(berlin)] {
         let visit = visits[id] ?? fail(404, "No visit.")
         title visit.name
         button "Delete" remove(id) to "/"
+        let is_due = if visit.done { false } else { now_ms() > 0 }
+        let now = utc_now()
+        button "Finish" mark(id, is_due)
+        button "Again" plan("Again", now)
     }
 }"""
 HAS_CHANGED = {"": "This has changed since the page was loaded. Check it, and try again."}
@@ -97,6 +102,56 @@ def test_a_stale_button_does_not_do_the_opposite_of_what_it_showed(user):
     assert stored(user)["done"]
     user.get("/").press("Confirm").press("Confirm")
     assert not stored(user)["done"]
+
+
+def test_nor_does_one_whose_variable_depends_on_the_clock(user):
+    first, second = user.get("/visits/1"), user.get("/visits/1")
+    first.press("Finish")
+    assert second.press("Finish").errors == HAS_CHANGED
+    assert stored(user)["done"]
+
+
+@pytest.mark.parametrize(
+    ("row", "lacking"),
+    [('without(p, "age")', "'age'"), ("{ ...p, home: { city: p.home.city } }", "'home.zip'")],
+)
+def test_a_row_that_lacks_a_part_of_its_form_is_an_error(row, lacking):
+    source = """cell type Home { city: String, zip: String = "" }
+    cell type Person { id: Int, age: Int = 0, home: Home }
+    cell A [public] {
+        memory { people: Map<Int, Person> }
+        on save(person: Person) [PUT "/api"] { people.set(person.id, person) }
+        page all_people() [GET "/"] { table for p in people { age  button "Edit" save() from $ } }
+    }"""
+    (error,) = diagnostics(source.replace("$", row))
+    assert error.message.startswith(f"this row lacks {lacking},")
+
+
+@pytest.mark.parametrize(
+    ("rows", "is_error"),
+    [
+        ("for d in untyped()", True),
+        ("for d in everything", True),
+        ("for d in untyped() where d.team == org", False),
+        ("for d in own", False),
+        ("[all_tenants] for d in untyped()", False),
+    ],
+)
+def test_rows_that_may_be_of_any_tenant_are_an_error(rows, is_error):
+    source = """cell type Doc { id: Int, team: Int }
+    cell A [user] {
+        memory { orgs: Map<Int, String>  docs: Map<Int, Doc> [tenant(team)] }
+        tenant org in orgs { orgs[org] == caller.user }
+        on untyped() { docs.values }
+        page home(org: Int) [GET "/{org}"] {
+            let everything = docs.values
+            let own = everything |> filter(d => d.team == org)
+            table $ { id }
+            Ui.link(len(own), "/")
+        }
+    }"""
+    messages = [error.message for error in diagnostics(source.replace("$", rows))]
+    assert ("this would list the rows of 'docs' of all the user's tenants" in messages) == is_error
 
 
 def test_a_stored_time_merges_although_a_missing_one_is_suggested(user):

@@ -27,6 +27,8 @@ cell type Pet {
     weights: Map<Date, Decimal [ge(0)]>
     notes: Map<String, String>?
     parents: List<Species> = []
+    secrets: Map<String, String> = {}
+    extra: Map = {}
     grid: List<List<Int>> = []
     doses: List<Dose> = []
 }
@@ -41,12 +43,15 @@ cell Clinic [public] {
     }
 }"""
 EMPTY = {"weights": {}, "notes": None, "parents": [], "grid": [], "doses": []}
+EMPTY |= {"secrets": {}, "extra": {}}
 FULL = {
     "name": "Rex",
     "species": {"Other": {"name": "<b>'\"", "wild": False}},
     "weights": {"2020-01-02": "1.50", "2021-01-02": "3"},
     "notes": {"a[b]": "two\nlines", "<i>": ""},
     "parents": ["Dog", {"Hybrid": ["x", 2]}, {"Tagged": {"7": "ear"}}],
+    "secrets": {"AWS": "hunter2", "DB": "hunter2"},
+    "extra": {"": None, "count": 1, "word": "1"},
     "grid": [[1, 2], [3]],
     "doses": [
         {"drug": "a", "given_to": {"Chipped": {"api_key": "hunter2"}}},
@@ -140,6 +145,34 @@ def test_a_variant_conflicts_as_a_whole(user):
     assert rejected.errors["species[_variant]"].endswith("Hybrid, Value 1 x, Value 2 2")
     rejected.press("Save")
     assert stored(user)["species"] == {"Other": {"name": "Newt", "wild": False}}
+
+
+def test_a_value_of_any_type_keeps_its_kind(user):
+    form = user.get("/").press("Edit")
+    assert form.press("Save", **entry("extra", 1, value="two")).errors
+    form.press("Save", **entry("extra", 1, value="2"), **entry("extra", 2, value="2"))
+    assert stored(user)["extra"] == {"": None, "count": 2, "word": "2"}
+
+
+def test_a_secret_never_moves_to_another_key(user):
+    form = user.get("/").press("Edit")
+    key = form.document.select_one("[value=AWS]")["name"]
+    theirs = FULL | {"secrets": {"DB": "a", "MAIL": "b"}}
+    user.api("PUT", "/api", theirs)
+    rejected = form.press("Save", **{key.replace("[key]", "[value]"): "new"})
+    assert "has changed" in rejected.errors[""]
+    rejected.press("Save")
+    assert stored(user) == theirs
+
+
+@pytest.mark.parametrize("sent", [{"secrets[AWS]": ""}, {"species[_entries]": ""}])
+def test_a_handwritten_control_erases_nothing(user, sent):
+    form = user.get("/").press("Edit")
+    for name in sent:
+        for control in form.document.select(f"[name^={name.partition('[')[0]}]"):
+            control.decompose()
+    assert form.press("Save", **sent).status == 422
+    assert stored(user) == FULL
 
 
 @pytest.mark.parametrize(

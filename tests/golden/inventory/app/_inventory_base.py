@@ -149,7 +149,9 @@ class _InventoryBase(Cell):
             else:
                 _quantity_2 = ops.entry(_order_2, "quantity")
             _quantity_3: Value = _quantity_2 if _quantity_2 is not None else 0
-            _holds_2 = bool(_soma_probe.requires(1, _quantity_3, ">", 0, ops.gt(_quantity_3, 0)))
+            _holds_2 = bool(
+                _soma_probe.requires_instead(1, _quantity_3, ">", 0, ops.gt(_quantity_3, 0))
+            )
         return _holds_2
 
     def soma_straight_order_of(self: Inventory, soma_rows: std.Snapshot, order: Value) -> Value:

@@ -46,6 +46,7 @@ class _JobQueueBase(Cell):
                         RuleRead("JobQueue.#machine.job_lifecycle"),
                         RuleRead("JobQueue.jobs", uses=("result",)),
                     ),
+                    measure="_rule_2",
                 ),
             ),
             enforced=False,
@@ -155,6 +156,23 @@ class _JobQueueBase(Cell):
                 _result = ops.entry(_job, "result")
             _holds = _result is not None
         return _holds
+
+    async def _rule_2(self: JobQueue, _id: str, _soma_probe: Value) -> Value:
+        _get_status = await self.get_status_async(_id)
+        _holds_2 = bool(
+            _soma_probe.may_fail(0, _get_status, "!=", "completed", _get_status != "completed")
+        )
+        if not _holds_2:
+            _result_2: Value
+            _job_2: Value = await self.jobs.get(_id)
+            if _job_2 is None:
+                _result_2 = None
+            else:
+                _result_2 = ops.entry(_job_2, "result")
+            _holds_2 = bool(
+                _soma_probe.requires_instead(1, _result_2, "!=", None, _result_2 is not None)
+            )
+        return _holds_2
 
     def soma_straight_job(self: JobQueue, soma_rows: std.Snapshot, id_: Value) -> Value:
         return std.with_(

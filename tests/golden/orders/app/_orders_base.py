@@ -165,7 +165,7 @@ class _OrdersBase(Cell):
             else:
                 _cents_2 = _order_2["cents"]
             _cents_3 = _cents_2 if _cents_2 is not None else 0
-            _holds_2 = bool(_soma_probe.requires(1, _cents_3, ">", 0, _cents_3 > 0))
+            _holds_2 = bool(_soma_probe.requires_instead(1, _cents_3, ">", 0, _cents_3 > 0))
         return _holds_2
 
     def soma_straight_roles_of(self: Orders, soma_rows: std.Snapshot, caller: Value) -> Value:

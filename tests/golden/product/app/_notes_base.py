@@ -81,6 +81,7 @@ class _NotesBase(Cell):
                         RuleRead("Notes.notes", uses=("", "id")),
                     ),
                     over="keys",
+                    measure="_rule_2",
                 ),
             ),
             enforced=False,
@@ -91,7 +92,7 @@ class _NotesBase(Cell):
             "76a9df03d312",
             (
                 RulePart(
-                    "_rule_2",
+                    "_rule_3",
                     reads=(
                         RuleRead("Notes.notes", uses=()),
                         RuleRead("Notes.notes", uses=("", "author")),
@@ -108,7 +109,7 @@ class _NotesBase(Cell):
             "cdee52981897",
             (
                 RulePart(
-                    "_rule_3",
+                    "_rule_4",
                     reads=(
                         RuleRead("Notes.notes", uses=("org",)),
                         RuleRead(
@@ -130,7 +131,7 @@ class _NotesBase(Cell):
             "2cdeb6361b85",
             (
                 RulePart(
-                    "_rule_4",
+                    "_rule_5",
                     reads=(
                         RuleRead("Notes.notes", uses=()),
                         RuleRead("Notes.notes", uses=("", "org")),
@@ -338,7 +339,18 @@ class _NotesBase(Cell):
 
         return await std.all_async(_soma_rows, Lambda("id", _step, batched=True))
 
-    async def _rule_2(self: Notes, _soma_rows: list[Value], _soma_old: Value) -> Value:
+    async def _rule_2(self: Notes, _soma_rows: list[Value], _soma_probe: Value) -> Value:
+        async def _step_2(id_: Value) -> Value:
+            note = await self.notes.get(id_)
+            _holds = bool(_soma_probe.may_fail(0, note, "==", None, note is None))
+            if not _holds:
+                _id_2 = note["id"]
+                _holds = bool(_soma_probe.requires(1, _id_2, "==", id_, _id_2 == id_))
+            return _holds
+
+        return await std.all_async(_soma_rows, Lambda("id", _step_2, batched=True))
+
+    async def _rule_3(self: Notes, _soma_rows: list[Value], _soma_old: Value) -> Value:
         async def _step(_row_key: Value) -> Value:
             old: Value = _soma_old
             new = await self.notes.get(_row_key)
@@ -348,13 +360,13 @@ class _NotesBase(Cell):
             _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_1])
         )
 
-    async def _rule_3(self: Notes, _soma_rows: list[Value]) -> Value:
+    async def _rule_4(self: Notes, _soma_rows: list[Value]) -> Value:
         async def _step(orgs_referrer: Value) -> Value:
             return await self.app.Orgs.orgs.has(orgs_referrer["org"])
 
         return await std.all_async(_soma_rows, Lambda("orgs_referrer", _step, batched=True))
 
-    async def _rule_4(self: Notes, _soma_rows: list[Value], _soma_old: Value) -> Value:
+    async def _rule_5(self: Notes, _soma_rows: list[Value], _soma_old: Value) -> Value:
         async def _step(_row_key: Value) -> Value:
             _old_row: Value = _soma_old
             _own_row = await self.notes.get(_row_key)

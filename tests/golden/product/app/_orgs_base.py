@@ -196,6 +196,7 @@ class _OrgsBase(Cell):
                     "_rule_1",
                     reads=(RuleRead("Orgs.orgs", uses=()), RuleRead("Orgs.orgs", uses=("", "id"))),
                     over="keys",
+                    measure="_rule_2",
                 ),
             ),
             enforced=False,
@@ -206,12 +207,13 @@ class _OrgsBase(Cell):
             "e900a5038087",
             (
                 RulePart(
-                    "_rule_2",
+                    "_rule_3",
                     reads=(
                         RuleRead("Orgs.members", uses=()),
                         RuleRead("Orgs.members", uses=("", "org", "user")),
                     ),
                     over="keys",
+                    measure="_rule_4",
                 ),
             ),
             enforced=False,
@@ -222,7 +224,7 @@ class _OrgsBase(Cell):
             "d368cb56d5aa",
             (
                 RulePart(
-                    "_rule_3",
+                    "_rule_5",
                     reads=(
                         RuleRead("Orgs.orgs", uses=()),
                         RuleRead("Orgs.orgs", uses=("", "owner")),
@@ -235,6 +237,7 @@ class _OrgsBase(Cell):
                         ),
                     ),
                     over="keys",
+                    measure="_rule_7",
                 ),
             ),
             enforced=False,
@@ -245,7 +248,7 @@ class _OrgsBase(Cell):
             "f3268e3b8c3e",
             (
                 RulePart(
-                    "_rule_4",
+                    "_rule_8",
                     reads=(
                         RuleRead("Orgs.orgs", uses=("owner",)),
                         RuleRead(
@@ -257,6 +260,7 @@ class _OrgsBase(Cell):
                         ),
                     ),
                     over="values",
+                    measure="_rule_9",
                 ),
             ),
         ),
@@ -266,7 +270,7 @@ class _OrgsBase(Cell):
             "a71081fb65a8",
             (
                 RulePart(
-                    "_rule_5",
+                    "_rule_10",
                     reads=(
                         RuleRead("Orgs.members", uses=("org",)),
                         RuleRead("Orgs.orgs", parent=0, via=".org:Int", uses=(), needs_row=True),
@@ -281,7 +285,7 @@ class _OrgsBase(Cell):
             "5666e088f6ee",
             (
                 RulePart(
-                    "_rule_6",
+                    "_rule_11",
                     reads=(
                         RuleRead("Orgs.members", uses=("user",)),
                         RuleRead(
@@ -303,7 +307,7 @@ class _OrgsBase(Cell):
             "7d911d9ad7e4",
             (
                 RulePart(
-                    "_rule_7",
+                    "_rule_12",
                     reads=(
                         RuleRead("Orgs.invitations", uses=()),
                         RuleRead("Orgs.invitations", uses=("", "org")),
@@ -319,12 +323,13 @@ class _OrgsBase(Cell):
             "d923357160e1",
             (
                 RulePart(
-                    "_rule_8",
+                    "_rule_13",
                     reads=(
                         RuleRead("Orgs.members", uses=()),
                         RuleRead("Orgs.members", uses=("", "org")),
                     ),
                     over="keys",
+                    measure="_rule_14",
                 ),
             ),
         ),
@@ -1010,14 +1015,36 @@ class _OrgsBase(Cell):
 
         return await std.all_async(_soma_rows, Lambda("id", _step, batched=True))
 
-    async def _rule_2(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_2(self: Orgs, _soma_rows: list[Value], _soma_probe: Value) -> Value:
+        async def _step_2(id_: Value) -> Value:
+            o = await self.orgs.get(id_)
+            _holds = bool(_soma_probe.may_fail(0, o, "==", None, o is None))
+            if not _holds:
+                _id_2 = o["id"]
+                _holds = bool(_soma_probe.requires(1, _id_2, "==", id_, _id_2 == id_))
+            return _holds
+
+        return await std.all_async(_soma_rows, Lambda("id", _step_2, batched=True))
+
+    async def _rule_3(self: Orgs, _soma_rows: list[Value]) -> Value:
         async def _step(key: Value) -> Value:
             m = await self.members.get(key)
             return m is None or ops.eq(key, [m["org"], m["user"]])
 
         return await std.all_async(_soma_rows, Lambda("key", _step, batched=True))
 
-    async def _rule_3(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_4(self: Orgs, _soma_rows: list[Value], _soma_probe: Value) -> Value:
+        async def _step_2(key: Value) -> Value:
+            m = await self.members.get(key)
+            _holds = bool(_soma_probe.may_fail(0, m, "==", None, m is None))
+            if not _holds:
+                _items: Value = [m["org"], m["user"]]
+                _holds = bool(_soma_probe.requires(1, key, "==", _items, ops.eq(key, _items)))
+            return _holds
+
+        return await std.all_async(_soma_rows, Lambda("key", _step_2, batched=True))
+
+    async def _rule_5(self: Orgs, _soma_rows: list[Value]) -> Value:
         async def _step(id_: Value) -> Value:
             o = await self.orgs.get(id_)
             return o is None or (
@@ -1028,7 +1055,35 @@ class _OrgsBase(Cell):
             _soma_rows, Lambda("id", _step, batched=True, keys=[self.soma_keys_1_2])
         )
 
-    async def _rule_4(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_6(self: Orgs, _soma_probe: Value, org: int, user: str) -> Value:
+        _role: Value
+        _member: Value = await self.members.get([org, user])
+        if _member is None:
+            _role = None
+        else:
+            _role = _member["role"]
+        return bool(
+            _soma_probe.requires_instead(
+                2, _role, "==", Variant("Role", "Admin"), ops.eq(_role, Variant("Role", "Admin"))
+            )
+        )
+
+    async def _rule_7(self: Orgs, _soma_rows: list[Value], _soma_probe: Value) -> Value:
+        async def _step_2(id_: Value) -> Value:
+            o = await self.orgs.get(id_)
+            _holds = bool(_soma_probe.may_fail(0, o, "==", None, o is None))
+            if not _holds:
+                _owner: Value = ops.entry(o, "owner")
+                _holds = bool(
+                    _soma_probe.may_fail(1, _owner, "==", None, _owner is None)
+                ) or await self._rule_6(_soma_probe, id_, ops.entry(o, "owner"))
+            return _holds
+
+        return await std.all_async(
+            _soma_rows, Lambda("id", _step_2, batched=True, keys=[self.soma_keys_1_2])
+        )
+
+    async def _rule_8(self: Orgs, _soma_rows: list[Value]) -> Value:
         async def _step(accounts_referrer: Value) -> Value:
             return ops.entry(
                 accounts_referrer, "owner"
@@ -1036,19 +1091,36 @@ class _OrgsBase(Cell):
 
         return await std.all_async(_soma_rows, Lambda("accounts_referrer", _step, batched=True))
 
-    async def _rule_5(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_9(self: Orgs, _soma_rows: list[Value], _soma_probe: Value) -> Value:
+        async def _step_2(accounts_referrer: Value) -> Value:
+            _owner: Value = ops.entry(accounts_referrer, "owner")
+            _holds = bool(_soma_probe.may_fail(0, _owner, "==", None, _owner is None))
+            if not _holds:
+                _accounts_has = await self.app.Accounts.accounts.has(
+                    ops.entry(accounts_referrer, "owner")
+                )
+                _holds = bool(
+                    _soma_probe.requires_instead(
+                        1, NotImplemented, "==", True, _accounts_has is True
+                    )
+                )
+            return _holds
+
+        return await std.all_async(_soma_rows, Lambda("accounts_referrer", _step_2, batched=True))
+
+    async def _rule_10(self: Orgs, _soma_rows: list[Value]) -> Value:
         async def _step(orgs_referrer: Value) -> Value:
             return await self.orgs.has(orgs_referrer["org"])
 
         return await std.all_async(_soma_rows, Lambda("orgs_referrer", _step, batched=True))
 
-    async def _rule_6(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_11(self: Orgs, _soma_rows: list[Value]) -> Value:
         async def _step(accounts_referrer: Value) -> Value:
             return await self.app.Accounts.accounts.has(accounts_referrer["user"])
 
         return await std.all_async(_soma_rows, Lambda("accounts_referrer", _step, batched=True))
 
-    async def _rule_7(self: Orgs, _soma_rows: list[Value], _soma_old: Value) -> Value:
+    async def _rule_12(self: Orgs, _soma_rows: list[Value], _soma_old: Value) -> Value:
         async def _step(_row_key: Value) -> Value:
             _old_row: Value = _soma_old
             _own_row = await self.invitations.get(_row_key)
@@ -1058,12 +1130,24 @@ class _OrgsBase(Cell):
             _soma_rows, Lambda("_row_key", _step, batched=True, keys=[self.soma_keys_1_6])
         )
 
-    async def _rule_8(self: Orgs, _soma_rows: list[Value]) -> Value:
+    async def _rule_13(self: Orgs, _soma_rows: list[Value]) -> Value:
         async def _step(_own_key: Value) -> Value:
             _own_row = await self.members.get(_own_key)
             return _own_row is None or _own_row["org"] == ops.index(_own_key, 0)
 
         return await std.all_async(_soma_rows, Lambda("_own_key", _step, batched=True))
+
+    async def _rule_14(self: Orgs, _soma_rows: list[Value], _soma_probe: Value) -> Value:
+        async def _step_2(_own_key: Value) -> Value:
+            _own_row = await self.members.get(_own_key)
+            _holds = bool(_soma_probe.may_fail(0, _own_row, "==", None, _own_row is None))
+            if not _holds:
+                _org = _own_row["org"]
+                _own_key_2 = ops.index(_own_key, 0)
+                _holds = bool(_soma_probe.requires(1, _org, "==", _own_key_2, _org == _own_key_2))
+            return _holds
+
+        return await std.all_async(_soma_rows, Lambda("_own_key", _step_2, batched=True))
 
     @handler("_tenant_role", "caller: Request", "org: Int")
     async def _tenant_role(self: Orgs, caller: Value, org: int) -> Value:
@@ -1259,13 +1343,13 @@ class _OrgsBase(Cell):
     def soma_straight_is_admin(
         self: Orgs, soma_rows: std.Snapshot, org: Value, user: Value
     ) -> Value:
-        _role: Value
-        _member: Value = soma_rows[self.members].get([org, user])
-        if _member is None:
-            _role = None
+        _role_2: Value
+        _member_2: Value = soma_rows[self.members].get([org, user])
+        if _member_2 is None:
+            _role_2 = None
         else:
-            _role = _member["role"]
-        return ops.eq(_role, Variant("Role", "Admin"))
+            _role_2 = _member_2["role"]
+        return ops.eq(_role_2, Variant("Role", "Admin"))
 
     def soma_straight_my_orgs(self: Orgs, soma_rows: std.Snapshot, req: Value) -> Value:
         return [

@@ -30,13 +30,13 @@ class Orgs(_OrgsBase):
     @handler("is_admin", "org: Int", "user: String", returns="Bool")
     async def is_admin(self, org: int, user: str) -> bool:
         """on is_admin(org: Int, user: String) — orgs.cell"""
-        _role: Value
-        _member: Value = await self.members.get([org, user])
-        if _member is None:
-            _role = None
+        _role_2: Value
+        _member_2: Value = await self.members.get([org, user])
+        if _member_2 is None:
+            _role_2 = None
         else:
-            _role = _member["role"]
-        return ops.typed(ops.eq(_role, Variant("Role", "Admin")))
+            _role_2 = _member_2["role"]
+        return ops.typed(ops.eq(_role_2, Variant("Role", "Admin")))
 
     @handler(
         "create_org",

@@ -846,16 +846,22 @@ class Ui(_UiBase):
                 ]
             )
         )
-        reminder: Value = (
-            std.markup(
-                f"<p class='ui-reminder'>{std.in_text(self.word(view, 'If you had chosen a file, choose it again.'))}</p>"
-            )
-            if ops.eq(field["kind"], "file")
-            and ops.eq(view["method"], "POST")
-            and ops.entry(field, "error") is None
-            else None
-        )
-        return self._field(view, field, [input_, reminder, stored])
+        return self._field(view, field, [input_, self._reminder(view, field), stored])
+
+    @handler("_reminder", "view: PageView", "field: FormField")
+    def _reminder(self, view: PageView, field: FormField) -> Value:
+        """on _reminder(view: PageView, field: FormField) — ui.cell"""
+        if ops.ne(view["method"], "POST") or ops.entry(field, "error") is not None:
+            return None
+        _chosen: Value
+        if ops.eq(field["kind"], "file"):
+            _chosen = "If you had chosen a file, choose it again."
+        elif ops.eq(field["kind"], "password") and not field["required"]:
+            _chosen = "If you had entered this, enter it again."
+        else:
+            return None
+        text: str = _chosen
+        return std.markup(f"<p class='ui-reminder'>{std.in_text(self.word(view, text))}</p>")
 
     @handler("_is_search", "field: FormField", returns="Bool")
     def _is_search(self, field: FormField) -> bool:
