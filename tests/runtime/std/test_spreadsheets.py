@@ -93,7 +93,7 @@ def test_what_libreoffice_saves(read, name, names):
         ("day", ",", "03.14.2024|01.02.2024", "2024-03-14|2024-01-02"),
         ("price", ",", "$1,250.50|($3.00)|−4|5-|12,34,567.8", "1250.50|-3.00|-4|-5|1234567.8"),
         ("price", ";", "1.250,50 €|1.250|1,5E+03|１２", "1250.50|1250|1500|12"),
-        ("price", ",", "1.250|2.375", "1.250|2.375"),
+        ("price", ",", "1.250|0.375", "1.250|0.375"),
         ("price", ",", "1.250|12|2375", "1.250|12|2375"),
         ("price", ",", "$1,250|$980", "1250|980"),
         ("price", ",", " $1,250.00 | $(5.00)| $-   | 1,000.5 ", "1250.00|-5.00|0|1000.5"),
@@ -121,6 +121,7 @@ def test_notations(read, field, separator, cells, values):
         ("day", ",", "45365", "is a number of days"),
         ("day", ",", "14.03.2024 10:00", "expected Date|time of day"),
         ("price", ",", "1,250", "can mean 1250 or 1.25. Format the column"),
+        ("price", ",", "1.250|2.375", "can mean 1.25 or 1250"),
         ("price", "\t", "1.250", "can mean 1.25 or 1250"),
         ("price", ",", "$5|€5", "Use one currency"),
         ("price", ",", "1.250 €|12.000 €", "can mean 1.25 or 1250"),
@@ -135,6 +136,11 @@ def test_notations(read, field, separator, cells, values):
 def test_a_doubtful_cell_is_rejected(read, field, separator, cells, message):
     with pytest.raises(SomaError, match=message):
         read(sheet(field, cells.split("|"), separator))
+
+
+def test_a_table_in_a_markdown_block_has_only_its_rows(read):
+    clean = sheet("price", ["1.5", "2"], ",")
+    assert read(f"```csv\n{clean}```\n") == read(clean)
 
 
 def test_the_deciding_cell_may_come_last(read):
@@ -192,9 +198,8 @@ TRUTHS = [("false", "true"), ("FALSCH", "WAHR"), ("no", "yes"), ("0", "1")]
 def random_sheet(rng):
     """Return some rows, and a file that has them in random notations."""
     pattern, truth, separator = rng.choice(DAYS), rng.choice(TRUTHS), rng.choice(",;\t")
-    # A German `1.250` between commas is also a clean file, so such a file must show its sign.
     group, sign = rng.choice(SIGNS)
-    places = rng.choice([1, 2, 3] if (group, separator) == (".", ",") else [0, 1, 2, 3])
+    places = rng.randrange(4)
     to_signs = str.maketrans({",": group, ".": sign})
     rows, lines = [], rng.choice([[], [["Sales"], []], [["Exported", "today"]]])
     lines.append(["ID", "Day", "Price", "Count", "Paid"])

@@ -155,19 +155,15 @@ class NumberColumn:
             return shown
         if self._is_whole and self._with_fractions:
             return own if usual in self._with_fractions else own - self._with_fractions or own
-        if "." in cell and usual == "." and self._may_be_plain():
+        if "." in cell and usual == "." and self._lacks_groups():
             shown.add(".")
         if "," in cell and not shown and cell.lstrip(" +-(").startswith(_POINT_CURRENCIES):
             shown.add(".")
         return shown or own
 
-    def _may_be_plain(self) -> bool:
-        """Return whether a program may have written the column, so that `1.250` is a fraction.
-
-        Beside `980`, or with a currency, it looks like a thousand in a German spreadsheet.
-        """
-        has_small_integers = 0 < self._longest_integer <= _GROUP_DIGITS
-        return not (self._is_whole or self._currencies or has_small_integers)
+    def _lacks_groups(self) -> bool:
+        """Return whether a cell such as `2375` shows that the point in `1.250` groups nothing."""
+        return self._longest_integer > _GROUP_DIGITS and not (self._is_whole or self._currencies)
 
 
 class DateColumn:

@@ -16,6 +16,7 @@ from .csv_writer import unescape_formula
 _DECLARED_SEPARATOR = re.compile(r'sep=([^" \r\n])(?:\r\n?|\n)', re.IGNORECASE)
 """The first line of files that tell Excel their separator. Excel does not show it as a row."""
 _NOT_IN_NAMES = re.compile(r"[\s_-]")
+_END_OF_CODE = ["```"]
 _SAMPLE_LINES = 100
 _MOST_TITLES = 30
 
@@ -106,7 +107,12 @@ class Sheet:
         return islice(rows, max(self.header.row - self._skip, 0), None)
 
     def _is_row(self, record: Record) -> bool:
-        """Return False for an empty row in quotes, unless it may be a row of empty Strings."""
+        """Return False for an empty row in quotes, unless it may be a row of empty Strings.
+
+        The end of a Markdown code block is no row either.
+        """
+        if record.fields == _END_OF_CODE and len(self.header.fields) > 1:
+            return False
         if not record.quoted or any(record.fields):
             return True
         return len(record.fields) == len(self.header.fields) and not self.quotes_all
