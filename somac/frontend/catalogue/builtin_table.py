@@ -163,7 +163,7 @@ substring(text: String | Bytes, start: Int, end: Int) -> String | Bytes
     -     EIC-- --- min_args=0 returns=Any orders
 join(items: List, separator: as String = "") -> String
 also join(left: List, right: Any, key: as String)
-    -     -IC-- --- min_args=0 returns=Any borrows joins orders
+    -     -IC-- --- min_args=0 returns=Any borrows joins orders polls
 escape_html(text: maybe String) -> String
     -     --C-- --- min_args=0 escapes
 str_len(text: String) -> Int
@@ -193,9 +193,9 @@ regex_match(text: String, pattern: String) -> Int
 format_number(number: Number, places: maybe Int, options: maybe String | Map?) -> String
     -     -IC-- --- late pathless
 normalize(text: String, form: maybe PlainString? = "NFC") -> String
-    -     EIC-- --- late
+    -     EIC-- --- late polls
 collation_key(text: String) -> String
-    -     EIC-- --- late orders
+    -     EIC-- --- late orders polls
 
 [lists]
 list(item: Any…) -> List
@@ -210,7 +210,7 @@ range(start: Int, end: Int) -> List
 reverse(items: List) -> List
     some  EIC-- --- borrows orders passes-files updates
 sort(items: List, order: PlainString = "asc") -> List
-    some  -IC-- --- borrows orders prints sorts updates
+    some  -IC-- --- borrows orders prints sorts updates polls
 flatten(items: List) -> List
     -     -IC-- --- rearranges
 zip(left: List, right: List) -> List
@@ -250,27 +250,27 @@ filter_by(rows: List, field: FieldName, value: as Data) -> List
     some  --C-- --- min_args=0 polls
 sort_by(rows: List, key: FieldName | Lambda, order: maybe PlainString | Lambda? = "asc",
         more: Any…) -> List
-    some  --C-- --- min_args=0 orders sorts updates
+    some  --C-- --- min_args=0 orders sorts updates polls
 text_search(rows: List, query: PlainString | (), field: FieldName | Lambda,
             more: FieldName | Lambda…) -> List
-    some  --C-- --- late orders
+    some  --C-- --- late orders polls
 group_by(rows: List, key: FieldName | Lambda) -> Map
-    each  --C-- --- min_args=0 borrows rearranges
+    each  --C-- --- min_args=0 borrows rearranges polls
 agg(rows: List, key: FieldName | Lambda, measure: maybe PlainString | Lambda,
     more: maybe PlainString | Lambda…) -> List
-    each  --C-- --- min_args=0
+    each  --C-- --- min_args=0 polls
 sum_by(rows: List, key: FieldName | Lambda) -> Number
-    -     --C-- --- min_args=0 returns=Any borrows passes-files
+    -     --C-- --- min_args=0 returns=Any borrows passes-files polls
 avg_by(rows: List, key: FieldName | Lambda) -> Number?
-    -     --C-- --- min_args=0 returns=Any borrows
+    -     --C-- --- min_args=0 returns=Any borrows polls
 min_by(rows: List, key: FieldName | Lambda) -> Map?
-    one   --C-- --- min_args=0 returns=Any orders passes-files sorts
+    one   --C-- --- min_args=0 returns=Any orders passes-files sorts polls
 max_by(rows: List, key: FieldName | Lambda) -> Map?
-    one   --C-- --- min_args=0 returns=Any orders passes-files sorts
+    one   --C-- --- min_args=0 returns=Any orders passes-files sorts polls
 count_by(rows: List, field: FieldName, value: as Data) -> Int
-    -     --C-- --- min_args=0 borrows natural
+    -     --C-- --- min_args=0 borrows natural polls
 pluck(rows: List, field: FieldName) -> List
-    each  --C-- --- min_args=0
+    each  --C-- --- min_args=0 polls
 select(rows: List, field: FieldName, more: as FieldName…) -> List
     each  --C-- --- min_args=0 copies-fields polls
 inner_join(left: List, right: List, key: as FieldName) -> List

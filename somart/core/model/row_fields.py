@@ -176,10 +176,3 @@ class FieldSort:
         rows, field = self._rows[key], self._field
         rows.sort(key=lambda row: key(cell(row, field)), reverse=self._descending)
         return rows[: self._most]
-
-
-def sort_rows(rows: list[Value], field: str, descending: bool = False) -> list[Value]:
-    """Return the rows in the order of a field. The sort is stable."""
-    sort = FieldSort(field, descending)
-    sort.add(rows)
-    return sort.rows()

@@ -11,6 +11,7 @@ from typing import Any
 from ..errors import invalid_value, type_error
 from ..model.row_fields import Extreme, fields_of, filled_cells, total
 from ..ops import add, div, mul
+from ..txn.preempt import pages
 from ..txn.transaction import drive
 from ..values.argument_checks import field_argument, is_function, list_argument
 from ..values.number_coercion import number_or_none
@@ -172,14 +173,14 @@ class Grouping:
 
     async def feed(self, rows: list[Value], seen: int) -> None:
         """Add the rows that follow the first `seen` ones."""
-        pages: dict[Hashable, Numbered] = {}
+        by_group: dict[Hashable, Numbered] = {}
         for key, row in zip(await self.keys_of(rows), enumerate(rows, seen + 1), strict=True):
             identity = group_identity(key)
             if identity not in self._groups:
                 made = [Aggregate("agg", f, column, self._order) for column, f in self._measures]
                 self._groups[identity] = key, made
-            pages.setdefault(identity, []).append(row)
-        for identity, page in pages.items():
+            by_group.setdefault(identity, []).append(row)
+        for identity, page in by_group.items():
             self._sizes[identity] = self._sizes.get(identity, 0) + len(page)
             for aggregate in self._groups[identity][1]:
                 aggregate.add(page)
@@ -217,7 +218,8 @@ async def aggregated_async(
             groups.setdefault(text(key), []).append(row)
         return groups
     fold = Grouping(order, args, key_count) if name == "agg" else Aggregate(name, name[:3], args[0])
-    await fold.feed(list_argument(name, rows), 0)
+    for start, page in pages(list_argument(name, rows)):
+        await fold.feed(page, start)
     return fold.result()
 
 

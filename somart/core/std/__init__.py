@@ -41,7 +41,6 @@ from ..queries.text_search import search_operand
 from ..storage import index_expressions
 from ..txn import preempt
 from ..txn.slots.snapshots import Snapshot
-from ..values.text_folding import collation_key
 from .containers.computed_fields import field_name, measure_name
 from .containers.higher_order import all_ as all
 from .containers.higher_order import (
@@ -232,7 +231,7 @@ from .texts.strings import (
     uppercase,
 )
 from .texts.strings import len_ as len
-from .texts.text_format import format_number, normalize
+from .texts.text_format import collation_key, format_number, normalize
 from .texts.url_encoding import external_url, url_decode, url_encode
 from .texts.word_count import word_count
 from .times.clock import format_date, now, now_ms, sleep, today

@@ -18,6 +18,7 @@ from ..values import Value
 from .transaction import CURRENT, Abandoned, Transaction
 
 _ITEMS_PER_POLL = 64
+_PAGE_LENGTH = 10_000
 
 _MAY_POLL = ContextVar("somart_may_poll", default=True)
 
@@ -69,6 +70,23 @@ def paced(items: Iterable[Value]) -> Iterable[Value]:
         return items
     starts = _polling(range(0, len(items), _ITEMS_PER_POLL))
     return chain.from_iterable(items[start : start + _ITEMS_PER_POLL] for start in starts)
+
+
+def pages(items: list[Value]) -> Iterator[tuple[int, list[Value]]]:
+    """Yield a List in parts with their positions, for code that works on a whole part at once."""
+    for start in _polling(range(0, len(items), _PAGE_LENGTH)):
+        yield start, items[start : start + _PAGE_LENGTH]
+
+
+def text_parts(text: str) -> Iterator[str]:
+    """Yield a string in parts, each but the first of which begins with a space."""
+    start = 0
+    while (end := text.find(" ", start + _PAGE_LENGTH)) > 0:
+        if due:
+            poll()
+        yield text[start:end]
+        start = end
+    yield text[start:]
 
 
 def _polling(items: Iterable[Value]) -> Iterator[Value]:

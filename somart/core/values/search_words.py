@@ -78,7 +78,7 @@ def _pairs(run: str) -> list[str]:
 def indexed_words(*values: Value) -> list[str]:
     """Return the items that the index of a search has for the values of a row's fields."""
     items: list[str] = []
-    for word in _words(list(values)):
+    for word in dict.fromkeys(_words(list(values))):
         items += _pairs(word) if is_unspaced(word) else [word]
     return items
 

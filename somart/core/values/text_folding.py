@@ -13,9 +13,6 @@ from collections.abc import Callable
 from unicodedata import ucd_3_2_0 as unicode
 
 from ..base.lazy_pattern import lazy_pattern
-from ..errors import invalid_value
-from .string_format import excerpt
-from .value_types import Value
 
 _UNSPACED = (
     "\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff"  # Thai, Lao, Myanmar and Khmer
@@ -118,8 +115,6 @@ def is_unspaced(word: str) -> bool:
     return not word.isascii() and _UNSPACED_RUN.match(word) is not None
 
 
-def collation_key(text: Value, *_: Value) -> str:
-    """Return a String that sorts where people expect a name."""
-    if type(text) is not str:
-        raise invalid_value(f"collation_key expects a String, got {excerpt(text)}")
+def sortable_words(text: str) -> str:
+    """Return a string's folded words, with Cyrillic letters in the order of their alphabets."""
     return " ".join(folded_words(text)).translate(_CYRILLIC_KEYS)

@@ -18,6 +18,7 @@ from tests.runtime.http.serve_cells import run, serving
 from tests.support.programs import compile_text
 
 ROWS = [{"id": number, "name": f"n{number}"} for number in range(2000)]
+MANY_ROWS = ROWS * 110
 SHEET = "id,name\n" + "1,a\n" * 2000
 CALLS = {
     "from_csv": ("from_csv(x)", SHEET),
@@ -37,6 +38,15 @@ CALLS = {
     "regex_split": ('regex_split(x, "a")', SHEET),
     "regex_replace": ('regex_replace(x, "a", "b")', SHEET),
     "regex_count": ('regex_count(x, "a")', SHEET),
+    "normalize": ('normalize(x, "NFD")', "é " * 200_000),
+    "collation_key": ("collation_key(x)", "é " * 200_000),
+    "sort": ('sort(x, "desc")', [1, 2, 1.0] * 100_000),
+    "join": ('join(x, ",")', ROWS),
+    "text_search": ('text_search(x, "n1", "name")', ROWS),
+    "count_by": ('count_by(x, "id", 1)', ROWS),
+    "agg": ('agg(x, "name", "id:sum")', MANY_ROWS),
+    **{name: (f'{name}(x, "id")', ROWS) for name in ("group_by", "pluck")},
+    **{f"{x}_by": (f'{x}_by(x, "id")', MANY_ROWS) for x in ("sort", "sum", "avg", "min", "max")},
     "url_encode": ("url_encode(x)", "é" * 200_000),
     "url_decode": ("url_decode(x)", "%41" * 200_000),
 }
@@ -78,6 +88,19 @@ def test_a_builtin_polls_on_its_way_and_its_handler_is_sliced(polls, name):
 def test_a_builtin_does_not_poll_in_an_index(polls):
     assert FUNCTIONS["regex_count"](SHEET, "a") == 2001
     assert not polls
+
+
+@pytest.mark.parametrize("name", ["normalize", "collation_key", "sort", "sort_by", "agg", "max_by"])
+def test_a_result_does_not_depend_on_the_size_of_the_parts(monkeypatch, name):
+    given = CALLS[name][1]
+    if type(given) is list:
+        given = [*given[:50], *reversed(given[:50])]
+    else:
+        given = "é \u0301 - Å" * 9
+    with App(program(), StandaloneEngine(None)) as app:
+        whole = repr(app.call("A", f"call_{name}", [given]))
+        monkeypatch.setattr(preempt, "_PAGE_LENGTH", 3)
+        assert repr(app.call("A", f"call_{name}", [given])) == whole
 
 
 @pytest.mark.parametrize("shift", range(9))

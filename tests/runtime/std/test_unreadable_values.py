@@ -8,7 +8,7 @@ import pytest
 
 from somart import SomaError, ops, std
 from somart.core.http.routes.response_builder import error_reply
-from somart.core.model.row_fields import FieldSort, sort_rows
+from somart.core.model.row_fields import FieldSort
 from somart.core.queries.aggregates import Aggregate
 from somart.core.storage.index_keys import is_numeral
 from somart.core.values import Lambda
@@ -132,7 +132,7 @@ def top_rows(rows, *how):
 @pytest.mark.parametrize("last", [5, "", None, "word"])
 def test_rows_on_disk_are_sorted_like_rows_in_memory(last):
     rows = column(*map(str, range(1500)), last)
-    assert top_rows(rows, "n", True, 3) == sort_rows(rows, "n", True)[:3]
+    assert top_rows(rows, "n", True, 3) == std.sort_by(rows, "n", "desc")[:3]
 
 
 def test_rows_on_disk_fail_like_rows_in_memory():

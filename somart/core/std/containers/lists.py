@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from decimal import Decimal
+from itertools import chain
 from typing import Any
 
 from ...errors import type_error, undefined_function
 from ...model.row_fields import fields_of
-from ...txn.preempt import paced
+from ...txn.preempt import paced, pages
 from ...values.argument_checks import is_descending, list_argument, require_args
 from ...values.number_coercion import as_int
 from ...values.string_format import text
@@ -86,7 +87,11 @@ def sort(*args: Value) -> list[Value]:
     key: Callable[[Any], Any] | None = _nan_last if float in kinds else None
     if str in kinds and PRECISE_LENGTH in map(len, xs):
         key = sortable
-    return sorted(xs, key=key, reverse=descending)
+    # A sort cannot pause, but it merges sorted runs in a fraction of the time.
+    runs = [sorted(page, key=key, reverse=descending) for _, page in pages(xs)]
+    if len(runs) == 1:
+        return runs[0]
+    return sorted(chain.from_iterable(runs), key=key, reverse=descending)
 
 
 def _nan_last(x: float) -> tuple[bool, float]:

@@ -8,11 +8,11 @@ from decimal import Decimal
 from typing import Any
 
 from ...errors import type_error
-from ...model.row_fields import cell, fields_of, location, sort_rows
+from ...model.row_fields import FieldSort, cell, fields_of, location
 from ...ops import eq
 from ...queries.aggregates import UNTYPED, Aggregate, aggregated
 from ...queries.sorting import Order
-from ...txn.preempt import paced
+from ...txn.preempt import paced, pages
 from ...values.argument_checks import field_argument, is_descending, list_argument, require_args
 from ...values.decimals import mixed_with_float
 from ...values.markup import escaped, is_markup, markup_of
@@ -101,9 +101,10 @@ def sort_by(*args: Value) -> Value:
     """Return the rows in the order of a field, reversed for `"desc"`. The sort is stable."""
     if len(args) < 2 or type(args[0]) is not list:
         raise type_error("sort_by expects (list, field)")
-    return sort_rows(
-        args[0], field_argument("sort_by", args[1]), is_descending("sort_by", args[2:])
-    )
+    sort = FieldSort(field_argument("sort_by", args[1]), is_descending("sort_by", args[2:]))
+    for _, page in pages(args[0]):
+        sort.add(page)
+    return sort.rows()
 
 
 def group_by(*args: Value) -> Value:
@@ -111,7 +112,7 @@ def group_by(*args: Value) -> Value:
     require_args(args, 2, "group_by expects (list, field)")
     rows, field = list_argument("group_by", args[0]), field_argument("group_by", args[1])
     groups: dict[str, list[Row]] = {}
-    for row in rows:
+    for row in paced(rows):
         groups.setdefault(text(fields_of(row).get(field, "unknown")), []).append(row)
     return groups
 
@@ -125,7 +126,8 @@ def agg(*args: Value, order: Order = UNTYPED) -> list[Value]:
 def _aggregate(name: str, args: tuple[Value, ...], title: str = "") -> Value:
     require_args(args, 2, f"{title or name} expects (list, field)")
     rows, aggregate = list_argument(name, args[0]), Aggregate(name, name[:3], args[1])
-    aggregate.add(list(enumerate(rows, 1)))
+    for start, page in pages(rows):
+        aggregate.add(list(enumerate(page, start + 1)))
     return aggregate.result()
 
 
@@ -152,7 +154,7 @@ def count_by(*args: Value) -> int:
     """Count the rows that have this text in a field."""
     require_args(args, 3, "count_by expects (list, field, value)")
     field, wanted = field_argument("count_by", args[1]), text(args[2])
-    rows = map(fields_of, list_argument("count_by", args[0]))
+    rows = map(fields_of, paced(list_argument("count_by", args[0])))
     return sum(1 for row in rows if field in row and text(row[field]) == wanted)
 
 
@@ -160,7 +162,7 @@ def pluck(*args: Value) -> list[Value]:
     """Return the values of one field, with `()` where it is missing."""
     require_args(args, 2, "map_by expects (list, field)")  # released error text, despite the name
     field = field_argument("pluck", args[1])
-    return [cell(row, field) for row in list_argument("pluck", args[0])]
+    return [cell(row, field) for row in paced(list_argument("pluck", args[0]))]
 
 
 def select(*args: Value) -> list[Value]:
@@ -216,7 +218,7 @@ def join(*args: Value) -> Value:
     if type(xs) is list:
         between = text(args[1]) if len(args) > 1 else ""
         if Variant in map(type, xs) and any(map(is_markup, xs)):
-            return markup_of(escaped(between).join([in_text(x) for x in xs]))
-        return between.join([text(x) for x in xs])
+            return markup_of(escaped(between).join([in_text(x) for x in paced(xs)]))
+        return between.join([text(x) for x in paced(xs)])
     require_args(args, 2, "join expects a list")
     return text(xs)

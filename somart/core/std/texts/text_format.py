@@ -1,4 +1,4 @@
-"""The builtins `format_number` and `normalize`."""
+"""The builtins `format_number`, `normalize` and `collation_key`."""
 
 from __future__ import annotations
 
@@ -7,8 +7,10 @@ import unicodedata
 from decimal import Decimal
 
 from ...errors import invalid_value, type_error
+from ...txn.preempt import text_parts
 from ...values.decimals import rounded
 from ...values.string_format import excerpt
+from ...values.text_folding import sortable_words
 from ...values.value_types import Value
 
 _FORMS = ("NFC", "NFD", "NFKC", "NFKD")
@@ -53,4 +55,11 @@ def normalize(value: Value, form: Value = None, *_: Value) -> str:
     if form is not None and form not in _FORMS:
         known = ", ".join(_FORMS)
         raise invalid_value(f"normalize: the form is one of {known}, got {excerpt(form)}")
-    return unicodedata.normalize(form or "NFC", value)
+    return "".join([unicodedata.normalize(form or "NFC", part) for part in text_parts(value)])
+
+
+def collation_key(text: Value, *_: Value) -> str:
+    """Return a String that sorts where people expect a name."""
+    if type(text) is not str:
+        raise invalid_value(f"collation_key expects a String, got {excerpt(text)}")
+    return " ".join(filter(None, map(sortable_words, text_parts(text))))
