@@ -1,4 +1,4 @@
-"""A dataset of ten thousand to ten million jobs in Soma, plain SQLite and PostgreSQL.
+"""A dataset of ten thousand to ten million jobs.
 
 Each job is 200 bytes, and each customer has 50 jobs. The stores are bulk-loaded with SQL, with the
 same rows that calls would have written.
@@ -9,11 +9,8 @@ from __future__ import annotations
 import compileall
 import http.client
 import json
-import os
 import random
-import shutil
 import socket
-import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -37,7 +34,6 @@ QUESTIONS = ("get", "set", "newest", "page", "claim")
 LIMIT = 3_600
 """Maximum lifetime of a server in seconds."""
 _TASK = "x" * 130
-_USER = "nobody" if os.getuid() == 0 else None
 
 _NUMBERS = "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < {rows})"
 _ID = "printf('%09d', i)"
@@ -48,21 +44,6 @@ _JOB = (
     f"i, {_CUSTOMER}, {_DUE})"
 )
 _OURS = f"{_NUMBERS} INSERT INTO \"Jobs_jobs\" SELECT {_ID}, {_JOB}, 'json', 0, 0 FROM n"
-
-_TABLE = """
-CREATE TABLE jobs (id TEXT PRIMARY KEY, customer TEXT, due BIGINT, state TEXT, job {json})
-"""
-_INDEXES = (
-    "CREATE INDEX newest ON jobs (customer, due)",
-    "CREATE INDEX waiting ON jobs (state, id)",
-)
-_BY_HAND = f"{_NUMBERS} INSERT INTO jobs SELECT {_ID}, {_CUSTOMER}, {_DUE}, 'queued', {_JOB} FROM n"
-_POSTGRES = f"""
-INSERT INTO jobs SELECT id, customer, due, 'queued',
-    jsonb_build_object('id', id, 'customer', customer, 'due', due, 'task', '{_TASK}')
-FROM (SELECT lpad(i::text, 9, '0') AS id, 'c' || (i * 7919 % {{customers}}) AS customer,
-             {_DUE} AS due FROM generate_series(0::bigint, {{rows}} - 1) AS i) AS made
-"""
 
 
 def job(number: int, rows: int) -> dict[str, Any]:
@@ -111,86 +92,6 @@ def fill_ours(folder: Path, rows: int) -> None:
             pass
 
 
-class ByHand:
-    """Hand-written SQLite versions of the same queries, with the indexes that they need."""
-
-    def __init__(self, folder: Path) -> None:
-        self.sql = apsw.Connection(str(folder / "by-hand.db"))
-        for pragma in ("locking_mode=EXCLUSIVE", "journal_mode=WAL", "synchronous=FULL"):
-            self.sql.execute(f"PRAGMA {pragma}").fetchall()
-
-    def fill(self, rows: int) -> None:
-        self.sql.execute("PRAGMA synchronous=OFF")
-        self.sql.execute(_TABLE.format(json="TEXT") + " WITHOUT ROWID")
-        self.sql.execute(_BY_HAND.format(rows=rows, customers=customers(rows)))
-        for index in _INDEXES:
-            self.sql.execute(index)
-        self.sql.close()
-
-    def get(self, id: str) -> object:
-        found = self.sql.execute("SELECT job FROM jobs WHERE id = ?", (id,)).fetchall()
-        return json.loads(found[0][0])
-
-    def set(self, job: dict[str, Any]) -> object:
-        row = (job["id"], job["customer"], job["due"], json.dumps(job))
-        return self.sql.execute(
-            "INSERT INTO jobs VALUES (?1, ?2, ?3, 'queued', ?4) "
-            "ON CONFLICT (id) DO UPDATE SET customer = ?2, due = ?3, job = ?4",
-            row,
-        ).fetchall()
-
-    def newest(self, customer: str) -> object:
-        sql = "SELECT job FROM jobs WHERE customer = ? ORDER BY due DESC LIMIT 20"
-        return [json.loads(job) for (job,) in self.sql.execute(sql, (customer,))]
-
-    def page(self, last: str) -> object:
-        sql = "SELECT id FROM jobs WHERE id > ? ORDER BY id LIMIT 100"
-        return [id for (id,) in self.sql.execute(sql, (last,))]
-
-    def claim(self) -> object:
-        sql = "SELECT id, job FROM jobs WHERE state = 'queued' ORDER BY id LIMIT 1"
-        with self.sql:
-            ((id, job),) = self.sql.execute(sql).fetchall()
-            self.sql.execute("UPDATE jobs SET state = 'running' WHERE id = ?", (id,))
-        return json.loads(job)
-
-
-def fill_postgres(folder: Path, programs: Path, rows: int) -> None:
-    """Create a PostgreSQL data directory. PostgreSQL cannot run as root, so root uses `nobody`."""
-    data = folder / "postgres"
-    data.mkdir()
-    if _USER is not None:
-        shutil.chown(data, _USER)
-
-    def run(name: str, *words: str) -> None:
-        command = [str(programs / name), *words]
-        subprocess.run(command, check=True, user=_USER, cwd="/", stdout=subprocess.DEVNULL)
-
-    run("initdb", "-D", str(data), "-U", "postgres", "--auth=trust", "--no-locale", "-E", "UTF8")
-    filling = (
-        _TABLE.format(json="JSONB"),
-        _POSTGRES.format(rows=rows, customers=customers(rows)),
-        *_INDEXES,
-        "VACUUM ANALYZE jobs",
-        "CHECKPOINT",
-    )
-    with postgres(folder, programs) as found:
-        where = ("-h", "127.0.0.1", "-p", str(found.port), "-U", "postgres")
-        for sql in filling:
-            run("psql", "-q", *where, "-v", "ON_ERROR_STOP=1", "-c", sql)
-
-
-@contextmanager
-def postgres(folder: Path, programs: Path) -> Iterator[Server]:
-    """Run PostgreSQL on loopback, and yield once it accepts queries."""
-    data, port = folder / "postgres", free_port()
-    options = ["-D", str(data), "-p", str(port), "-h", "127.0.0.1", "-k", str(data)]
-    command = [str(programs / "postgres"), *options]
-    with server("postgres", command, port, folder, LIMIT, _USER) as found:
-        wait_for(lambda: "ready to accept" in found.log.read_text(), "PostgreSQL", LIMIT)
-        yield found
-
-
 @contextmanager
 def node(folder: Path, memory: int | None = None) -> Iterator[Server]:
     """Run a Soma node, and yield once it is ready. `memory` limits its address space, in MiB."""
@@ -215,8 +116,6 @@ def place(kept: Path | None, rows: int) -> Iterator[Path]:
     """Yield the data directory for `rows` jobs: under `kept` if given, otherwise temporary."""
     with ExitStack() as stack:
         parent = kept or Path(stack.enter_context(tempfile.TemporaryDirectory(dir=".")))
-        if kept is None:
-            parent.chmod(0o711)  # PostgreSQL may run as another user
         folder = parent.resolve() / str(rows)
         folder.mkdir(parents=True, exist_ok=True)
         yield folder
