@@ -204,6 +204,7 @@ class CellClass(NamedTuple):
     handlers: Sequence[Handler] = ()
     copies: Sequence[Method] = ()  # of the helpers that take or return a query
     straight_line: Sequence[tuple[Span, Method]] = ()
+    in_place_helpers: Sequence[tuple[Span, Method]] = ()
     timers: Sequence[Timer] = ()
     continuations: Mapping[str, tuple[Loop, Method]] = {}  # by digest
     transition_hooks: Sequence[TransitionHook] = ()
@@ -315,6 +316,7 @@ class CellLowering:
             transition_hooks=list(self._transition_hooks()),
             tests=list(self._tests()) if cell.kind == "test" else [],
             scenario_helpers=list(self._scenario_helpers()),
+            in_place_helpers=list(self._module.in_place_helpers.get(id(cell), {}).values()),
             key_methods=self._module.key_methods.get(id(cell), {}),
             queries=list(self._module.queries_of(cell).by_name.values()),
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from ...frontend import nodes as n
+from ...frontend.source import Span
 from ..analysis.effect_analysis import EffectAnalysis
 from ..analysis.straight_line import StraightLineCode
 from ..analysis.type_inference import TypeInference
@@ -29,6 +30,7 @@ class ModuleContext:
     imports: set[str] = field(default_factory=set)  # the runtime names used so far
     annotations: set[str] = field(default_factory=set)  # of the handlers so far
     key_methods: dict[int, dict[str, Method]] = field(default_factory=dict)  # by id of the cell
+    in_place_helpers: dict[int, dict[str, tuple[Span, Method]]] = field(default_factory=dict)
     query_methods: dict[int, QueryMethods] = field(default_factory=dict)  # likewise
     plans: PlanFileWriter = field(default_factory=PlanFileWriter)
 

@@ -20,6 +20,7 @@ from ..python.py_expr import (
     PyExpr,
     into,
 )
+from .owned_values import new_writer
 from .state import Lowering
 from .variables import python_type
 
@@ -43,7 +44,8 @@ def for_loop(lowering: Lowering, node: n.For, dest: Dest) -> bool:
         lowering.block(node.body.statements, result)
         lowering.loops -= 1
     if rehearsal is not None:
-        lowering.key_methods.add_method(rehearsal.method(name, lowering.out.lines[first:]))
+        writers = [new_writer(lowering, writer) for writer in lowering.writers.values()]
+        lowering.key_methods.add_method(rehearsal.method(name, writers, lowering.out.lines[first:]))
     if result is DROP:
         return lowering.deliver(UNIT, dest)
     return lowering.deliver(PyExpr(result.name), dest) if dest != result else False

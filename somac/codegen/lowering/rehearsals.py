@@ -63,9 +63,10 @@ class RehearsedLoop:
         values = (of(var) if self._is_bound(var) else "None" for var in self._variables)
         return f"[{', '.join([f'self.{self.name}', *values])}]"
 
-    def method(self, item: str, lines: Sequence[CodeLine]) -> Method:
+    def method(self, item: str, prologue: Sequence[str], lines: Sequence[CodeLine]) -> Method:
         """Return the method, given the loop variable's name and the lines of the lowered body."""
-        body = [CodeLine(0, f"for {item} in {_ITEMS}:", self._loop.span)]
+        heads = [*prologue, f"for {item} in {_ITEMS}:"]
+        body = [CodeLine(0, head, self._loop.span) for head in heads]
         body += (line._replace(depth=line.depth - lines[0].depth + 1) for line in lines)
         mark_unused(body, self._routine)
         params = [*map(self._routine.names.of, self._variables), _ITEMS]

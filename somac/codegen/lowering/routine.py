@@ -15,6 +15,8 @@ from ...resolve.web.download_checks import granted_statements
 from ...resolve.web.request_tests import outcome_reads
 from ..analysis import type_inference as k
 from ..analysis.checked_types import refined
+from ..analysis.ownership import Ownership
+from ..python.code_writer import CodeWriter, Method
 from ..python.py_expr import (
     DROP,
     RETURN,
@@ -22,6 +24,7 @@ from ..python.py_expr import (
     Dest,
     PyExpr,
 )
+from ..python.unused_variables import mark_unused
 from . import (
     batched_loops,
     builtin_calls,
@@ -35,6 +38,7 @@ from . import (
     matches,
     members,
     operators,
+    owned_values,
     signals,
     strings,
     variables,
@@ -52,6 +56,30 @@ class RoutineLowering(Lowering):
         """Return a lowering for expressions of a helper that are evaluated in this routine."""
         inner = RoutineLowering(self.module, self.routines.of(body.root), self.out)
         return inner.hosted_by(self.host)
+
+    def in_place_helper(self, ownership: Ownership) -> str:
+        helper, module = ownership.routine, self.module
+        assert helper.handler is not None
+        position = helper.scopes.function.variables.index(ownership.var)
+        original = self.routines.names.of(helper.cell).handlers[helper.name]
+        name = f"soma_in_place_{ownership.depth}_{position}_{original}"
+        methods = module.in_place_helpers.setdefault(id(helper.cell), {})
+        if name not in methods:
+            methods[name] = helper.handler.span, Method(name, (), ())  # it may call itself
+            free_temporaries = helper.names.checkpoint()
+            inner = RoutineLowering(module, helper, CodeWriter(helper.handler.span))
+            inner.has_typed_result = False
+            inner.statics = dict.fromkeys(inner.statics, self.use("Value"))
+            inner.writers[ownership] = writer = inner.temp("writer")
+            inner.begin()
+            inner.convert_parameters()
+            inner.block(helper.handler.body.statements, RETURN)
+            mark_unused(inner.out.lines, helper)
+            free_temporaries()
+            params = [f"{writer}: {self.use('std')}.CopyOnWrite"]
+            params += module.parameters.of(helper, self.use, is_typed=False)
+            methods[name] = helper.handler.span, Method(name, params, inner.out.lines)
+        return name
 
     def expr(self, node: n.Node) -> PyExpr:
         receiver = self._receivers.get(id(node))
@@ -95,7 +123,8 @@ class RoutineLowering(Lowering):
         if ex.error:
             return ex
         if how is not None:
-            return converted(ex, how, self.routine.name, self.use)
+            writer = owned_values.checking_writer(self, node)
+            return converted(ex, how, self.routine.name, self.use, writer)
         kind = refined(self.kinds.checked.of(self.routine, node), ex.kind)
         if kind != ex.kind:
             return ex._replace(kind=kind)
@@ -116,6 +145,8 @@ class RoutineLowering(Lowering):
         assert isinstance(node, n.Expr)
         if (read := file_read(self, node)) is not None:
             return read
+        if self.writers and (update := owned_values.update(self, node)) is not None:
+            return update
         match node:
             case n.Int() | n.Float() | n.Duration() | n.Percent() | n.Bool() | n.Unit():
                 return self.literal(node)
@@ -206,9 +237,11 @@ class RoutineLowering(Lowering):
             case n.If():
                 return conditionals.deliver_if(self, node, dest)
             case n.For():
-                return loops.for_loop(self, node, dest)
+                with owned_values.owning(self, node):
+                    return loops.for_loop(self, node, dest)
             case n.While():
-                return loops.while_loop(self, node, dest)
+                with owned_values.owning(self, node):
+                    return loops.while_loop(self, node, dest)
             case n.Each():
                 return batched_loops.each(self, node, dest)
             case n.Break() | n.Continue():
@@ -252,7 +285,10 @@ class RoutineLowering(Lowering):
         return operators.unary(self, node)
 
     def call_of(self, node: n.Call) -> PyExpr:
-        return calls.call(self, node)
+        if not self.ownership.applies_lambda(node):
+            return calls.call(self, node)
+        with owned_values.owning(self, node):
+            return calls.call(self, node)
 
     def copy_call(self, copy: Instance, args: Sequence[n.Expr]) -> PyExpr:
         return calls.copy_call(self, copy, args)

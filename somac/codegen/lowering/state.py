@@ -20,6 +20,7 @@ from ...resolve.stored.backfills import backfills_of
 from ..analysis import type_inference as k
 from ..analysis.counter_increments import increments_of
 from ..analysis.escape_analysis import EscapeAnalysis
+from ..analysis.ownership import Ownership, OwnershipAnalysis
 from ..analysis.type_inference import INTS
 from ..naming.routines import Routine
 from ..naming.value_names import value_name
@@ -81,6 +82,8 @@ class Lowering(ABC):
         self.copy_name = "" if instance is None else self.routines.copies.get(instance, "")
         instance = instance or pipelines_of(self.routines.program).of(routine.source)
         self.queries = QueryLowering(self, instance)
+        self.ownership = OwnershipAnalysis(self.routines, instance)
+        self.writers: dict[Ownership, str] = {}  # the names of the `CopyOnWrite`s in use
         self.deferred = instance.deferred
         self.host: Lowering = self  # the lowering of the method that gets the code; see `inlining`
         self.annotated: set[Var] = set()
@@ -321,6 +324,10 @@ class Lowering(ABC):
     @abstractmethod
     def inlining(self, body: Body) -> Lowering:
         """Return a lowering for expressions of a helper that are evaluated in this routine."""
+
+    @abstractmethod
+    def in_place_helper(self, ownership: Ownership) -> str:
+        """Return the name of the copy of a helper that updates a parameter in place."""
 
     @abstractmethod
     def expr(self, node: n.Node) -> PyExpr:

@@ -16,15 +16,19 @@ Use = Callable[[str], str]
 """Imports a name of the runtime into the generated module, and returns it."""
 
 
-def converted(ex: PyExpr, how: Conversion, handler: str, use: Use) -> PyExpr:
-    """Return an expression that applies a conversion to `ex`, in the handler of that name."""
+def converted(ex: PyExpr, how: Conversion, handler: str, use: Use, writer: str = "") -> PyExpr:
+    """Return an expression that applies a conversion to `ex`, in the handler of that name.
+
+    `writer` names a `CopyOnWrite` that limits a check to the items which have changed.
+    """
     if how.first is not None:
         ex = converted(ex, how.first, handler, use)
     function, args = how.runtime_call(handler)
     owner, _, name = function.partition(".")
     owner = "self.app.codecs" if owner == "codecs" else use(owner)
     callee = f"{use('std')}.miscalled({owner}.{name})" if how.always_fails else f"{owner}.{name}"
-    text = f"{callee}({', '.join([ex.text, *map(literal, args)])})"
+    listed = ", ".join([ex.text, *map(literal, args)])
+    text = f"{writer}.checked({callee}, {listed})" if writer else f"{callee}({listed})"
     if how.action is Action.CONDITION:
         return PyExpr(text, k.BOOL, static="bool")
     return PyExpr(text, static="Value")

@@ -22,6 +22,7 @@ from ..python.py_expr import (
     argument_list,
     into,
 )
+from . import owned_values
 from .operators import time_arithmetic
 from .state import Lowering
 from .typed_values import converted
@@ -116,6 +117,11 @@ def assign(lowering: Lowering, node: n.Assign, dest: Dest) -> bool:
 
 
 def _assignment(lowering: Lowering, node: n.Assign, var: Var | None) -> bool:
+    if var is not None and (extended := owned_values.update(lowering, node)) is not None:
+        lowering.out.add(f"{lowering.py(var)} = {extended.text}")
+        return False
+    if any(id(node.value) in ownership.updates for ownership in lowering.writers):
+        return lowering.store(var, node.value)
     form = lowering.routines.resolution.update(lowering.routine.source, node)
     if var is not None and form is not None:
         _update(lowering, node, var, *form)
@@ -203,7 +209,9 @@ def _update(
 ) -> None:
     """Lower an update such as `x = push(x, a)`, in place if the value has no aliases."""
     kind = lowering.kinds.variable(var)
-    in_place = lowering.fresh.allows(node)
+    # A `CopyOnWrite` must know of each change to its variable.
+    has_writer = any(ownership.var is var for ownership in lowering.writers)
+    in_place = lowering.fresh.allows(node) and not has_writer
     if name == "with":
         _update_map(lowering, var, args, in_place)
         return
@@ -224,30 +232,18 @@ def _update(
 def _update_map(lowering: Lowering, var: Var, args: tuple[n.Expr, ...], in_place: bool) -> None:
     key, value = lowering.operands(args[:2])
     name, kind = lowering.py(var), lowering.kinds.variable(var)
-
-    def set_in_place() -> None:
-        lowering.out.add(f"{name}[{lowering.string_of(key).text}] = {value.text}")
-
-    def set_in_copy() -> None:
-        lowering.out.add(f"{name} = {lowering.use('std')}.with_({name}, {key.text}, {value.text})")
-
-    # Without types, `map(a, b)` may be a Map or a mapped List.
-    may_be_map = kind == k.ANY and var.origin == "let" and not lowering.trusted
     if in_place and kind == k.MAP:
-        set_in_place()
-    elif in_place and may_be_map and lowering.loops:
-        with lowering.out.suite(f"if type({name}) is dict:"):
-            set_in_place()
-        with lowering.out.suite("else:"):
-            set_in_copy()
+        lowering.out.add(f"{name}[{lowering.string_of(key).text}] = {value.text}")
     else:
-        set_in_copy()
+        lowering.out.add(f"{name} = {lowering.use('std')}.with_({name}, {key.text}, {value.text})")
 
 
 def _convert_variable(lowering: Lowering, var: Var | None, node: n.Param | n.Assign) -> None:
     how = lowering.types.conversion(node)
     if how is not None and var is not None and var.reads:
-        value = converted(PyExpr(lowering.py(var)), how, lowering.routine.name, lowering.use)
+        writer = owned_values.checking_writer(lowering, node)
+        value = PyExpr(lowering.py(var))
+        value = converted(value, how, lowering.routine.name, lowering.use, writer)
         lowering.out.add(f"{lowering.py(var)} = {value.text}")
 
 

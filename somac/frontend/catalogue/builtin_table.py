@@ -225,13 +225,13 @@ bottom(items: List, most: Int) -> List
 take(items: List, most: Int) -> List
     some  EIC-- --- late min_args=0 returns=Any orders passes-files
 drop(items: List, count: Int) -> List
-    some  EIC-- --- late min_args=0 orders passes-files
+    some  EIC-- --- late min_args=0 borrows orders passes-files
 slice(items: List | String | Bytes, start: Int, end: Int?) -> List | String | Bytes
-    some  EIC-- --- late min_args=0 returns=Any leads orders searches
+    some  EIC-- --- late min_args=0 returns=Any borrows leads orders searches
 first(items: List) -> Any
-    one   EIC-- --- late orders passes-files
+    one   EIC-- --- late borrows orders passes-files
 last(items: List) -> Any
-    one   EIC-- --- late orders passes-files
+    one   EIC-- --- late borrows orders passes-files
 
 [maps]
 map(items: List, change: maybe Lambda) -> List
@@ -240,7 +240,7 @@ also map(key: Any…, value: Any…)
 with(entries: Map, key: as Key…, value: Any…) -> Map
     -     --C-- --- min_args=0 borrows copies-fields fresh passes-files updates
 without(entries: Map, key: as Key | List<Key>…) -> Map
-    -     --C-- --- min_args=0 copies-fields passes-files updates
+    -     --C-- --- min_args=0 borrows copies-fields passes-files updates
 merge(a: Map | (), b: Map | ()) -> Map
     -     --C-- --- min_args=0 returns=Any copies-fields passes-files updates
 

@@ -43,6 +43,7 @@ from ..txn import preempt
 from ..txn.slots.snapshots import Snapshot
 from ..values.text_folding import collation_key
 from .containers.computed_fields import field_name, measure_name
+from .containers.copy_on_write import CopyOnWrite
 from .containers.higher_order import all_ as all
 from .containers.higher_order import (
     all_async,

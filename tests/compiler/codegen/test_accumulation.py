@@ -1,6 +1,7 @@
-"""A loop that extends a List, Map or String does not copy it in each iteration."""
+"""A loop that extends a List, Map or String does not copy or check it all in each iteration."""
 
 import sys
+import tracemalloc
 
 import pytest
 
@@ -8,6 +9,7 @@ from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine, ops
+from somart.core.validation.declared_types import ListType, MapType
 
 ITERATIONS = 200
 LOOPS = {
@@ -19,52 +21,167 @@ LOOPS = {
     "a literal suffix": ('""', 'acc = acc + "x"'),
     "a parameter as suffix": ('""', "acc = acc + piece"),
     "a parameter as start": ("piece", 'acc += "{i}"'),
+    "a spread": ("[]", "acc = [...acc, i]"),
+    "plus": ("[]", "acc = acc + [i]"),
+    "plus and assign": ("[]", "acc += [i]"),
+    "a start from a helper": ("_add([], 0)", "acc = push(acc, i)"),
+    "last": ("[0]", "acc = push(acc, (last(acc) ?? 0) + 1)"),
+    "if": ("[]", "acc = if i >= 0 { push(acc, i) } else { acc }"),
+    "match": ("[]", "acc = match i % 2 { 0 -> [...acc, i]  _ -> acc |> push(i) |> push(i) }"),
+    "an early return": ("[]", "if i > n { return { all: acc } } acc = [...acc, i]"),
+    "a lambda that reads": ("[]", "if !any([i], x => contains(acc, x)) { acc = [...acc, i] }"),
+    "a helper": ("[]", "acc = _add(acc, i)"),
+    "a helper of a helper": ("[]", "acc = _add_new(acc, i)"),
+    "a helper with a loop": ("[]", "acc = _add_all(acc, [i, i])"),
+    "a field": ("{ items: [], total: 0 }", "acc = { items: push(acc.items, i), total: acc.total }"),
+    "a field after a spread": ("{ items: [] }", "acc = { ...acc, items: [...acc.items, i] }"),
+    "a field of a record": ("Bag { items: [] }", "acc = Bag { ...acc, items: _add(acc.items, i) }"),
+    "a record in a helper": ("Bag { items: [] }", "acc = _collect(acc, i)"),
+    "groups": ("{}", 'let k = "{i % 3}" acc = { ...acc, "{k}": push(acc[k] ?? [], i) }'),
+    "a spread of a Map": ("{}", 'acc = { ...acc, "{i}": i, "other {i}": i }'),
+    "two spreads": ("{}", 'let more = { "{i}": i } acc = { ...acc, ...more }'),
+    "merge": ("{}", 'acc = merge(acc, { "{i}": i })'),
+    "without": ("{}", 'acc = acc |> with("{i}", i) |> without("none")'),
+    "a Map in if": ("{}", 'acc = if i >= 0 { with(acc, "{i}", i) } else { acc }'),
+    "a Map in a field": ("{ seen: {} }", 'acc = { seen: { ...acc.seen, "{i}": i } }'),
+    "a Map in a helper": ("{}", 'acc = _put(acc, "{i}", i)'),
+    "a Map that a helper reads": ("{}", 'acc = { ...acc, "{i}": _lookup(acc, "{i}") + 1 }'),
 }
+WHOLE_BODIES = {
+    "reduce": "range(0, n) |> reduce([], (acc, i) => [...acc, i])",
+    "reduce with a pair": "reduce(range(0, n), [], acc => push(acc.acc, acc.val))",
+    "reduce with a helper": "reduce(range(0, n), [], (acc, i) => _add(acc, i))",
+    "reduce to a Map": 'reduce(range(0, n), {}, (acc, i) => { ...acc, "{i}": i })',
+    "reduce to a record": "reduce(range(0, n), { xs: [] }, (acc, i) => { xs: push(acc.xs, i) })",
+    "while": "let acc = [] while len(acc) < n { acc = [...acc, 0] } acc",
+    "a later lambda": "let acc = [] for i in range(0, n) { acc = push(acc, i) } map([0], x => acc)",
+    "a declared Map": """let acc: Map<String, Int [ge(0)]> = {}
+        for i in range(0, n) { acc = { ...acc, "{i}": i } } acc""",
+    "a declared List": """let acc: List<Int [ge(0)]> = []
+        for i in range(0, n) { acc = push(acc, i) } acc""",
+    "a finished Map in a loop": """let acc = {} for i in range(0, n) { acc = with(acc, "{i}", i) }
+        for i in range(0, n) { _lookup(acc, "{i}") } acc""",
+    "a finished Map in a lambda": """let acc = {} for i in range(0, n) { acc = with(acc, "{i}", i) }
+        range(0, n) |> map(i => _lookup(acc, "{i}"))""",
+}
+HELPERS = """
+    on _add(xs: List<Int>, x: Int) -> List<Int> { push(xs, x) }
+    on _add_new(xs: List<Int>, x: Int) { if contains(xs, x) { return xs } _add(xs, x) }
+    on _add_all(xs: List<Int>, ys: List<Int>) { for y in ys { xs = [...xs, y] } xs }
+    on _collect(bag: Bag, x: Int) -> Bag { { ...bag, items: push(bag.items, x) } }
+    on _put(m: Map<String, Int>, k: String, x: Int) -> Map<String, Int> { { ...m, "{k}": x } }
+    on _lookup(m: Map<String, Int [ge(0)]>, k: String) -> Int { m[k] ?? 0 }
+    on _size(m: Map<String, Int> [max_length(3)]) -> Int { len(m) }
+"""
+
+
+def loop(start, step):
+    return f"let acc = {start}\nfor i in range(0, n) {{ {step} }}\nacc"
 
 
 def app_of(start, step, piece_type="String"):
-    text = f"""cell A {{
-        on run(n: Int, piece: {piece_type}) {{
-            let acc = {start}
-            for i in range(0, n) {{ {step} }}
-            acc
-        }}
+    return app_with(loop(start, step), piece_type)
+
+
+def app_with(body, piece_type="String"):
+    text = f"""cell type Bag {{ items: List<Int> }}
+    cell A {{ {HELPERS}
+        on run(n: Int, piece: {piece_type}) {{ {body} }}
     }}"""
     generated = generate(load_text(text).program, Manifest(), runtime="somart")
     return App(load_in_memory(generated), StandaloneEngine())
 
 
+def collections_in(value):
+    """Yield a List or Map, and those in the entries of a Map."""
+    if isinstance(value, list | dict):
+        yield value
+    if isinstance(value, dict):
+        for item in value.values():
+            yield from collections_in(item)
+
+
+def size_of(value):
+    return len(value) if isinstance(value, str) else sum(map(len, collections_in(value)))
+
+
 def copied_items(app):
-    """Run the loop, and return how many items or characters of `acc` were copied."""
-    copied, previous = 0, None
+    """Run the loop, and return how many items or characters of `acc` were copied or checked."""
+    copied, seen = 0, {}
 
     def trace(frame, event, arg):
-        nonlocal copied, previous
+        nonlocal copied
         if event == "call" and frame.f_code is ops.add.__code__:
             left = frame.f_locals[frame.f_code.co_varnames[0]]
             copied += len(left) if isinstance(left, str) else 0
-        if frame.f_code is not type(app.A).run.__code__:
+        if event == "call" and frame.f_code in (ListType.convert.__code__, MapType.convert.__code__):
+            copied += len(frame.f_locals["value"])
+        if frame.f_code.co_filename != type(app.A).run.__code__.co_filename:
             return None
         # Python extends a string in place, but not while it is traced.
-        current = frame.f_locals.get("acc")
-        if isinstance(current, list | dict) and current is not previous:
-            copied += len(current)
-            previous = current
+        for collection in collections_in(frame.f_locals.get("acc")):
+            if id(collection) not in seen:
+                seen[id(collection)] = collection
+                copied += len(collection)
         return trace
 
     outer = sys.gettrace()
     sys.settrace(trace)
     try:
-        assert len(app.A.run(ITERATIONS, "p")) >= ITERATIONS
+        result = app.A.run(ITERATIONS, "p")
     finally:
         sys.settrace(outer)
+    assert max(map(size_of, [result, *seen.values()])) >= ITERATIONS
     return copied
 
 
-@pytest.mark.parametrize("name", LOOPS)
+@pytest.mark.parametrize("name", [*LOOPS, *WHOLE_BODIES])
 def test_accumulation_is_linear(name):
-    with app_of(*LOOPS[name]) as app:
-        assert copied_items(app) <= ITERATIONS
+    # Each iteration may build a small record, and check the item that it has added.
+    with app_with(WHOLE_BODIES.get(name) or loop(*LOOPS[name])) as app:
+        assert copied_items(app) <= 3 * ITERATIONS
+
+
+@pytest.mark.parametrize(
+    ("update", "piece", "problem"),
+    [
+        ('with(acc, "{i}", VALUE)', "text", "3: expected Int"),
+        ('with(acc, "{i}", VALUE)', -1, "3: expected .*0"),
+        ('with(acc, "0", VALUE)', -1, "0: expected .*0"),
+        ('merge(acc, { "0": VALUE })', -1, "0: expected .*0"),
+        ('_put(acc, "0", VALUE)', -1, "0: expected .*0"),
+    ],
+)
+def test_a_changed_entry_is_checked(update, piece, problem):
+    update = update.replace("VALUE", "if i == 3 { piece } else { i }")
+    with app_of("{}", f'acc = {update} _lookup(acc, "0")', "Any") as app:
+        assert app.A.run(3, piece)
+        with pytest.raises(SomaError, match=problem):
+            app.A.run(5, piece)
+
+
+def test_an_appended_item_is_checked_at_its_position():
+    body = "let acc: List<Int [le(2)]> = [] for i in range(0, n) { acc = [...acc, i] } acc"
+    with app_with(body) as app, pytest.raises(SomaError, match=r"\[3\]"):
+        app.A.run(5, "")
+
+
+def test_a_constraint_on_the_whole_map_is_checked():
+    with app_of("{}", 'acc = with(acc, "{i}", i) _size(acc)') as app:
+        assert len(app.A.run(3, "")) == 3
+        with pytest.raises(SomaError, match="_size"):
+            app.A.run(4, "")
+
+
+def test_copies_that_the_loop_drops_are_freed():
+    with app_of("range(0, n)", "acc = drop(acc, 1)  acc = [...acc, i]") as app:
+        tracemalloc.start()
+        try:
+            app.A.run(1000, "")
+            _, peak = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+    assert peak < 50 * sys.getsizeof([0] * 1000)
 
 
 def test_an_aliased_list_is_copied():

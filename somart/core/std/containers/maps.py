@@ -1,6 +1,8 @@
-"""Map builtins. None of them modifies its arguments."""
+"""Map builtins. None of them modifies its arguments, but the functions that they share do."""
 
 from __future__ import annotations
+
+from collections.abc import Sequence
 
 from ...errors import invalid_value, type_error
 from ...validation.patches import NestedPatch
@@ -29,18 +31,26 @@ def with_(*args: Value) -> dict[str, Value]:
     """Return a copy of a Map with the given entries set."""
     if not args or type(args[0]) is not dict:
         raise type_error("with expects (map, key, value)")
-    changed = dict(args[0])
-    for i in range(1, len(args) - 1, 2):
-        changed[text(args[i])] = args[i + 1]
-    return changed
+    return set_entries(dict(args[0]), args[1:])
+
+
+def set_entries(entries: dict[str, Value], pairs: Sequence[Value]) -> dict[str, Value]:
+    """Set keys to the values that follow them in `pairs`, in place, and return `entries`."""
+    for i in range(0, len(pairs) - 1, 2):
+        entries[text(pairs[i])] = pairs[i + 1]
+    return entries
 
 
 def without(*args: Value) -> dict[str, Value]:
     """Return a copy of a Map without the given keys, or Lists of keys."""
     if not args or type(args[0]) is not dict:
         raise type_error("without expects (map, keys...)")
-    rest = dict(args[0])
-    for key in args[1:]:
+    return remove_entries(dict(args[0]), args[1:])
+
+
+def remove_entries(rest: dict[str, Value], keys: Sequence[Value]) -> dict[str, Value]:
+    """Remove keys, or Lists of keys, from `rest` in place, and return it."""
+    for key in keys:
         rest.pop(text(key), None)  # a tuple is a List, and may be a key itself
         if type(key) is list:
             for item in key:

@@ -1,0 +1,91 @@
+"""Lowers the updates and type checks of the variables that a region has to itself.
+
+                                    _xs_writer = std.CopyOnWrite()
+for x in ys {                       for x in ys:
+    xs = [...xs, x]         →           xs = _xs_writer.add(xs, [x])
+    xs = _add(xs, x)                    xs = self.soma_in_place_1_0__add(_xs_writer, xs, x)
+}
+
+See `analysis/ownership.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
+from ..analysis import type_inference as k
+from ..analysis.ownership import Ownership
+from ..python.py_expr import PyExpr, argument_list
+from .state import Lowering
+
+
+@contextmanager
+def owning(lowering: Lowering, region: n.For | n.While | n.Call) -> Iterator[None]:
+    """Give a `CopyOnWrite` to each variable that needs one in a region, and has none yet."""
+    outer = lowering.writers
+    lowering.writers = dict(outer)
+    if _may_have_writers(lowering, region):
+        owned = {ownership.var for ownership in outer}
+        for ownership in lowering.ownership.of_region(region):
+            if ownership.var not in owned and not _is_fresh(lowering, ownership, region):
+                name = lowering.temp(f"{lowering.py(ownership.var).strip('_')}_writer")
+                lowering.writers[ownership] = name
+                lowering.out.add(new_writer(lowering, name))
+    yield
+    lowering.writers = outer
+
+
+def new_writer(lowering: Lowering, name: str) -> str:
+    """Return the statement that creates a `CopyOnWrite`."""
+    return f"{name} = {lowering.use('std')}.CopyOnWrite()"
+
+
+def _may_have_writers(lowering: Lowering, region: n.Node) -> bool:
+    """Key methods, inlined helpers and conditions are expressions, which cannot create one."""
+    if lowering.routine.native or lowering.host is not lowering or lowering.key_methods.is_lowering:
+        return False
+    is_block = not isinstance(region, n.Call) or (
+        isinstance(function := region.args[-1], n.Lambda) and isinstance(function.body, n.Block)
+    )
+    is_in_method = lowering.function is lowering.routine.scopes.function
+    return is_block or (is_in_method and lowering.routine.handler is not None)
+
+
+def _is_fresh(lowering: Lowering, ownership: Ownership, region: n.Node) -> bool:
+    """Return whether `escape_analysis.py` allows all updates in place, without a first copy."""
+    if ownership.checks or lowering.kinds.variable(ownership.var) not in (k.LIST, k.MAP):
+        return False
+    resolution, source = lowering.routines.resolution, lowering.routine.source
+    assignments = (node for node in walk(region) if isinstance(node, n.Assign))
+    in_place = (x for x in assignments if resolution.update(source, x) and lowering.fresh.allows(x))
+    return ownership.updates.keys() <= {id(assignment.value) for assignment in in_place}
+
+
+def update(lowering: Lowering, node: n.Node) -> PyExpr | None:
+    """Lower an update by its variable's `CopyOnWrite`, or return None if there is none."""
+    ownership = next((x for x in lowering.writers if id(node) in x.updates), None)
+    if ownership is None or lowering.key_methods.is_lowering:
+        return None
+    writer, how = lowering.writers[ownership], ownership.updates[id(node)]
+    kind = lowering.kinds.by_rule(lowering.routine, node)
+    if isinstance(node, n.Assign):
+        values = [PyExpr(lowering.py(ownership.var)), lowering.expr(node.value)]
+    elif isinstance(node, n.Binary):
+        values = lowering.operands((node.left, node.right))
+    else:
+        assert isinstance(node, n.Call)
+        values = lowering.operands(node.args)
+    if isinstance(how, Ownership):
+        text = f"self.{lowering.in_place_helper(how)}({writer}, {argument_list(values)})"
+    else:
+        text = f"{writer}.{how}({argument_list(values)})"
+    return PyExpr(text, k.ANY if kind in (k.UNIT, k.NONE) else kind, static="Value")
+
+
+def checking_writer(lowering: Lowering, node: n.Node) -> str:
+    """Return the `CopyOnWrite` that knows which items of a node's value are checked, or ""."""
+    names = (name for ownership, name in lowering.writers.items() if id(node) in ownership.checks)
+    return "" if lowering.key_methods.is_lowering else next(names, "")
