@@ -2,6 +2,7 @@
 
 An update may be done in place if every value assigned to the variable is freshly allocated and no
 escaping use can run before the update. A `return` is not an escape, because it ends the handler.
+`ownership.py` finds the other updates of a loop that need only one copy.
 """
 
 from __future__ import annotations
@@ -12,6 +13,8 @@ from ...frontend.catalogue.builtins import has_trait
 from ...resolve.code.scopes import Var
 from ..naming.routines import Routine, Routines
 
+_WITH_OPERANDS = (n.Binary, n.Call, n.Method)
+
 
 class EscapeAnalysis:
     """The escape analysis of one routine."""
@@ -21,7 +24,7 @@ class EscapeAnalysis:
         self.routine = routine
         self.escapes: dict[Var, list[n.Node]] = {}
         self.shared: set[Var] = set()  # variables that may hold an aliased value
-        self.updates: dict[Var, list[n.Assign]] = {}
+        self._operations = 0  # around the visited node
         self.starts_empty: set[Var] = set()
         self._visit(routine.body, None)
         self._find_empty_starts()
@@ -70,6 +73,8 @@ class EscapeAnalysis:
                 return  # inside an interpolation that is treated as literal text
             self.shared.update(function.captures)
             self.shared.update(function.copies)
+        if isinstance(node, _WITH_OPERANDS):
+            self._operations += 1
         if isinstance(node, n.Let | n.Assign):
             self._record_write(node)
             if isinstance(node, n.Assign) and (update := self._update(node)) is not None:
@@ -78,13 +83,16 @@ class EscapeAnalysis:
                 return
         for child in children(node):
             self._visit(child, node)
+        if isinstance(node, _WITH_OPERANDS):
+            self._operations -= 1
 
     def _record_write(self, node: n.Let | n.Assign) -> None:
         var = self.routine.scopes.var(node)
         if var is None:
             return
         if isinstance(node, n.Assign) and self._update(node) is not None:
-            self.updates.setdefault(var, []).append(node)
+            if self._operations:  # an earlier operand may hold the value: `xs + if … { xs = … }`
+                self.shared.add(var)
         elif not self._is_allocation(node.value) or (isinstance(node, n.Assign) and node.op != "="):
             self.shared.add(var)
 

@@ -221,7 +221,11 @@ class _Tracer:
 
     def __init__(self, analysis: OwnershipAnalysis, var: Var, result: Path | None = None) -> None:
         self.ownership = Ownership(analysis.routine, var, analysis.depth)
-        self._analysis, self._types, self._scopes = analysis, analysis.types, analysis.routine.scopes
+        self._analysis, self._types, self._scopes = (
+            analysis,
+            analysis.types,
+            analysis.routine.scopes,
+        )
         self._result = result
         self._is_loop = result is None and not analysis.depth
         self._pending: list[Path] = []  # updated by the current statement, and not yet assigned
@@ -503,7 +507,7 @@ class _Tracer:
         return None
 
     def _origin(self, node: n.Node) -> Path | None:
-        """Return the path of an expression, without its default or the calls that it is piped to."""
+        """Return the path of an expression, without its default or the calls that follow it."""
         match node:
             case n.Binary("??"):
                 return self._origin(node.left)

@@ -114,7 +114,10 @@ def copied_items(app):
         if event == "call" and frame.f_code is ops.add.__code__:
             left = frame.f_locals[frame.f_code.co_varnames[0]]
             copied += len(left) if isinstance(left, str) else 0
-        if event == "call" and frame.f_code in (ListType.convert.__code__, MapType.convert.__code__):
+        if event == "call" and frame.f_code in (
+            ListType.convert.__code__,
+            MapType.convert.__code__,
+        ):
             copied += len(frame.f_locals["value"])
         if frame.f_code.co_filename != type(app.A).run.__code__.co_filename:
             return None
@@ -187,6 +190,11 @@ def test_copies_that_the_loop_drops_are_freed():
 def test_an_aliased_list_is_copied():
     with app_of("list()", "let before = acc  acc = push(acc, len(before))") as app:
         assert copied_items(app) > ITERATIONS**2 / 4
+
+
+def test_an_earlier_operand_keeps_its_value():
+    with app_with("let xs = [0]  xs + (if n > 0 { xs = push(xs, 9)\n[1] } else { [] })") as app:
+        assert app.A.run(1, "") == [0, 1]
 
 
 def test_values_of_other_types_keep_their_meaning():

@@ -1,4 +1,4 @@
-"""An update in place is invisible: generated programs give the same results when all updates copy."""
+"""Updates in place are invisible: generated programs give the same results if all updates copy."""
 
 import random
 import re
@@ -158,7 +158,7 @@ class Generator:
             let r = {{ items: ys, more: {self._random.choice(["ys", "[]"])} }}
             let g = {{ "k{{n % 1}}": start }}
             let m{self._random.choice([" = given", " = {}", ": Map<String, Int> = given"])}
-            let any = _same({{ k0: 1 }})
+            let any: Any = _same({{ k0: 1 }})
             let log: List<Any> = [_same(start)]
             let later_value = x => _same(x)
             {loop}
