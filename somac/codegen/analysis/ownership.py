@@ -384,11 +384,11 @@ class _Tracer:
         helper = self._analysis.of_helper(call, position, is_stored=True)
         if helper is None or not helper.updates or not helper.is_exclusive:
             return None
-        # The copy is a plain method of this cell, which the runtime does not wrap or await.
+        # The copy is a plain method of this cell, which the runtime does not wrap.
         callee = helper.routine
         is_plain = callee.handler is not None and not callee.handler.annotations
         is_local = callee.cell is self._analysis.routine.cell
-        return helper if is_plain and is_local and not callee.is_async else None
+        return helper if is_plain and is_local else None
 
     def _flow_through_helper(
         self, call: n.Call, passed: n.Expr, helper: Ownership, path: Path

@@ -18,6 +18,7 @@ from ..python.py_expr import (
     Dest,
     PyExpr,
 )
+from .owned_values import writers_in
 from .state import Lowering
 from .syntax import needs_statements
 
@@ -28,6 +29,8 @@ def lambda_value(lowering: Lowering, node: n.Lambda) -> PyExpr:
     waits = lowering.effects.of(lowering.routine, node.body)[0]
     param = lowering.py(lowering.routine.scopes.variables[id(node)])
     defaults = captured_defaults(lowering, inner)
+    if lowering.loops:  # linters reject a closure over a name that a loop assigns
+        defaults += [f"{writer}={writer}" for writer in writers_in(lowering, node)]
     head = f"{lowering.use('Lambda')}({string(node.param)}, "
     outer, lowering.function = lowering.function, inner
     loops, lowering.loops = lowering.loops, 0

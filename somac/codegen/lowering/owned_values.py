@@ -70,6 +70,9 @@ def update(lowering: Lowering, node: n.Node) -> PyExpr | None:
     if ownership is None or lowering.key_methods.is_lowering:
         return None
     writer, how = lowering.writers[ownership], ownership.updates[id(node)]
+    waits = isinstance(how, Ownership) and how.routine.is_async
+    if waits and lowering.is_straight:  # it calls the helper's straight-line code, which copies
+        return None
     kind = lowering.kinds.by_rule(lowering.routine, node)
     if isinstance(node, n.Assign):
         values = [PyExpr(lowering.py(ownership.var)), lowering.expr(node.value)]
@@ -82,7 +85,17 @@ def update(lowering: Lowering, node: n.Node) -> PyExpr | None:
         text = f"self.{lowering.in_place_helper(how)}({writer}, {argument_list(values)})"
     else:
         text = f"{writer}.{how}({argument_list(values)})"
-    return PyExpr(text, k.ANY if kind in (k.UNIT, k.NONE) else kind, static="Value")
+    kind = k.ANY if kind in (k.UNIT, k.NONE) else kind
+    return lowering.awaited(text, waits, kind)._replace(static="Value")
+
+
+def writers_in(lowering: Lowering, root: n.Node) -> Iterator[str]:
+    """Yield the name of each existing `CopyOnWrite` that some code uses."""
+    for ownership, name in lowering.writers.items():
+        if any(
+            id(node) in ownership.updates or id(node) in ownership.checks for node in walk(root)
+        ):
+            yield name
 
 
 def checking_writer(lowering: Lowering, node: n.Node) -> str:

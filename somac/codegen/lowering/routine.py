@@ -73,12 +73,14 @@ class RoutineLowering(Lowering):
             inner.writers[ownership] = writer = inner.temp("writer")
             inner.begin()
             inner.convert_parameters()
+            inner.key_methods.begin_handler()
             inner.block(helper.handler.body.statements, RETURN)
             mark_unused(inner.out.lines, helper)
             free_temporaries()
             params = [f"{writer}: {self.use('std')}.CopyOnWrite"]
             params += module.parameters.of(helper, self.use, is_typed=False)
-            methods[name] = helper.handler.span, Method(name, params, inner.out.lines)
+            method = Method(name, params, inner.out.lines, helper.is_async)
+            methods[name] = helper.handler.span, method
         return name
 
     def expr(self, node: n.Node) -> PyExpr:

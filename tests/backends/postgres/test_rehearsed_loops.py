@@ -52,6 +52,9 @@ DEPTHS = {  # with the round trips for 20 items on a cold node
         later _remind(id) [in 1h]
         sent = push(sent, _ship(id))
     }""": 2,
+    """let batch = { sent: [] }
+    for id in ids { batch = { sent: [...batch.sent, _ship(id)] } }
+    require len(batch.sent) == len(ids) else RehearsalChangedTheList""": 2,
     "for id in ids { if _ship(id) > 1000 { break } }": 4,
 }
 

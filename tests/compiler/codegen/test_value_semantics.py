@@ -24,6 +24,7 @@ cell A {
     on _add_all(xs: List<Int>, ys: List<Int>) { for y in take(ys, 3) { xs = [...xs, y] } xs }
     on _add_or_fail(xs: List<Int>, x: Int) { xs = push(xs, x) require x % 3 != 2 else Odd xs }
     on _add_and_store(xs: List<Int>, x: Int) { rows.set("kept", xs) push(xs, x) }
+    on _add_stored(xs: List<Int>, x: Int) { push(xs, if rows.has("kept") { x } else { 0 }) }
     on _add_default(x: Int, xs: List<Int> = [7]) { for j in range(0, 2) { xs = xs + [x] } xs }
     on _count_down(xs: List<Int>, x: Int) -> List<Int> {
         if x <= 0 { xs } else { _count_down(push(xs, x), x - 1) }
@@ -47,6 +48,7 @@ _add_new(L, N)
 _add_all(L, OTHER)
 _add_or_fail(L, N)
 _add_and_store(L, N)
+_add_stored(L, N)
 _add_default(N)
 _count_down(L, 2)
 if N % 2 == 0 { push(L, N) } else { L }
@@ -189,7 +191,8 @@ def compare(seed, monkeypatch):
     # A type error makes the generator distrust all declared types.
     is_strict = seed % 3 != 0
     mistake = "" if is_strict else 'on wrong() -> Int { "text" }'
-    text = "\n".join([DECLARATIONS, *handlers, mistake, "}"])
+    scale = "scale { replicas: 2 }" if seed % 2 else ""  # helpers that use a slot then wait
+    text = "\n".join([DECLARATIONS, *handlers, mistake, scale, "}"])
     code, in_place = outcomes(text, is_strict)
     assert code.count("std.CopyOnWrite()") >= HANDLERS // 3
     monkeypatch.setattr(OwnershipAnalysis, "of_region", lambda *_: [])

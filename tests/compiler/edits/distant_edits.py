@@ -238,6 +238,12 @@ CASES = {
         "cell type Point { x: «Int|String» }\n"
         + route("1", rest="memory { points: Map<Int, Point> [persistent, public] }"),
     ),
+    "a helper keeps the List that a loop passes to it": Case(
+        "cell Lib { on xs() { let xs = [0] for i in [1, 2] { xs = [...xs, M.size(xs)] } xs } }",
+        "cell M { memory { kept: Map<Int, List<Int>> }\n"
+        "on size(xs: List<Int>) -> Int { _size(xs) }\n"
+        "on _size(xs: List<Int>) -> Int { kept.set(1, «[]|xs»)\nlen(xs) } }",
+    ),
     "a caller becomes a download": Case(
         OWNED.replace("caller.user", "caller.user || row.id == caller.claims.id")
         % "on n(id: Int) { rows.values |> filter(r => r.id == id) |> take(5) |> len() }",
