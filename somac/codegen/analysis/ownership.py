@@ -124,10 +124,12 @@ class OwnershipAnalysis:
                 users.append(node)
             elif self.checks_items(node):
                 users += walk(node)
-        declared = _declared_in(self.routine, region) if users else set()
+        if not users:
+            return []
+        declared = _declared_in(self.routine, region)
         used = dict.fromkeys(map(scopes.var, users))
         outer = [var for var in used if var is not None and var not in declared]
-        for attempt in self._attempts if outer else ():
+        for attempt in self._attempts:
             if any(node is region for node in walk(attempt)):
                 # After a failure, the code that follows the `try` would see a partial update.
                 local = _declared_in(self.routine, attempt)
@@ -460,8 +462,8 @@ class _Tracer:
         self.ownership.retained += [(*path, *inner) for inner in retention]
         self.ownership.sees_old_value |= any(_overlap(path, other) for other in self._pending)
         while isinstance(node, n.Field | n.Method):
-            for key in node.args if isinstance(node, n.Method) else ():
-                self.use(key, NOTHING)
+            if isinstance(node, n.Method):
+                self.use(node.args[0], NOTHING)
             node = node.target
 
     def _retention(self, node: n.Node, position: int, child: n.Node, outer: Retention) -> Retention:
