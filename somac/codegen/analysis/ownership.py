@@ -22,6 +22,7 @@ from ...frontend.catalogue.builtins import BUILTINS, HIGHER_ORDER, has_trait
 from ...frontend.syntax.shorthands import spread_binding
 from ...plan.pipelines import Instance, pipelines_of
 from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.jobs import is_outside
 from ...resolve.code.name_resolution import HandlerCall
 from ...resolve.code.scopes import Var
 from ...typecheck import infer
@@ -167,7 +168,8 @@ class OwnershipAnalysis:
         if not isinstance(target, HandlerCall) or self.is_query(call) or is_too_deep:
             return None
         helper = self.routines.of(target.body.root)
-        if helper.native or helper.in_steps or not helper.source.takes(len(call.args)):
+        is_opaque = helper.native or helper.in_steps or is_outside(helper.source)
+        if is_opaque or not helper.source.takes(len(call.args)):
             return None
         if (key := (helper, position, is_stored, self.depth)) not in self._helpers:
             instance = pipelines_of(self.routines.program).of(helper.source)
