@@ -192,6 +192,27 @@ def test_an_aliased_list_is_copied():
         assert copied_items(app) > ITERATIONS**2 / 4
 
 
+def test_a_map_that_becomes_an_item_is_copied_again():
+    body = """let acc: Any = {}  let versions = []
+    for i in range(0, n) {
+        acc = with(acc, "k", i)  acc = push(acc, 0)
+        versions = push(versions, acc[0])  acc = acc[0]
+    }
+    versions"""
+    with app_with(body) as app:
+        assert app.A.run(2, "") == [{"k": 0}, {"k": 1}]
+
+
+def test_a_failed_assignment_changes_nothing():
+    body = """let acc = { items: [], share: 0 }
+    let outcome = try { if n > 0 {
+        for i in range(0, n) { acc = { items: push(acc.items, i), share: idiv(6, 2 - i) } }
+    } else { () } }
+    acc.items"""
+    with app_with(body) as app:
+        assert app.A.run(5, "") == [0, 1]
+
+
 def test_an_earlier_operand_keeps_its_value():
     with app_with("let xs = [0]  xs + (if n > 0 { xs = push(xs, 9)\n[1] } else { [] })") as app:
         assert app.A.run(1, "") == [0, 1]
