@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from ...frontend.program import Program
 from ...resolve.code.jobs import job_calls
+from ...resolve.data_flow.field_habits import field_habits
 from ...resolve.data_flow.id_flow import id_sources, seeded_id_tables
 from ...resolve.stored.stored_forms import translation_facts
 from ...resolve.stored.stored_names import stored_names
@@ -19,6 +20,7 @@ def storage_facts(program: Program) -> dict[str, object]:
         "enqueued": sorted(set(_enqueued(program))),
         "id_sources": id_sources(program),
         "seeded_id_tables": seeded_id_tables(program),
+        **field_habits(program),
         **type_facts(program),
         "snapshots": list(program.snapshots),
     }

@@ -754,6 +754,9 @@ JOB_DUE_YEARS = 300
 CALLS_SHOWN = 1_000
 """Maximum jobs that a node lists for an operator. The rest appear once these are resolved."""
 
+DEAD_JOBS_SHOWN = 10
+"""The dead-lettered jobs on one page of the dashboard."""
+
 ARGUMENT_SHOWN = 80
 """Characters of each argument shown in that list."""
 

@@ -17,7 +17,7 @@ from ..executor.concealment import shown_error
 from ..executor.job_binding import find_handler, missing_for, named_arguments
 from ..executor.operator_actions import AGAIN, DROPPED, QUEUE, RUN
 from ..executor.workflow_jobs import failing_jobs, is_retryable, run_of, typed_id
-from ..model.step_labels import handler_label
+from ..model.step_labels import handler_label, labelled
 from ..model.workflow_spec import WorkflowSpec, in_steps
 from ..storage.hints import hinted, pages, yield_to_requests
 from ..storage.index_ranges import select
@@ -76,6 +76,38 @@ async def list_jobs(app: App) -> dict[str, Any]:
     }
 
 
+async def jobs_of_handler(app: App, handler: str, skipped: int) -> dict[str, Any]:
+    """Return a page of the dead-lettered jobs of `Cell.handler`, oldest first. Raises SomaError.
+
+    It has the ids of all that are `dead` or `pending`, unless too many are, and it is `partial`.
+    """
+    jobs, is_partial = list[tuple[JobRef, Job]](), False
+    for table in app.outboxes.values():
+        for is_stopped in (True, False):
+            rows = await _listed(app, table, is_stopped)
+            is_partial |= len(rows) >= limits.CALLS_SHOWN
+            jobs += ((JobRef(table, key), decode_job(entry.value)) for key, entry in rows)
+    own = sorted((item for item in jobs if _is_of(handler, item[1])), key=lambda x: x[1].made)
+    dead = [(ref, job) for ref, job in own if job.is_dead]
+    page = dead[skipped : skipped + limits.DEAD_JOBS_SHOWN]
+    return {
+        "jobs": [_describe_job(app, ref, job) | _run_of(app, job) for ref, job in page],
+        "page_size": limits.DEAD_JOBS_SHOWN,
+        "dead": [job_id_of(ref.key) for ref, _ in dead],
+        "pending": [job_id_of(ref.key) for ref, job in own if not job.is_dead],
+        "partial": is_partial,
+    }
+
+
+def _is_of(handler: str, job: Job) -> bool:
+    # The dashboard has the labels of a workflow's steps in place of their handlers' names.
+    return handler in (name := f"{job.cell}.{job.handler}", labelled(name))
+
+
+def _run_of(app: App, job: Job) -> dict[str, str]:
+    return {"run": owner.run} if (owner := run_of(app, job)) else {}
+
+
 async def _progress(app: App, ref: JobRef, job: Job) -> dict[str, Any]:
     if (handler := find_handler(app, job, job.handler)) is None or not handler[0].steps:
         return {}
@@ -110,6 +142,15 @@ async def retry_jobs(app: App, mark: str, by: str = OPERATOR) -> int:
     return await _update_jobs(app, mark, partial(_requeued, app), AGAIN, by)
 
 
+async def retry_handler_jobs(app: App, handler: str, by: str) -> int:
+    """Requeue the dead-lettered jobs of `Cell.handler`, and return their number."""
+
+    def requeued(job: Job) -> Job:
+        return _requeued(app, job) if _is_of(handler, job) else job
+
+    return await _update_jobs(app, "", requeued, AGAIN, by)
+
+
 def _requeued(app: App, job: Job) -> Job:
     return replace(job, **requeued_fields(app.engine.clock()))
 
@@ -120,9 +161,23 @@ async def retry_run(app: App, workflow: WorkflowSpec, run: str, by: str) -> int:
     def requeued(job: Job) -> Job:
         return _requeued(app, job) if is_retryable(app, job) else job
 
+    return await _update_run(app, workflow, run, requeued, by)
+
+
+async def hurry_run(app: App, workflow: WorkflowSpec, run: str, by: str) -> int:
+    """End the backoff of a run's jobs, and return their number. Their attempts still count."""
+
+    def hurried(job: Job) -> Job:
+        now = app.engine.clock()
+        return job if job.is_dead or job.due <= now else replace(job, due=now)
+
+    return await _update_run(app, workflow, run, hurried, by)
+
+
+async def _update_run(app: App, workflow: WorkflowSpec, run: str, change: _Change, by: str) -> int:
     count = 0
     for owner, key in await failing_jobs(app, workflow, run):
-        update = partial(_update, app, owner, JobRef(app.outboxes[owner], key), requeued, AGAIN, by)
+        update = partial(_update, app, owner, JobRef(app.outboxes[owner], key), change, AGAIN, by)
         count += await transact(app, owner, partial(update, only_dead=False))
     return count
 

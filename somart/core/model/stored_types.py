@@ -31,6 +31,14 @@ SUBMISSION = "raw_submission"
 """The member of a form that `bind_form` reads. It may have secrets, so it is never sent."""
 HIDDEN = "hidden"
 """The member of a form that has the name and the value of each of its hidden inputs."""
+WHOLE_KEY = -1
+"""Stands for a whole key among the positions of a tuple key's parts."""
+NORMALIZERS = {
+    "lowercase": ("in lower case", str.lower),
+    "uppercase": ("in upper case", str.upper),
+    "trim": ("without spaces around it", str.strip),
+}
+"""The builtins by which handlers give a String one spelling, each with its result in words."""
 FORM_PART_LEVELS = 4
 """How deeply a Map or a variant may nest other values, and still have controls in a form."""
 

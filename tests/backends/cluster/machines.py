@@ -88,8 +88,10 @@ class Network:
         rng = random.SystemRandom()  # concurrent test runs must not choose the same network
         self._net = f"10.{rng.randrange(60, 250)}.{rng.randrange(250)}"
         self._spaces: list[str] = []
+        self.own = f"{self._net}.254"
+        """The address of the test itself."""
         run("ip", "link", "add", self._tag, "type", "bridge")
-        run("ip", "addr", "add", f"{self._net}.254/24", "dev", self._tag)
+        run("ip", "addr", "add", f"{self.own}/24", "dev", self._tag)
         run("ip", "link", "set", self._tag, "up")
 
     def machine(self) -> tuple[str, str]:

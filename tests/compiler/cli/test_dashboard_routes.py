@@ -14,7 +14,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
 from tests.compiler.cli.hour_ago import MARKUP, live_an_hour_ago, write_program
-from tests.support.browser import needs_browser
+from tests.support.browser import needs_browser, sign_in
 from tests.support.commands import SOMA
 from tests.support.nodes import Server
 from tests.support.ports import free_port
@@ -85,7 +85,8 @@ def test_stuck_entities_are_reported_in_json(server: Server) -> None:
     assert 'soma_late_entities{cell="Queue",lifecycle="job",state="running"} 1' in lines
 
 
-def test_an_entity_shows_its_history_and_user_text_is_escaped(page: Page) -> None:
+def test_an_entity_shows_its_history_and_user_text_is_escaped(page: Page, place: Place) -> None:
+    sign_in(page, place.key)
     page.get_by_role("button", name="4711").first.click()
     one = page.locator("#entity")
     expect(one).to_contain_text("running for 6")
@@ -95,10 +96,10 @@ def test_an_entity_shows_its_history_and_user_text_is_escaped(page: Page) -> Non
     expect(one.get_by_role("button")).to_have_text(["completed", "failed"])
 
 
-def test_the_dashboard_is_accessible(page: Page, place: Place) -> None:
+def test_the_dashboard_is_accessible(page: Page) -> None:
     page.get_by_role("button", name="4711").first.click()
     expect(page.locator("#entity pre")).to_be_visible()
-    page.locator("#key").evaluate("(field, key) => field.value = key", place.key)
+    page.get_by_role("button", name="Sign in to act").click()
     for details in page.locator("footer summary").all():
         details.click()
     for scheme in ("dark", "light"):
@@ -187,9 +188,8 @@ def test_a_lagging_node_is_named_and_stuck_entities_are_counted(page: Page, serv
 
 def test_operators_move_entities_and_pause_timers(page: Page, server: Server, place: Place) -> None:
     page.on("dialog", lambda dialog: dialog.accept())
+    sign_in(page, place.key)
     page.get_by_role("button", name="4711").first.click()
-    page.get_by_text("Operator actions").click()
-    page.fill("#key", place.key)
     page.locator("#entity").get_by_role("button", name="failed").click()
     expect(page.locator("#told")).to_have_text("4711 went from running to failed.")
     expect(page.locator("#entity li").first).to_contain_text("manual transition for ann")

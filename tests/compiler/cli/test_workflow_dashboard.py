@@ -11,7 +11,7 @@ from playwright.sync_api import expect
 from somac.cli.commands import invoke
 from somac.cli.service_commands.top_and_show import entity_lines
 from tests.compiler.cli.hour_ago import MANIFEST, write_program
-from tests.support.browser import needs_browser, opened_browser
+from tests.support.browser import needs_browser, opened_browser, sign_in
 from tests.support.commands import SOMA
 from tests.support.nodes import Server
 from tests.support.waiting import wait_until
@@ -130,13 +130,12 @@ def test_the_timeline_offers_retry_and_abort(server):
         page = browser.new_page()
         page.on("dialog", lambda dialog: dialog.accept())
         page.goto(f"{server.url}/__soma/")
+        sign_in(page, server.key)
         page.locator("#todo").get_by_role("button", name="4", exact=True).click()
         steps = page.get_by_role("list", name="Timeline").locator("li")
         expect(steps.last).to_contain_text("by zero")
         expect(page.locator("#entity")).to_contain_text('receipt = "<b>receipt 4"')
         assert Axe().run(page).violations_count == 0
-        page.get_by_text("Operator actions").click()
-        page.fill("#key", server.key)
         post(server, "/guests/4")
         page.get_by_role("button", name="Retry run").click()
         expect(steps.last).to_contain_text("waiting")
@@ -208,8 +207,7 @@ def test_the_timeline_offers_a_hand_over(teams):
         page = browser.new_page()
         page.on("dialog", lambda dialog: dialog.accept('{"user": "bob"}'))
         page.goto(f"{teams.url}/__soma/")
+        sign_in(page, teams.key)
         page.locator("#todo").get_by_role("button", name="2", exact=True).click()
-        page.get_by_text("Operator actions").click()
-        page.fill("#key", teams.key)
         page.get_by_role("button", name="Hand over").click()
         expect(page.get_by_role("list", name="Timeline")).to_contain_text("handed over to bob")

@@ -134,7 +134,7 @@ def test_an_operator_adds_a_note_and_restores_it_after_its_deletion(page, tmp_pa
 def test_a_read_only_operator_gets_no_buttons(page, desk):
     sign_in(page, desk, "rita", "#slot=Desk.orgs&key=1")
     assert not page.get_by_label("name").is_editable()
-    assert page.get_by_role("button").count() == 0
+    expect(page.get_by_role("button")).to_have_text(["Sign out"])
 
 
 @pytest.fixture

@@ -125,7 +125,9 @@ class ResponseHeaders:
             _replace(response, "Vary", ", ".join(filter(None, names)))
 
     def _secure_cookies(self, request: Request, response: Response) -> None:
-        if is_local_site(request):
+        is_plain = request.headers.get(b"origin", b"").startswith(b"http:")
+        # An operator who reaches a node without TLS has just sent the cookie's key in the clear.
+        if is_local_site(request) or (is_plain and request.path == "/__soma/login"):
             return
         response.headers = tuple(
             (name, f"{value}; Secure")
@@ -133,7 +135,7 @@ class ResponseHeaders:
             else (name, value)
             for name, value in response.headers
         )
-        if self._log_once and request.headers.get(b"origin", b"").startswith(b"http:"):
+        if self._log_once and is_plain:
             self._log_once(_DROPPED_COOKIE)
             self._log_once = None
 

@@ -66,7 +66,7 @@ _SMALL_BODY = 4096
 """Bytes. A smaller body cannot use up the work budget, so it is spared the bookkeeping."""
 DOCUMENT, DOCS = "openapi.json", "docs"
 _ENTITY = "entity/"
-_CONSOLE = ("", "state", "events", "act", "command", "slots", "data", "rows")
+_CONSOLE = ("", "state", "events", "act", "command", "slots", "data", "rows", "login", "jobs")
 _SYSTEM_PAGES = (*_CONSOLE, "health", "ready", "cluster", "metrics", DOCUMENT, DOCS)
 
 
@@ -637,7 +637,7 @@ def _system_name(path: str) -> str | None:
 
 
 def _system(name: str, request: Request) -> Route:
-    allowed = ("POST",) if name in ("act", "command", "rows") else ("GET", "HEAD")
+    allowed = ("POST",) if name in ("act", "command", "rows", "login") else ("GET", "HEAD")
     if request.method not in allowed:
         return method_not_allowed(", ".join(allowed))
     return SystemPage(name)

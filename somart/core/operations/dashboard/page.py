@@ -32,8 +32,8 @@ def _part(name: str) -> str:
     return (PARTS / name).read_text("utf-8")
 
 
-def dashboard_page(spec: ProgramSpec, served: str, state: str) -> Response:
-    """Return the dashboard page with `state` (JSON) embedded as its initial state."""
+def dashboard_page(spec: ProgramSpec, served: str, state: str, viewer: str) -> Response:
+    """Return the dashboard page with its first `state` and its `viewer`, both as JSON."""
     version = spec.manifest.version
     values = {
         "title": escape(spec.name),
@@ -41,19 +41,22 @@ def dashboard_page(spec: ProgramSpec, served: str, state: str) -> Response:
         "build": escape(f"version {version}, build {build_of(spec)}"),
         "cells": "".join(_cell(spec, cell, cell.soma_name == served) for cell in spec.live),
         "state": state.replace("<", "\\u003c"),
+        "viewer": viewer.replace("<", "\\u003c"),
         "data": labelled(data_block(spec)),
     }
     return _page("page.html", _part("page.css"), _part("page.js"), values)
 
 
-def support_page() -> Response:
+def support_page(status: int = 200) -> Response:
     """Return the support page. It says nothing about the program until an operator signs in."""
-    return _page("support.html", _part("page.css") + _part("support.css"), _part("support.js"), {})
+    page = _page("support.html", _part("page.css") + _part("support.css"), _part("support.js"), {})
+    page.status = status
+    return page
 
 
 def _page(template: str, style: str, script: str, values: dict[str, str]) -> Response:
     """Return a page that may use only its own script and style, and connect only to this server."""
-    style = theme_style() + style
+    style, script = theme_style() + style, _part("common.js") + script
     values = {**values, "style": style, "script": script}
     content = _FIELD.sub(lambda field: values[field[1]], _part(template))
     policy = (
@@ -70,7 +73,7 @@ def _page(template: str, style: str, script: str, values: dict[str, str]) -> Res
     return Response(200, content.encode("utf-8", "replace"), HTML_TYPE, headers)
 
 
-_FIELD = re.compile(r"\{(title|program|build|cells|state|data|style|script)\}")
+_FIELD = re.compile(r"\{(title|program|build|cells|state|viewer|data|style|script)\}")
 
 
 def _digest(text: str) -> str:

@@ -9,6 +9,7 @@ The pages are imported on first use, so that a node starts without them.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial
@@ -29,7 +30,17 @@ from ...http.messages.cors import CorsPolicy
 from ...http.messages.message import Request, RequestRejected, Response
 from ...http.routes.disclosure import Disclosure
 from ...http.routes.response_builder import error_reply
-from ...jobs.job_admin import abort_run, drop, end_run, hand_over_run, retry_jobs, retry_run
+from ...jobs.job_admin import (
+    abort_run,
+    drop,
+    end_run,
+    hand_over_run,
+    hurry_run,
+    jobs_of_handler,
+    retry_handler_jobs,
+    retry_jobs,
+    retry_run,
+)
 from ...jobs.job_commands import JOB_CHANGES, LIST
 from ...model.program_spec import AccessPolicy, HandlerInfo
 from ...model.step_labels import with_labels
@@ -40,6 +51,7 @@ from ...values.json_codec import to_json
 from ..access_log import ServerLog
 from ..status.error_stats import encode_report, failing_work, report_of
 from ..status.node_overview import deploy_status, machine_summaries, read_briefly, state_of
+from .login import adopt_body, adopt_cookie, login_cookie
 from .peer_reports import PeerReports
 from .proof_panels import on_stored_data, proofs_line
 from .signed_commands import SignedCommands, command_of
@@ -52,7 +64,7 @@ Json = dict[str, Any]
 
 PAGE, STATE, EVENTS, ENTITY, ACT = "", "state", "events", "entity/", "act"
 COMMAND, STATUS, SLOTS = "command", "status", "slots"
-SUPPORT_PAGE, ROWS = "data", "rows"
+SUPPORT_PAGE, ROWS, LOGIN, JOBS = "data", "rows", "login", "jobs"
 
 _OPERATORS_ONLY = HandlerInfo(
     "dashboard", (), "", changes=False, access=AccessPolicy(roles=(OPERATOR_ROLE,))
@@ -116,41 +128,73 @@ class Dashboard:
 
     async def respond(self, name: str, request: Request, local: bool, sender: str) -> Response:
         """Handle a request to the route `name`. Raises RequestRejected."""
-        from ..status.entity_view import describe_entity
-        from .page import dashboard_page, support_page
+        from .page import support_page
 
         if name == SUPPORT_PAGE:
             return support_page()
+        if name == LOGIN:
+            return await self._log_in(request, sender)
+        has_login = (name == PAGE or not _is_from_another_origin(request)) and adopt_cookie(request)
         await self._identify(request, sender)
         if name == ROWS:
-            return await self._handle_support(request, sender)
+            return await self._handle_support(request, sender, has_login)
         if name == ACT:
             return await self._handle_action(request, sender)
         if name == COMMAND:
             return await self._handle_command(request, local, sender)
         if name == SLOTS:
             return await self._browse(request, sender)
+        if name == PAGE:
+            return await self._page(request, local, sender, has_login)
         self._authorize(name, request, local, sender)
-        if name in (PAGE, STATE):
-            await self._refresh_peers(hurried=name == PAGE)
-        if name == STATE:
-            return _json_response(await self.state())
         if name == EVENTS:
             return await self._events(partial(self._may_watch, request, local, sender))
+        if name == STATE:
+            await self._refresh_peers()
+            return _json_response(await self.state())
+        return _json_response(to_json(await self._details(name, request, sender)))
+
+    async def _page(self, request: Request, local: bool, sender: str, has_login: bool) -> Response:
+        """Return the dashboard. A browser that may not see it gets the form for a key."""
+        from .page import dashboard_page, support_page
+
+        try:
+            self._authorize(PAGE, request, local, sender)
+        except RequestRejected:
+            if b"text/html" not in request.headers.get(b"accept", b""):
+                raise
+            return support_page(403)
+        viewer: Json = {"user": None, "may_write": False, "has_login": has_login}
+        with suppress(RequestRejected):
+            caller = self._gate.admit(_READERS, request, sender, dashboard=True)
+            viewer |= {"user": caller.user or OPERATOR, "may_write": OPERATOR_ROLE in caller.roles}
+        await self._refresh_peers(hurried=True)
+        page = dashboard_page(self._app.spec, self._served, await self.state(), to_json(viewer))
+        page.headers += self._disclosure.dashboard_cookie(request)
+        return page
+
+    async def _details(self, name: str, request: Request, sender: str) -> Json:
+        """Return an entity, or the jobs of a handler. Raises RequestRejected."""
+        from ..status.entity_view import describe_entity
+
         if name.startswith(ENTITY):
             wanted = decode_percent(name.removeprefix(ENTITY))
             self._audit("entity view", request, sender, wanted)
-            return _json_response(to_json({"found": await describe_entity(self._app, wanted)}))
-        page = dashboard_page(self._app.spec, self._served, await self.state())
-        page.headers += self._disclosure.dashboard_cookie(request)
-        return page
+            return {"found": await describe_entity(self._app, wanted)}
+        query = dict(parse_query(request.query))
+        handler, skipped = query.get("handler", ""), query.get("skip", "0")
+        if not re.fullmatch("[0-9]{1,9}", skipped):
+            raise RequestRejected(400, "skip must be a number", closes=False)
+        self._audit("job list", request, sender, handler)
+        return await jobs_of_handler(self._app, handler, int(skipped))
 
     async def state(self) -> str:
         """Return the node's state as JSON, cached for half a second."""
         now = monotonic()
         if now - self._latest[0] > _SECONDS / 2:
             others = self.neighbors.reports
-            app, status = self._app, (self._cluster(), self._unready(), others, self._build)
+            unready = "it is stopping" if self.stopping else self._unready()
+            app, status = self._app, (self._cluster(), unready, others, self._build)
             found = await read_briefly(app, partial(state_of, app, *status))
             found = found or state_of(app, *status, stored=False)
             found["proofs"] = on_stored_data(self._proofs, found["rules"])
@@ -173,6 +217,16 @@ class Dashboard:
         request.revoked = True  # unless the revocations can be read
         with suppress(SomaError):  # local clients need no session
             await self._authenticate(_OPERATORS_ONLY, request, sender)
+
+    async def _log_in(self, request: Request, sender: str) -> Response:
+        """Store the key in the body in a cookie, or clear that. Raises RequestRejected."""
+        if _is_from_another_origin(request):
+            raise RequestRejected(403, "cross-origin logins are forbidden", closes=False)
+        if key := adopt_body(request):
+            await self._identify(request, sender)
+            if not self._gate.admit(_READERS, request, sender, dashboard=True).proof:
+                raise RequestRejected(401, "the API key is unknown", closes=False)
+        return Response(200, b"{}", headers=(*_NO_STORE, *login_cookie(request, key)))
 
     async def is_operator(self, request: Request, sender: str) -> bool:
         """Return whether a request has the credentials of an operator, who may be read-only."""
@@ -296,7 +350,7 @@ class Dashboard:
         self._audit("slot read", request, sender, f"{page['slot']}{after}")
         return _json_response(to_json(page))
 
-    async def _handle_support(self, request: Request, sender: str) -> Response:
+    async def _handle_support(self, request: Request, sender: str, has_login: bool) -> Response:
         """Handle a request of the support page. Raises RequestRejected."""
         from . import support_api
 
@@ -305,7 +359,7 @@ class Dashboard:
 
         caller = self._operator(_READERS, request, sender)
         may_write = OPERATOR_ROLE in caller.roles
-        operator = support_api.Operator(caller.user or OPERATOR, may_write, audit)
+        operator = support_api.Operator(caller.user or OPERATOR, may_write, has_login, audit)
         try:
             status, content = await support_api.respond(self._app, operator, request.body)
         except SomaError as error:
@@ -336,10 +390,13 @@ class Dashboard:
         Raises KeyError for a missing field or an unknown target, and SomaError if it is rejected.
         """
         app, what = self._app, action["do"]
+        if what == "retry" and "handler" in action:
+            count = await retry_handler_jobs(app, action["handler"], by)
+            return f"{count:,} {'job' if count == 1 else 'jobs'} will be retried."
         if what in ("retry", "drop"):
             return await self._review_job(action["key"], what == "retry", by)
         cell = app.cells[action["cell"]]
-        if what in ("retry run", "abort run", "end run", "hand over run"):
+        if what in ("retry run", "hurry run", "abort run", "end run", "hand over run"):
             return await self._review_run(cell, action, by)
         if what == "move":
             entity, to = action["entity"], action["to"]
@@ -361,6 +418,9 @@ class Dashboard:
         if action["do"] == "abort run":
             await abort_run(self._app, cell, workflow, run, by)
             return f"{run} is being aborted. A call in progress ends first."
+        if action["do"] == "hurry run":
+            is_waiting = await hurry_run(self._app, workflow, run, by)
+            return f"{run} is tried now." if is_waiting else f"{run} does not wait for a retry."
         if action["do"] == "end run":
             state, skips_rules = action.get("to", FAILED), action.get("skip_rules") == "True"
             await end_run(self._app, cell, workflow, run, state, by, skips_rules)

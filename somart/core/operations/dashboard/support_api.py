@@ -25,9 +25,11 @@ from ..support.row_editor import (
     unused_key,
     write_obstacle,
 )
+from ..support.row_filters import DELETED_AT, DELETED_BY, Filter, choices_of, type_at
 from ..support.row_form import RowForm
 from ..support.row_history import row_history
-from ..support.row_search import DELETED_AT, DELETED_BY, Match, Search, search_rows
+from ..support.row_names import row_name, user_names
+from ..support.row_search import Match, Search, search_rows
 from ..support.type_labels import type_label
 
 if TYPE_CHECKING:
@@ -37,6 +39,7 @@ Json = dict[str, Any]
 
 _COLUMNS, _CELL_CHARS, _BULK_WRITES = 40, 200, 5
 """How much a page shows: of a list's columns and of each cell, and of a slot's bulk writes."""
+_ROWS_IN_THE_WAY = 5
 _RUNS = 20
 """How many waiting runs the confirmation of a deletion names."""
 _READ_ONLY = "your role is read-only: changes require the role operator"
@@ -88,10 +91,14 @@ _DECODER = msgspec.json.Decoder(_ListSlots | _ListRows | _Show | _NewForm | _Wri
 
 
 class Operator(NamedTuple):
-    """An authenticated operator. `audit` logs an action of theirs and its subject."""
+    """An authenticated operator. One who `has_login` has entered a key on the page.
+
+    `audit` logs an action of theirs and its subject.
+    """
 
     name: str
     may_write: bool
+    has_login: bool
     audit: Callable[[str, str], None]
 
 
@@ -105,6 +112,7 @@ async def respond(app: App, operator: Operator, body: bytes) -> tuple[int, Json]
     views = app.edit_log.views
     if isinstance(request, _ListSlots):
         who = {"user": operator.name, "may_write": operator.may_write}
+        who["has_login"] = operator.has_login
         return 200, {"program": app.spec.name, "slots": list(views), **who}
     if (view := views.get(request.slot)) is None:
         raise RequestRejected(404, f"no slot '{printable(request.slot)}'", closes=False)
@@ -121,13 +129,16 @@ async def respond(app: App, operator: Operator, body: bytes) -> tuple[int, Json]
         return 200, {
             "key": key,
             "key_label": type_label(view.decl.declared.key),
-            "fields": RowForm(app.codecs, view, None).describe(),
+            "fields": RowForm(app.codecs, view, None, None).describe(),
         }
     version = None if isinstance(request, _Add) else request.version
     editor = RowEditor(app, view, request.key, version, operator.name)
     outcome = await _write(app, editor, request, operator)
     if isinstance(outcome, Rejection):
-        return outcome.status, {"error": outcome.error, "fields": outcome.fields}
+        content: Json = {"error": outcome.error, "fields": outcome.fields}
+        if isinstance(request, _Delete) and outcome.foreign_key:
+            content |= await _rows_in_the_way(app, view, request.key, outcome.foreign_key)
+        return outcome.status, content
     return 200, {
         "effects": list(map(list, outcome)),
         "change": editor.change,
@@ -135,6 +146,20 @@ async def respond(app: App, operator: Operator, body: bytes) -> tuple[int, Json]
         "runs": [run._asdict() for run in editor.runs[:_RUNS]],
         "run_count": len(editor.runs),
     }
+
+
+async def _rows_in_the_way(app: App, view: SlotView, shown_key: str, foreign_key: str) -> Json:
+    """Describe the rows that keep a row from being deleted, if they refer to it directly."""
+    key = view.parse_key(shown_key)
+    row = await app.run(view.cell, False, lambda: view.get(CURRENT.get(), view.slot.row_key(key)))
+    for link in ForeignKeys(app, view).children(key, view.shown(row), foreign_key):
+        condition = link["filters"][0] if "filters" in link else [KEY, "is", link["key"]]
+        search = Search(filters=[Filter(*condition)])
+        rows = (await search_rows(app, app.edit_log.views[link["slot"]], search)).rows
+        named = [[display_text(row.key), row_name(row.fields)] for row in rows[:_ROWS_IN_THE_WAY]]
+        error = f"rows of {link['slot']} refer to this one: delete or change them first"
+        return {"error": error, "in_the_way": {"all": link, "rows": named}}
+    return {}
 
 
 async def _list_rows(app: App, view: SlotView, search: Search) -> Json:
@@ -155,13 +180,17 @@ async def _list_rows(app: App, view: SlotView, search: Search) -> Json:
         links = references.parents(row.key, row.fields)
         return {"key": display_text(row.key), "cells": cells, "links": links}
 
+    key_parts = [f"{KEY}[{at}]" for at in range(len(view.decl.tuple_key))]
     return {
         **page._asdict(),
+        "filters": {
+            path: {"kind": type_at(view, path).name, "choices": [*choices_of(view, path)]}
+            for path in (*columns, KEY, *key_parts)
+        },
         "type": view.decl.type_text,
         "is_encrypted": view.slot.rules.encrypted,
         "is_versioned": view.slot.rules.versioned,
         "can_add": not (page.is_log or add_obstacle(view)),
-        "key_parts": [f"{KEY}[{at}]" for at in range(len(view.decl.tuple_key))],
         "columns": columns,
         "rows": list(map(describe, page.rows)),
         "bulk_writes": await _bulk_writes(app, view),
@@ -194,16 +223,20 @@ async def _show_row(app: App, view: SlotView, shown_key: str, operator: Operator
     stored, row, version = await app.run(view.cell, False, read)
     key, fields = view.key(stored), view.shown(row)
     references = ForeignKeys(app, view)
+    history = await app.run(view.cell, False, row_history, (app, view, stored))
+    authors = {change["by"] for change in history["history"] if change["by"]}
     return {
+        **history,
+        "authors": await app.run(view.cell, False, user_names, (app, authors)),
+        "name": row_name(fields),
         "version": version,
         "lock": lock,
         "is_versioned": view.slot.rules.versioned,
-        "fields": None if row is None else RowForm(app.codecs, view, row).describe(),
+        "fields": None if row is None else RowForm(app.codecs, view, row, key).describe(),
         "states": await app.run(view.cell, False, _states, (view, text(key))),
         "parents": references.parents(key, fields),
         "children": references.children(key, fields),
         "bulk_writes": await _bulk_writes(app, view),
-        **await app.run(view.cell, False, row_history, (app, view, stored)),
     }
 
 

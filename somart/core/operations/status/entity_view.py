@@ -36,7 +36,11 @@ async def describe_entity(app: App, entity: str) -> list[Json]:
     found, fields = [], []
     for cell, machine in machines_of(app):
         entry, history = await fetched(_state_and_history, machine, entity, app.engine.hints())
-        if entry is None and not await fetched(machine.entities.is_new, escaped(entity)):
+        workflow = workflow_named(cell, machine.decl.name)
+        # A row with this id may be in a machine's initial state, but it has started no run.
+        if entry is None and (
+            workflow or not await fetched(machine.entities.is_new, escaped(entity))
+        ):
             continue
         state = machine.decl.state_of(entry)
         fields.append(cell)
@@ -52,7 +56,7 @@ async def describe_entity(app: App, entity: str) -> list[Json]:
                 "data": await _data(app, cell, entity),
             }
         )
-        if workflow := workflow_named(cell, machine.decl.name):
+        if workflow:
             runs = getattr(cell, cell.soma_slots[workflow.runs].attribute)
             row = await app.run(cell, False, _stored_value, (runs, entity))
             found[-1] = await describe_run(app, cell, workflow, found[-1], row or {})

@@ -155,18 +155,17 @@ def failing_work(app: App) -> list[str]:
 def _error_stats(app: App) -> Iterator[ErrorStat]:
     """Yield this node's error statistics.
 
-    A timer's errors are pressing until it succeeds again, and others for a few minutes. Rejections
-    by the program are pressing only if they are frequent.
+    Errors are pressing for a few minutes, and those of timers and jobs until the next success.
+    Rejections by the program are pressing only if they are frequent.
     """
     recent, now = app.call_metrics.recent(), app.engine.clock()
     for (name, at), errors in app.call_metrics.errors.items():
         timer, seen = is_timer(app, name), recent[name]
         often = seen.refused >= max(limits.REFUSALS_LEAST, seen.calls * limits.REFUSALS_SHARE)
         is_ill = app.call_metrics.handlers[name].ill
-        has_recovered = errors.is_job and not is_ill  # Retries are what a job is for.
-        shown_ms = limits.RECENT_SECONDS * 1000 if has_recovered else limits.ATTENTION_MS
-        fresh = now - errors.last <= shown_ms and (often or not errors.is_rejection)
-        pressing = is_ill if timer else fresh
+        fresh = now - errors.last <= limits.ATTENTION_MS and (often or not errors.is_rejection)
+        # Retries are what a job is for, and one that still fails is listed as a job.
+        pressing = is_ill if timer else fresh and (is_ill or not errors.is_job)
         fields = errors.message, errors.count, errors.first, errors.last, errors.callers
         yield ErrorStat(name.cell, name.handler, at, timer, errors.is_rejection, pressing, *fields)
 

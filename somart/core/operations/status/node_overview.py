@@ -36,6 +36,7 @@ Json = dict[str, Any]
 T = TypeVar("T")
 
 _FAR = ("suspect", "dead")
+_UNREAD = "the store has not responded, so jobs, entities and pauses are not shown"
 _SHARD_KEYS = ("shards", "commits", "cross_shard_commits")
 
 
@@ -76,12 +77,14 @@ def state_of(
         *map(_waiting, _readable(late_jobs(app, hints)) if stored else ()),
         *_node_delays(reports),
         *map(_data_warning, cluster.get("warnings", ())),
-        *_errors(failing, reports, len(members) > 1),
+        *_errors(app, failing, reports, len(members) > 1),
+        *([] if stored else [_waiting(Delay(BAD, _UNREAD, 0))]),
         *map(_pause_warning, paused),
         *(_failed_migration(one) for one in migrations if one["phase"] == "failed"),
         *(_violated_rule(one) for one in rules if one["state"] in ("violated", "unproved")),
     ]
     attention.sort(key=lambda item: (item["level"] != BAD, item["since"] or 0))
+    dead_count = sum(alert["count"] for alert in failing if alert["stopped"])
     manifest = app.spec.manifest
     seen_queues = (report.queues for report in reports.values())
     queues = sorted(set(app.operator_actions.queues()).union(*seen_queues))
@@ -100,7 +103,7 @@ def state_of(
         "calls": [_calls(app, name, seen) for name, seen in recent.items()],
         "paused": paused,
         "queues": [{"cell": cell, "what": what} for cell, what in queues],
-        "stored": {"waiting": count_jobs(app, hints) if stored else None},
+        "stored": {"waiting": max(0, count_jobs(app, hints) - dead_count) if stored else None},
         "phase": cluster.get("phase"),
         "leader": cluster.get("leader"),
         "nodes": [_node(member, reports.get(member["id"])) for member in members],
@@ -292,18 +295,21 @@ def _calls(app: App, name: HandlerName, seen: RecentMetrics) -> Json:
     }
 
 
-def _errors(failing: list[Json], reports: Mapping[str, NodeReport], many: bool) -> Iterator[Json]:
+def _errors(
+    app: App, failing: list[Json], reports: Mapping[str, NodeReport], many: bool
+) -> Iterator[Json]:
     """Yield alerts for errors by handler and line, naming the nodes if there are `many`."""
     for one, nodes in urgent_errors(reports):
         jobs = [job for job in failing if (job["cell"], job["handler"]) == (one.cell, one.handler)]
         for job in jobs:  # already reported, but without a location
-            job.update(at=one.at, callers=list(one.callers))
+            job.update(at=one.at, callers=list(one.callers), last=one.last)
         if not jobs:
             yield {
                 "kind": "timer" if one.timer else "errors",
                 "level": WARN if one.refusal and not one.timer else BAD,
                 "cell": one.cell,
                 "handler": one.handler,
+                "route": _route_of(app, one.cell, one.handler),
                 "at": one.at,
                 "callers": list(one.callers),
                 "message": one.message,
@@ -312,6 +318,11 @@ def _errors(failing: list[Json], reports: Mapping[str, NodeReport], many: bool) 
                 "last": one.last,
                 "nodes": nodes if many else [],
             }
+
+
+def _route_of(app: App, cell: str, handler: str) -> str | None:
+    info = app.cells[cell].soma_handlers.get(handler) if cell in app.cells else None
+    return f"{info.route.method} {info.route.path}" if info and info.route else None
 
 
 def _failing_jobs(app: App, hints: Reader, stopped: bool) -> Iterator[Json]:

@@ -44,6 +44,8 @@ async def describe_run(
     actions = []
     if is_parked:
         actions.append("retry")
+    elif any(job.due > app.engine.clock() for job in jobs):
+        actions.append("hurry")
     if awaits_abort or (step and not is_aborting):
         actions.append("abort")
     run = {

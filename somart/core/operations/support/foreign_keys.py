@@ -42,11 +42,11 @@ class ForeignKeys:
                 links[path] = link
         return links
 
-    def children(self, key: Value, fields: Fields) -> list[Link]:
-        """Return the links to the rows that refer to a masked row."""
+    def children(self, key: Value, fields: Fields, only: str = "") -> list[Link]:
+        """Return the links to the rows that refer to a masked row, by `only` one foreign key."""
         links = []
-        for _, child, path, _, target in self._incoming:
-            if link := _link(child, path, value_at(target, key, fields)):
+        for title, child, path, _, target in self._incoming:
+            if only in ("", title) and (link := _link(child, path, value_at(target, key, fields))):
                 links.append(link)
         return links
 

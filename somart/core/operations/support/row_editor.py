@@ -46,6 +46,8 @@ class Rejection(NamedTuple):
     status: int
     error: str
     fields: Mapping[str, str] = {}
+    foreign_key: str = ""
+    """The title of the violated rule, which may be a foreign key."""
 
 
 def write_obstacle(view: SlotView) -> str:
@@ -107,7 +109,7 @@ class RowEditor:
             return Rejection(409, obstacle)
 
         def write(row: Row | None) -> None:
-            value = RowForm(app.codecs, view, row).apply(entered)
+            value = RowForm(app.codecs, view, row, self._key).apply(entered)
             self._store(value)
             if row is None:  # a handler must not draw the same id later
                 own_id = value.get("id") if type(value) is dict else None
@@ -185,7 +187,8 @@ class RowEditor:
                 return Rejection(422, _CONCEALED if is_secret else error.message)
             if error.kind != REQUIRE_FAILED:
                 raise
-            return Rejection(409, error.bare_message, self._fields_at_fault(error))
+            title = error.title if isinstance(error, Violation) else ""
+            return Rejection(409, error.bare_message, self._fields_at_fault(error), title)
         return self._effects()
 
     def _effects(self) -> Effects:

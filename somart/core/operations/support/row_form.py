@@ -8,7 +8,7 @@ from typing import Any
 from ...base import limits
 from ...base.secret_text import MASK
 from ...executor.audit.slot_view import VALUE, Row, SlotView, display_text
-from ...model.stored_types import ANY, RECORD_MARK, TypeName
+from ...model.stored_types import ANY, NORMALIZERS, RECORD_MARK, WHOLE_KEY, TypeName
 from ...validation.codecs import Codecs
 from ...validation.constraints import unconstrained
 from ...validation.declared_types import json_in
@@ -97,9 +97,14 @@ class _Control:
 
 
 class RowForm:
-    """The controls of one row, or for None those of a new one, with its defaults."""
+    """The controls of one row, or for None those of a new one, with its defaults.
 
-    def __init__(self, codecs: Codecs, view: SlotView, row: Row | None) -> None:
+    The `key` is None while a new row has none.
+    """
+
+    def __init__(self, codecs: Codecs, view: SlotView, row: Row | None, key: Value) -> None:
+        facts = view.cell.app.spec.storage
+        self._normalized = facts.normalized_fields.get(view.decl.table, {})
         self._is_new = row is None
         if row is None:
             row = Row(codecs.completed({}, view.record.name) if view.record else None)
@@ -123,6 +128,14 @@ class RowForm:
                 and control.describe()["kind"] == "String"
             ):
                 control.lock = "masked"  # also while it is `()`, or a password would be stored
+        self._from_key: dict[str, str | None] = {}
+        for name, position in facts.key_fields.get(view.decl.table, {}).items():
+            has_part = position != WHOLE_KEY and type(key) is list and position < len(key)
+            part = display_text(key[position] if has_part else key)
+            if name in self._controls and not self._controls[name].lock:
+                self._from_key[name] = part
+                if self._is_new or display_text(shown[name]) == part:  # or else it needs repair
+                    self._controls[name].lock = "it follows the key"
 
     def describe(self) -> list[dict[str, Any]]:
         """Return the controls, in the order of the fields."""
@@ -131,13 +144,15 @@ class RowForm:
     def apply(self, entered: Mapping[str, str | None]) -> Value:
         """Return the row with some fields replaced. Raises InvalidFields."""
         values, problems = {}, {}
+        if self._is_new:
+            entered = {**self._from_key, **entered}
         for name in self._missing(entered):
             is_locked = self._controls[name].lock
             problems[name] = "add such a row with soma eval" if is_locked else "a value is required"
         for name, string in entered.items():
             control = self._controls.get(name)
-            if control is None or control.lock:
-                problems[name] = control.lock if control else "the row has no such field"
+            if control is None or (problem := self._obstacle(name, string)):
+                problems[name] = problem if control else "the row has no such field"
                 continue
             try:
                 values[name] = control.parse(string)
@@ -146,6 +161,16 @@ class RowForm:
         if problems:
             raise InvalidFields(problems)
         return {**self._row.value, **values} if self._has_fields else values.get(VALUE)
+
+    def _obstacle(self, name: str, entered: str | None) -> str:
+        """Return why a field cannot have what was entered, whatever its type, or ""."""
+        if name in self._from_key:
+            key = self._from_key[name]
+            return "" if entered == key else f"it follows the key, and must be {key}"
+        for wording, normalize in map(NORMALIZERS.__getitem__, self._normalized.get(name, ())):
+            if entered is not None and normalize(entered) != entered:
+                return f"the program stores this {wording}: enter {normalize(entered)}"
+        return self._controls[name].lock
 
     def _missing(self, entered: Mapping[str, str | None]) -> list[str]:
         """Return the fields without which a new row cannot be stored."""

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import operator
 from datetime import UTC, datetime
-from decimal import Decimal, InvalidOperation
+from decimal import Decimal
 from functools import partial
 from time import monotonic
-from typing import TYPE_CHECKING, Annotated, Literal, NamedTuple
+from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import msgspec
 
 from ...base import limits
-from ...base.secret_text import MASK
 from ...errors import invalid_value
 from ...executor.audit.slot_view import KEY, Fields, SlotView, display_text, value_at
 from ...storage.fetching import gather
@@ -23,56 +22,24 @@ from ...txn.transaction import CURRENT
 from ...values import Value
 from ...values.slot_keys import escaped
 from .deleted_rows import deletions_among, newest_versions
+from .row_filters import DELETED_AT, DELETED_BY, NUMBERS, Filter, filter_test, number_in
 from .row_history import replaced_row
 
 if TYPE_CHECKING:
     from ...executor.app import App
 
-_COMPARISONS = {
-    "is": operator.eq,
-    "is not": operator.ne,
-    "at least": operator.ge,
-    "at most": operator.le,
-}
-_NUMBERS = (int, float, Decimal)
 _SORTED_CHARS = 200
-DELETED_AT, DELETED_BY = "_deleted_at", "_deleted_by"
-"""The further fields of a deleted row."""
 
 _StoredKey = Annotated[int, msgspec.Meta(ge=0, le=2**62)] | str
 _Position = tuple[int, Decimal, str, _StoredKey]
 """Orders rows: `()` before numbers before strings, then by value, then by stored key."""
 
 
-class Filter(msgspec.Struct, array_like=True):
-    """A condition on the part of a row at the path `field`."""
-
-    field: str
-    test: Literal["is", "is not", "contains", "at least", "at most", "is empty"]
-    operand: str = ""
-
-    def accepts(self, value: Value) -> bool:
-        """Return whether a value meets the condition. A masked one never does."""
-        shown = display_text(value)
-        if shown == MASK:
-            return False
-        if self.test == "is empty":
-            return value in (None, "", [], {})
-        if shown is None:
-            return self.test == "is not"
-        if self.test == "contains":
-            return self.operand.casefold() in shown.casefold()
-        compare = _COMPARISONS[self.test]
-        if type(value) not in _NUMBERS:
-            return bool(compare(shown, self.operand))
-        number, operand = _number(shown), _number(self.operand)
-        if number is None or operand is None:
-            return self.test == "is not"
-        return bool(compare(number, operand))
-
-
 class Search(msgspec.Struct, kw_only=True):
-    """Which rows to list. `search` has words that must all occur in a row."""
+    """Which rows to list. `search` has words that must all occur in a row.
+
+    A filter's times are in the `zone`, unless they have an offset.
+    """
 
     search: Annotated[str, msgspec.Meta(max_length=200)] = ""
     filters: Annotated[list[Filter], msgspec.Meta(max_length=10)] = []
@@ -80,6 +47,7 @@ class Search(msgspec.Struct, kw_only=True):
     descending: bool = False
     cursor: str = ""
     deleted: bool = False
+    zone: Annotated[str, msgspec.Meta(max_length=100)] = "UTC"
 
 
 class _Cursor(msgspec.Struct):
@@ -143,6 +111,7 @@ class _Selection:
         self._is_log = table.log
         self._search = search
         self._words = search.search.casefold().split()
+        self._tests = [(x.field, filter_test(view, x, search.zone)) for x in search.filters]
         self._cursor = cursor
         self._matches: list[Match] = []
 
@@ -176,9 +145,8 @@ class _Selection:
         return view.key(escaped(version["key"])), deletion | view.shown(replaced_row(view, version))
 
     def _accepts(self, key: Value, fields: Fields) -> bool:
-        for condition in self._search.filters:
-            if not condition.accepts(value_at(condition.field, key, fields)):
-                return False
+        if not all(accepts(value_at(path, key, fields)) for path, accepts in self._tests):
+            return False
         if not self._words:
             return True
         content = " ".join(filter(None, map(display_text, [key, *fields.values()]))).casefold()
@@ -257,14 +225,6 @@ def _position(value: Value, stored: Key) -> _Position:
     shown = display_text(value)
     if shown is None:
         return 0, Decimal(), "", stored
-    if type(value) in _NUMBERS and (number := _number(shown)) is not None:
+    if type(value) in NUMBERS and (number := number_in(shown)) is not None:
         return 1, number, "", stored
     return 2, Decimal(), shown[:_SORTED_CHARS].casefold(), stored
-
-
-def _number(digits: str) -> Decimal | None:
-    try:
-        number = Decimal(digits)
-    except InvalidOperation:
-        return None
-    return None if number.is_nan() else number

@@ -1,31 +1,18 @@
-"use strict";
 // The dashboard: renders each new `state` and updates only the DOM nodes that have changed.
-// User data is always inserted as text, never as HTML.
 
-const $ = id => document.getElementById(id);
+const STALE_MS = 4000;
 const SIGNS = { ok: "✔", warn: "▲", bad: "✖" };
 let state = JSON.parse($("soma-state").textContent);
+const viewer = JSON.parse($("soma-viewer").textContent);
 let heard = Date.now();       // when the last update arrived
 let held = false;
 let waits = null;             // an update deferred while text is selected or the page is frozen
 let entity = null;            // details of the displayed entity
 let asked = "";
+let dead = null;              // the `handler` whose dead jobs are open, their `page`, and those `retried`
 let fading = 0;               // the timer that clears the result of an operator action
 
 // --- elements -----------------------------------------------------------------------------------
-
-const SVG = "http://www.w3.org/2000/svg";
-
-function h(name, attributes, ...children) {
-  const drawn = ["svg", "g", "path", "rect", "text", "marker", "defs"].includes(name);
-  const made = drawn ? document.createElementNS(SVG, name) : document.createElement(name);
-  for (const [key, value] of Object.entries(attributes || {})) {
-    if (key === "on") made.onclick = value;
-    else if (value !== null && value !== undefined && value !== false) made.setAttribute(key, value);
-  }
-  for (const child of children.flat(9)) if (child !== null && child !== undefined) made.append(child);
-  return made;
-}
 
 // Patch `old` to match `fresh`. Unchanged nodes are left alone, which preserves the selection, focus
 // and scroll positions.
@@ -72,31 +59,26 @@ const latency = seconds => seconds < 1 ? `${Number((seconds * 1000).toPrecision(
   : `${Number(seconds.toPrecision(2))} s`;
 const number = value => value.toLocaleString("en-US");
 const title = name => name.replace(/(\d+)ms/, (_, ms) => span(Number(ms)));
+// A job stores the text that programs see, which wraps the message of a `fail`.
+const reason = error => error.replace(/^require failed: (.*): constraint violated$/s, "$1");
 const tag = (level, word) => h("span", { class: `tag ${level}` }, `${SIGNS[level]} ${word}`);
-const code = text => h("code", null, String(text));
-const dim = (...text) => h("span", { class: "dim" }, ...text);
-const link = id => h("button", { class: "link", type: "button", on: () => show(id) }, String(id));
+const link = id => button(String(id), () => show(id), "link");
 
 // --- operator actions ----------------------------------------------------------------------------
 
-async function steer(deed, question) {
+async function steer(deed, question, retried) {
   if (!confirm(question)) return;
-  const headers = { "Content-Type": "application/json" }, key = $("key").value;
-  if (key) headers.Authorization = `Bearer ${key}`;
-  let told;
   try {
-    const answer = await fetch("act", { method: "POST", headers, body: JSON.stringify(deed) });
-    const said = await answer.json();
-    told = answer.ok ? said.done : said.error;
-  } catch { told = "The node is not responding."; }
-  put("told", told);
+    put("told", (await request("act", JSON.stringify(deed))).done);
+    if (retried) dead.retried = retried;
+  } catch (error) { put("told", sentence(error.message)); }
   clearTimeout(fading);
   fading = setTimeout(() => put("told"), 15000);
   if (entity) show(asked, false);
+  if (dead) showDead(dead.handler, dead.skip);
 }
 
-const button = (word, deed, question) =>
-  h("button", { class: "small", type: "button", on: () => steer(deed, question) }, word);
+const action = (word, ...args) => viewer.may_write && button(word, () => steer(...args));
 
 // Ask for the new user of a run. Soma stores no accounts, so roles and claims must be stated.
 function handOver(target) {
@@ -111,8 +93,8 @@ function handOver(target) {
 // Return the button that pauses or resumes a timer or a handler's jobs.
 function brake(cell, kind, what) {
   const name = kind === "timer" ? `${title(what)} of ${cell}` : `the jobs of ${what}`;
-  return isPaused(cell, kind, what) ? button("Resume", { do: "resume", cell, kind, what }, `Resume ${name}?`)
-    : button("Pause", { do: "pause", cell, kind, what }, `Pause ${name}?`);
+  return isPaused(cell, kind, what) ? action("Resume", { do: "resume", cell, kind, what }, `Resume ${name}?`)
+    : action("Pause", { do: "pause", cell, kind, what }, `Pause ${name}?`);
 }
 
 const isPaused = (cell, kind, what) => state.paused.some(p => p.cell === cell && p.kind === kind && p.what === what);
@@ -122,7 +104,7 @@ const isPaused = (cell, kind, what) => state.paused.some(p => p.cell === cell &&
 function problem(one) {
   const place = one.at ? [", ", code(one.at)] : "";
   const callers = (one.callers ?? []).map(line => h("div", { class: "dim" }, code(line)));
-  const since = one.since ? `since ${clock(one.since)}` : "";
+  const since = (one.since ? `since ${clock(one.since)}` : "") + (one.last ? `, last at ${clock(one.last)}` : "");
   if (one.kind === "stuck") {
     const usual = one.usual ? ` (usual: ${span(one.usual)})` : "";
     const these = one.count === 1 ? "1 entity has" : `${many(one)} entities have`;
@@ -149,21 +131,51 @@ function problem(one) {
   if (one.kind === "call") {
     const name = `${one.cell}.${one.handler}`, what = one.stopped ? " is in the dead-letter queue: "
       : one.calls.some(call => call.tried) ? " failed and will be retried: " : " cannot run: ";
-    const steps = one.stopped ? one.calls.map(call => h("span", { class: "row" }, dim(`enqueued ${clock(call.made)}`),
-      call.run === undefined ? null : ["run", link(call.run)],
-      button("Retry", { do: "retry", key: call.key }, `Retry the job ${name}?`),
-      call.run !== undefined ? null : button("Delete", { do: "drop", key: call.key }, `Delete the job ${name} permanently?`)))
+    const steps = one.stopped ? [one.calls.map(call => call.run !== undefined && [" ", link(call.run)]),
+      " ", button("Show jobs", () => showDead(name))]
       : [one.calls.map(call => call.run === undefined ? null : [" ", link(call.run)]),
         " ", brake(one.stored_by, "calls", one.calls[0]?.queue ?? name)];
-    return [tag(one.level, "job"), h("span", null, code(name), what, h("b", null, one.message), place, callers, steps),
+    return [tag(one.level, "job"), h("span", null, code(name), what, h("b", null, reason(one.message)), place, callers, steps),
       dim(`${many(one)} ${one.count === 1 ? "job" : "jobs"} ${since}`)];
   }
   const word = one.kind === "timer" ? "timer" : "errors";
   const said = one.level === "bad" ? " fails: " : " rejects calls: ";
-  return [tag(one.level, word), h("span", null, code(`${one.cell}.${title(one.handler)}`), said,
+  return [tag(one.level, word), h("span", null, code(`${one.cell}.${title(one.handler)}`), one.route && ` (${one.route})`, said,
     h("b", null, one.message), place, one.nodes.length ? ` on ${one.nodes.join(", ")}` : "",
     one.kind === "timer" ? [" ", brake(one.cell, "timer", one.handler)] : "", callers),
-  dim(one.count === 1 ? since.replace("since", "at") : `${number(one.count)} times ${since}`)];
+  dim(one.count === 1 ? `at ${clock(one.since)}` : `${number(one.count)} times ${since}`)];
+}
+
+// Return what has become of the jobs that the operator has retried.
+function outcome({ retried, page }) {
+  const failed = retried.filter(key => page.dead.includes(key)).length;
+  const pending = retried.filter(key => page.pending.includes(key)).length, gone = retried.length - failed - pending;
+  const counts = [[gone, page.partial ? "cannot be told among so many jobs" : "succeeded"], [pending, "not finished yet"], [failed, "failed again"]];
+  return notice(failed ? "bad" : pending || page.partial ? "warn" : "ok", `Retried ${number(retried.length)}: `,
+    counts.filter(([count]) => count).map(([count, words]) => `${number(count)} ${words}`).join(", "), ".");
+}
+
+function deadJobs({ handler, skip, page, retried }) {
+  const count = number(page.dead.length) + (page.partial ? "+" : ""), end = skip + page.jobs.length;
+  const row = job => h("li", null, dim(code(job.key.slice(-8))), h("span", null, code(job.call), job.run !== undefined && [" ", link(job.run)],
+    h("div", null, reason(job.error), dim(` · enqueued ${clock(job.stored)}, tried ${job.tried} ${job.tried === 1 ? "time" : "times"}`))),
+  h("span", { class: "row" }, action("Retry", { do: "retry", key: job.key }, `Retry ${job.call}?`, [job.key]),
+    job.run === undefined && action("Delete", { do: "drop", key: job.key }, `Delete the job ${job.call}? This cannot be undone.`, [])));
+  return h("section", { "aria-label": "Dead-letter queue" }, h("h2", null, "Dead-letter queue of ", code(handler), ` (${count})`),
+    retried.length > 0 && outcome(dead), h("ul", { class: "todo" }, page.jobs.map(row)),
+    h("p", { class: "row" }, page.dead.length > 1 && action("Retry all", { do: "retry", handler }, `Retry ${count} jobs of ${handler}?`, page.dead),
+      skip > 0 && button("Previous", () => showDead(handler, skip - page.page_size)),
+      end < page.dead.length && button("Next", () => showDead(handler, end)),
+      button("Close", () => { dead = null; draw(); })));
+}
+
+async function showDead(handler, skip = 0) {
+  const wanted = dead = { retried: [], ...(dead?.handler === handler && dead), handler, skip };
+  const page = await request(`jobs?${new URLSearchParams({ handler, skip })}`).catch(error => put("told", sentence(error.message)));
+  if (!page || dead !== wanted) return;
+  if (skip > 0 && !page.jobs.length) return showDead(handler);
+  dead.page = page;
+  draw();
 }
 
 function deploy({ phase, version, detail, versions }) {
@@ -323,24 +335,25 @@ function shards() {
 function timeline(one) {
   const { run, history } = one, target = { cell: one.cell, workflow: one.lifecycle, run: one.id };
   const failure = ({ error, attempts, retry_at }) => h("div", null, tag(retry_at ? "warn" : "bad", `attempt ${attempts} failed`),
-    ` ${error}`, retry_at ? dim(`; next in ${span(retry_at - state.now)}`) : null);
+    ` ${reason(error)}`, retry_at ? dim(`; next in ${span(retry_at - state.now)}`) : null);
   const entry = (step, at) => {
     const next = history[at + 1];
     const cause = step.handler === "by hand" ? `by ${step.by}` : step.reason ?? (step.handler && `by ${title(step.handler)}`);
     const details = [clock(step.at), step.line && `${next ? "took" : "for"} ${span((next?.at ?? state.now) - step.at)}`,
       step.line && `line ${step.line}`, cause];
     return h("li", null, next ? step.state : h("b", null, step.state), step.undo ? " (undo) " : " ",
-      dim(details.filter(Boolean).join(" · ")), (step.failures ?? []).map(reason => h("div", null, reason)),
+      dim(details.filter(Boolean).join(" · ")), (step.failures ?? []).map(error => h("div", null, reason(error))),
       next ? null : run.failures.map(failure));
   };
-  const actions = { retry: ["Retry run", `Retry ${one.state} of ${one.id}?`], abort: ["Abort run", `Abort ${one.id} and undo its steps?`] };
+  const actions = { retry: ["Retry run", `Retry ${one.state} of ${one.id}?`],
+    hurry: ["Try now", `Try ${one.state} of ${one.id} now?`], abort: ["Abort run", `Abort ${one.id} and undo its steps? It cannot be resumed.`] };
   return h("div", null, h("p", null, "Run ", code(one.id), " of ", code(`${one.cell}.${one.lifecycle}`), ": ", h("b", null, one.state), " ",
     run.user ? dim(`as ${run.user} `) : null,
     run.parked ? tag("bad", "parked") : run.aborting ? tag("warn", "aborting") : null),
   h("ol", { class: "line", "aria-label": "Timeline" }, history.map(entry)),
-  h("p", { class: "row" }, run.actions.map(name => button(actions[name][0], { do: `${name} run`, ...target }, actions[name][1])),
-    run.user === undefined ? null : h("button", { class: "small", type: "button", on: () => handOver(target) }, "Hand over"),
-    run.ends.map(to => button(`End as ${to}`, { do: "end run", to, ...target }, `End ${one.id} as ${to}? Nothing more is undone.`))),
+  h("p", { class: "row" }, run.actions.map(name => action(actions[name][0], { do: `${name} run`, ...target }, actions[name][1])),
+    run.user !== undefined && viewer.may_write && button("Hand over", () => handOver(target)),
+    run.ends.map(to => action(`End as ${to}`, { do: "end run", to, ...target }, `End ${one.id} as ${to}? Nothing more is undone.`))),
   Object.keys(run.variables).length ? [h("h3", null, "Variables"),
     h("pre", null, Object.entries(run.variables).map(pair => pair.join(" = ")).join("\n"))] : null,
   slotValues(one));
@@ -359,7 +372,7 @@ function portrait(one) {
     dim(step.handler === "by hand" ? "manual transition" : step.handler ? ["by ", code(title(step.handler))] : "", step.by ? ` for ${step.by}` : "",
       step.node ? ` on ${step.node}` : ""))))
     : one.state ? h("p", { class: "dim" }, "No history is stored.") : null,
-  (one.may_go || []).length ? h("p", { class: "row" }, "Transition to: ", one.may_go.map(to => button(to,
+  viewer.may_write && one.may_go?.length ? h("p", { class: "row" }, "Transition to: ", one.may_go.map(to => action(to,
     { do: "move", cell: one.cell, lifecycle: one.lifecycle, entity: one.id, to },
     `Move ${one.id} from ${one.state} to ${to}?`))) : null,
   slotValues(one));
@@ -370,9 +383,14 @@ function portrait(one) {
 function draw() {
   const { verdict, attention } = state, count = attention.length;
   const problems = count ? `${count} problem${count > 1 ? "s" : ""}` : verdict.word;
-  document.title = `${SIGNS[verdict.level]} ${verdict.level === "bad" ? verdict.word : problems} · ${state.program}`;
-  $("verdict").className = `verdict ${verdict.level}`;
-  put("verdict", h("strong", null, `${SIGNS[verdict.level]} ${verdict.word}.`), ` ${verdict.text}`);
+  const isStale = held || Date.now() - heard > STALE_MS, age = span(Date.now() - heard);
+  const { level, word, text } = !isStale ? verdict : held ? { level: "warn", word: "Frozen", text: `This page is ${age} old.` }
+    : { level: "bad", word: "No response", text: `The node has sent nothing for ${age}, and may be down. All below is that old.` };
+  document.title = `${SIGNS[level]} ${isStale ? word.toLowerCase() : level === "bad" ? word : problems} · ${state.program}`;
+  document.body.classList.toggle("stale", isStale && !held);
+  $("verdict").className = `verdict ${level}`;
+  put("verdict", h("strong", null, `${SIGNS[level]} ${word}.`), ` ${text}`);
+  put("dead", dead?.page && deadJobs(dead));
   put("traffic", callsHeading("Errors and latency"), traffic(state.calls));
   put("todo", h("h2", null, `Needs attention (${count})`), count
     ? h("ul", { class: "todo" }, attention.map(one => h("li", null, problem(one))))
@@ -405,16 +423,17 @@ function draw() {
 // Show an entity. `moves` scrolls it into view; `live` marks a background refresh.
 async function show(id, moves = true, live = false) {
   asked = id;
-  if (moves || !entity) $("find").value = id;  // otherwise the user may be typing another id
-  const headers = {}, key = $("key").value;
-  if (key) headers.Authorization = `Bearer ${key}`;
+  if (moves || !(entity || live)) $("find").value = id;  // otherwise the user may be typing another id
   try {
-    const answer = await fetch(`entity/${encodeURIComponent(id)}`, { headers });
-    const found = await answer.json();
+    const { found } = await request(`entity/${encodeURIComponent(id)}`);
     if (asked !== id || (live && (held || marked()))) return;
-    entity = answer.ok ? found.found : [];
-    put("unknown", answer.ok ? "" : found.error);
-  } catch { put("unknown", "The node is not responding."); return; }
+    entity = found;
+    put("unknown");
+  } catch (error) {
+    entity = null;
+    put("entity");
+    put("unknown", sentence(error.message));
+  }
   draw();
   if (moves) { history.replaceState(null, "", `#${encodeURIComponent(id)}`); $("one").scrollIntoView({ block: "nearest" }); }
 }
@@ -426,22 +445,20 @@ function take() {
   state = waits;
   waits = null;
   draw();
-  if (entity) show(asked, false, true);
+  if (asked) show(asked, false, true);
+  if (dead?.page?.pending.some(key => dead.retried.includes(key))) showDead(dead.handler, dead.skip);
 }
 
 function tick() {
   take();
-  const age = Math.round((Date.now() - heard) / 1000), gone = age > 3;
-  const live = $("live");
-  live.className = gone ? "live old" : "live";
-  $("age").textContent = held ? `frozen, ${span(Date.now() - heard)} old` : gone
-    ? `no response, ${span(age * 1000)} old` : "live";
-  if (gone && !held) document.title = `✖ no response · ${state.program}`;
-  else if (document.title.startsWith("✖ no response")) draw();
+  const age = Date.now() - heard, gone = age > STALE_MS;
+  $("live").className = gone ? "live old" : "live";
+  $("age").textContent = held ? `frozen, ${span(age)} old` : gone ? `no response, ${span(age)} old` : "live";
+  if (gone || held) draw();
 }
 
 function listen() {
-  const feed = new EventSource("events");
+  const feed = new EventSource(`${BASE}events`);
   feed.onmessage = event => {
     if (!held) heard = Date.now();
     waits = JSON.parse(event.data);
@@ -450,6 +467,7 @@ function listen() {
   feed.onerror = () => {  // the browser reconnects by itself, except after an error response
     if (feed.readyState !== EventSource.CLOSED) return;
     feed.close();
+    request("state").catch(error => isDenial(error) && location.reload());  // the login has ended
     setTimeout(listen, 1000);
   };
 }
@@ -460,9 +478,12 @@ $("hold").onclick = () => {
   $("hold").textContent = held ? "Unfreeze" : "Freeze";
   tick();
 };
-$("login").onsubmit = event => { event.preventDefault(); if (asked) show(asked, false); };
+$("data").href = `${BASE}data`;
+showViewer(viewer);
+if (!viewer.user) $("user").append(" ", button("Sign in to act", () => { fill($("login"), loginForm()); $("key").focus(); }));
 $("search").onsubmit = event => { event.preventDefault(); if ($("find").value) show($("find").value.trim()); };
 draw();
 listen();
 setInterval(tick, 1000);
+onhashchange = () => location.hash.length > 1 && show(decodeURIComponent(location.hash.slice(1)));
 if (location.hash.length > 1) show(decodeURIComponent(location.hash.slice(1)), false);

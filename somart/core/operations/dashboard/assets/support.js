@@ -1,48 +1,20 @@
-"use strict";
 // The support page. The URL's fragment says what is shown: a `slot`, with a `key`, a search or `adding`.
-// Stored data is always inserted as text, never as HTML, and stays a string.
+// Stored data stays a string. At the dashboard's address, this page only asks for a key.
 
-const $ = id => document.getElementById(id);
-const BASE = location.pathname.replace(/data\/*$/, "");
 const TESTS = ["is", "is not", "contains", "at least", "at most", "is empty"];
-let apiKey = "";     // only in memory, because the program's own pages share this origin's storage
+const ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
+const EXAMPLES = { DateTime: "2030-01-31, or 2030-01-31 09:30", Date: "2030-01-31" };
 let session = null;  // the operator and the slots
 let renders = 0;     // a response is dropped if the operator has moved on
+let edited = [];     // the controls of the form that is shown
 
 // --- elements ------------------------------------------------------------------------------------
 
-const isPresent = value => value !== null && value !== undefined && value !== false;
-const fill = (parent, ...children) => parent.replaceChildren(...children.flat(9).filter(isPresent));
-
-function h(name, attributes, ...children) {
-  const element = document.createElement(name);
-  for (const [key, value] of Object.entries(attributes ?? {})) {
-    if (typeof value === "function") element[key] = value;
-    else if (isPresent(value)) element.setAttribute(key, value);
-  }
-  fill(element, children);
-  return element;
-}
-
-function form(attributes, submit, ...children) {
-  let isSubmitting = false;
-  async function onsubmit(event) {
-    event.preventDefault();
-    if (isSubmitting) return;
-    isSubmitting = true;
-    try { await submit(); } finally { isSubmitting = false; }
-  }
-  return h("form", { ...attributes, onsubmit }, children);
-}
-
-const dim = (...children) => h("span", { class: "dim" }, children);
-const button = (text, onclick, style) => h("button", { type: "button", class: style, onclick }, text);
-const notice = (level, ...children) => h("p", { class: `notice ${level}`, role: level === "bad" ? "alert" : "status" }, children);
 const section = (title, ...children) => h("section", { "aria-label": title }, h("h2", null, title), children);
 const option = (value, text = value) => h("option", { value }, text);
 const fieldName = name => name.replace(/^_(?=(key|value|error)\b)/, "").replace(/^_deleted_/, "deleted ");
+const rowName = (key, name) => name && name !== key ? `“${name}” (${key})` : key;
 const rowCount = count => `${count.toLocaleString("en-US")} ${count === 1 ? "row" : "rows"}`;
-const sentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`;
 const filterText = ([field, test, operand]) => `${fieldName(field)} ${test} ${operand}`.trim();
 
 // --- times ---------------------------------------------------------------------------------------
@@ -94,17 +66,7 @@ function go(target) {
   else location.hash = href(target);
 }
 
-// Return the content of the response, or throw an Error with its `status` and any `fields`.
-async function send(action, content) {
-  const headers = { "Content-Type": "application/json" };
-  if (apiKey) headers.Authorization = `Bearer ${apiKey}`;
-  const body = JSON.stringify({ ...content, do: action });
-  const response = await fetch(`${BASE}rows`, { method: "POST", headers, body })
-    .catch(() => { throw new Error("the node is not responding"); });
-  if (response.ok) return response.json();
-  const { error = `status ${response.status}`, fields } = await response.json().catch(() => ({}));
-  throw Object.assign(new Error(error), { status: response.status, fields });
-}
+const send = (action, content) => request("rows", JSON.stringify({ ...content, do: action }));
 
 // --- the rows of a slot --------------------------------------------------------------------------
 
@@ -112,11 +74,19 @@ function searchTools(query, page) {
   const input = (label, placeholder, more) => h("input", { "aria-label": label, placeholder, autocomplete: "off", ...more });
   const words = input("Search", "Search keys and values", { type: "search", value: query.search, maxlength: 200 });
   const key = input("Key", "Exact key", { required: true });
-  const names = [...page.columns, "_key", ...page.key_parts];
-  const field = h("select", { "aria-label": "Filter field" }, names.map(name => option(name, fieldName(name))));
+  const field = h("select", { "aria-label": "Filter field" }, Object.keys(page.filters).map(name => option(name, fieldName(name))));
   const test = h("select", { "aria-label": "Filter condition" }, TESTS.map(name => option(name)));
-  const operand = input("Filter value", "Value");
+  let operand = input("Filter value");
+  const filterForm = form({ class: "filter" }, () => addFilter(), field, test, operand, h("button", null, "Add filter"));
+  field.onchange = () => {
+    const { kind, choices } = page.filters[field.value], previous = operand;
+    operand = choices.length ? h("select", { "aria-label": "Filter value" }, choices.map(choice => option(choice)))
+      : input("Filter value", EXAMPLES[kind] ?? "Value");
+    previous.replaceWith(operand);
+    test.onchange();
+  };
   test.onchange = () => { operand.disabled = test.value === "is empty"; };
+  field.onchange();
   const apply = filters => go({ ...query, search: words.value, filters });
   const addFilter = () => apply([...query.filters, [field.value, test.value, operand.disabled ? "" : operand.value]]);
   const chip = filter => h("button", {
@@ -127,7 +97,7 @@ function searchTools(query, page) {
   return h("section", { class: "tools", "aria-label": "Find rows" },
     form({ role: "search" }, () => apply(query.filters), words, h("button", { class: "primary" }, "Search")),
     !page.is_log && form(null, () => go({ slot: query.slot, key: key.value }), key, h("button", null, "Open")),
-    form({ class: "filter" }, addFilter, field, test, operand, h("button", null, "Add filter")),
+    filterForm,
     query.filters.length > 0 && h("div", { class: "row" }, query.filters.map(chip)));
 }
 
@@ -137,33 +107,44 @@ function rowTable(query, page) {
     return h("th", { scope: "col", "aria-sort": isSorted && (query.descending ? "descending" : "ascending") },
       link({ ...query, sort: name, descending: isSorted && !query.descending }, fieldName(name)));
   }
+  const repeatsKey = at => page.rows.length > 1 && page.rows.every(row => row.cells[at] === row.key && row.key.length > 8);
+  const shown = cells => cells.filter((_, at) => !repeatsKey(at));
   function line({ key, cells, links }) {
     const open = h("a", { href: href({ slot: query.slot, key }), "aria-label": `Open row ${key}` }, key || '""');
     const cell = (name, at) => h("td", null, Object.hasOwn(links, name) ? link(links[name], cells[at]) : valueText(name, cells[at]));
-    return h("tr", null, h("td", null, page.is_log ? key : open), page.columns.map(cell));
+    return h("tr", null, h("td", null, page.is_log ? key : open), shown(page.columns.map(cell)));
   }
   return h("div", { class: page.is_log ? "wide rows log" : "wide rows", tabindex: 0, role: "region", "aria-label": "Rows" },
-    h("table", null, h("thead", null, h("tr", null, ["_key", ...page.columns].map(heading))),
+    h("table", null, h("thead", null, h("tr", null, ["_key", ...shown(page.columns)].map(heading))),
       h("tbody", null, page.rows.map(line))));
 }
 
-async function listView({ cursor, ...query }) {
-  const page = await send("list", { ...query, cursor });
+async function listView({ cursor, ...query }, problem) {
+  let page;
+  try {
+    page = await send("list", { ...query, cursor, zone: ZONE });
+  } catch (error) {
+    if (problem || !query.filters.length || ![400, 422].includes(error.status)) throw error;
+    query.filters.pop();
+    history.replaceState(null, "", href(query));
+    return listView(query, `The last filter was not applied: ${error.message}.`);
+  }
   const advance = () => go({ ...query, cursor: page.cursor });
   const { slot, deleted } = query;
   return [
     h("div", { class: "row title" },
       h("h1", { title: page.type }, deleted ? [link({ slot }, slot), dim(" / "), "Deleted rows"] : slot),
       !deleted && page.is_versioned && link({ slot, deleted: true, sort: "_deleted_at", descending: true }, "Deleted rows"),
-      !deleted && page.can_add && session.may_write && button("Add row", () => go({ slot, adding: true }))),
+      !deleted && page.can_add && session.may_write && button("Add row", () => go({ slot, adding: true }), "")),
     searchTools(query, page),
+    problem && notice("bad", problem),
     page.is_encrypted && h("p", { class: "dim" }, "This slot is encrypted, so only its keys are shown and searched."),
     page.has_stopped && notice("warn", `The scan stopped after ${rowCount(page.examined)}, and this list covers only those. `,
-      button("Continue scan", advance, "small")),
+      button("Continue scan", advance)),
     rowTable(query, page),
     h("p", { class: "row" }, dim(page.rows.length ? `${rowCount(page.rows.length)} on this page` : "No rows."),
-      cursor && button("First page", () => go(query)),
-      page.cursor && !page.has_stopped && button("Next page", advance)),
+      cursor && button("First page", () => go(query), ""),
+      page.cursor && !page.has_stopped && button("Next page", advance, "")),
     bulkWrites(page.bulk_writes),
   ];
 }
@@ -221,7 +202,7 @@ function control(field, at, isRowLocked) {
 // Return whether the operator has pressed the button `action`.
 function ask(question, action, style, ...details) {
   const dialog = h("dialog", { "aria-label": question }, h("h2", null, question), details,
-    h("div", { class: "row actions" }, button("Cancel", () => dialog.close()), button(action, () => dialog.close("yes"), style)));
+    h("div", { class: "row actions" }, button("Cancel", () => dialog.close(), ""), button(action, () => dialog.close("yes"), style)));
   $("view").append(dialog);
   dialog.showModal();
   return new Promise(resolve => {
@@ -229,13 +210,16 @@ function ask(question, action, style, ...details) {
   });
 }
 
-function confirmDeletion({ slot, key }, { effects, runs, run_count }) {
+function confirmDeletion({ slot, key }, row, { effects, runs, run_count }) {
   const effect = ([name, action, count]) => h("li", null,
     `${action === "deleted" ? "Deletes" : "Clears the reference in"} ${rowCount(count)} of ${name}`);
   const run = ({ workflow, id, step, is_of_row }) => h("li", null,
     h("a", { href: `${BASE}#${encodeURIComponent(id)}` }, `${workflow} ${id}`), ` is at step ${step}`,
     !is_of_row && dim(" (it has the same id, but may belong to another slot)"));
-  return ask(`Delete ${key} from ${slot}?`, "Delete row", "danger", h("ul", null, effects.map(effect)),
+  const isAlone = effects.length === 1 && effects[0][2] === 1;
+  const wayBack = !row.is_versioned ? notice("bad", "This cannot be undone.")
+    : h("p", null, "You can restore this row from Deleted rows.", !isAlone && " That does not undo the other changes.");
+  return ask(`Delete ${rowName(key, row.name)} from ${slot}?`, "Delete row", "danger", h("ul", null, effects.map(effect)), wayBack,
     runs.length > 0 && [
       notice("warn", "A row cannot be deleted while its workflow run is unfinished. First abort that on the dashboard."),
       h("ul", null, runs.map(run), run_count > runs.length && h("li", null, `and ${run_count - runs.length} more`)),
@@ -246,7 +230,10 @@ function confirmDeletion({ slot, key }, { effects, runs, run_count }) {
 function showFailure(error, alert, controls, ...more) {
   const problems = new Map(Object.entries(error.fields ?? {}));
   document.querySelector(".notice.ok")?.remove();
-  fill(alert, error.status < 500 && "Nothing was changed. ", sentence(error.message), " ", more);
+  const { all, rows = [] } = error.in_the_way ?? {};
+  fill(alert, error.status < 500 && "Nothing was changed. ", sentence(error.message), " ", all ? [
+    rows.map(([key, name]) => h("div", null, link({ slot: all.slot, key }, rowName(key, name)))), link(all, "All of them"),
+  ] : more);
   for (const { name, report } of controls) report(problems.get(name));
   document.querySelector('[aria-invalid="true"]')?.focus();
 }
@@ -254,12 +241,11 @@ function showFailure(error, alert, controls, ...more) {
 async function newRowView({ slot }) {
   const blank = await send("new", { slot }), alert = notice("bad");
   const key = { name: "_key", label: blank.key_label, kind: "String", choices: [], text: blank.key ?? "" };
-  const withId = field => field.name === "id" && blank.key ? { ...field, text: blank.key } : field;
-  const controls = [key, ...blank.fields.map(withId)].map((field, at) => control(field, at, false));
+  const controls = edited = [key, ...blank.fields].map((field, at) => control(field, at, false));
   async function add() {
     const [keyControl, ...others] = controls, target = { slot, key: keyControl.value() };
     if (!target.key) throw Object.assign(new Error("the row has no key"), { fields: { _key: "a value is required" } });
-    const entered = others.filter(({ name, isChanged }) => isChanged() || (name === "id" && blank.key));
+    const entered = others.filter(({ isChanged }) => isChanged());
     await send("add", { ...target, fields: Object.fromEntries(entered.map(({ name, value }) => [name, value()])) });
     history.replaceState(null, "", href(target));
     await render("Added.");
@@ -280,7 +266,7 @@ function restoreButton({ slot, key }, row, { id }, text, style) {
     if (row.fields && !change.fields.length) return render("The row has these values already, apart from any masked fields.");
     const note = !row.fields && h("p", { class: "dim" }, "Rows and states that were deleted with it do not come back.");
     const caution = !!warning && notice("warn", sentence(warning));
-    if (!await ask(`Restore ${key} in ${slot}?`, "Restore", "primary", caution, differences(change), note)) return;
+    if (!await ask(`Restore ${rowName(key, row.name)} in ${slot}?`, "Restore", "primary", caution, differences(change), note)) return;
     await send("restore", { ...target, confirmed: true });
     await render("Restored.");
   }
@@ -290,9 +276,9 @@ function restoreButton({ slot, key }, row, { id }, text, style) {
 
 function editor({ slot, key }, row) {
   const target = { slot, key, version: row.version }, alert = notice("bad");
-  const controls = row.fields.map((field, at) => control(field, at, !!row.lock));
+  const controls = edited = row.fields.map((field, at) => control(field, at, !!row.lock));
   const report = error => showFailure(error, alert, controls,
-    !Object.keys(error.fields ?? {}).length && button("Reload row", () => render(), "small"));
+    !Object.keys(error.fields ?? {}).length && button("Reload row", () => render()));
   async function save() {
     const changed = controls.filter(({ isChanged }) => isChanged()).map(({ name, value }) => [name, value()]);
     if (changed.length) await send("save", { ...target, fields: Object.fromEntries(changed) });
@@ -300,7 +286,7 @@ function editor({ slot, key }, row) {
   }
   async function remove() {
     const preview = await send("delete", target);
-    if (!await confirmDeletion(target, preview)) return;
+    if (!await confirmDeletion(target, row, preview)) return;
     await send("delete", { ...target, confirmed: preview.effects });
     await render("Deleted.");
   }
@@ -322,15 +308,16 @@ function differences({ action, fields, omitted }) {
   return [fields.map(difference), omitted && dim(`The values are not stored (${omitted}).`)];
 }
 
-function change(record, ...more) {
+function change(record, authors = {}, ...more) {
   const { at, by, via, action, rows } = record;
-  return h("li", null, h("b", null, by ?? (via ? "No user" : "Unknown user")),
+  const author = Object.hasOwn(authors, by) ? authors[by] : by;
+  return h("li", null, h("b", { title: by }, author ?? (via ? "No user" : "Unknown user")),
     rows ? ` wrote ${rowCount(rows)}` : ` ${action} the row`,
     h("div", { class: "dim" }, localTime(at), via && ` · ${via}`), differences(record), more);
 }
 
 function historySection(target, row) {
-  const item = record => change(record, restoreButton(target, row, record, "Restore previous version", "small"));
+  const item = record => change(record, row.authors, restoreButton(target, row, record, "Restore previous version"));
   const older = row.has_removed_history ? "Older changes have been removed. " : "Older changes are not shown. ";
   return section("History", h("ol", { class: "line" }, row.history.map(item)),
     dim(row.has_more_history ? older : !row.history.length && "No changes are recorded. ",
@@ -377,22 +364,12 @@ async function rowView({ slot, key }, message) {
 
 // --- page ----------------------------------------------------------------------------------------
 
-function loginView(error) {
-  const input = h("input", { id: "key", type: "password", autocomplete: "off", required: true });
-  const submit = () => { apiKey = input.value.trim(); return render(); };
-  return h("section", { class: "login" }, h("h1", null, "Operators only"),
-    h("p", null, "Log in to the application with the role ", h("code", null, "soma:operator"), " or ",
-      h("code", null, "operator_readonly"), ", or enter an operator's API key."),
-    apiKey && notice("bad", error.status === 401 ? "This API key is not valid." : sentence(error.message)),
-    form(null, submit, h("label", { for: "key" }, "API key"), input, h("button", { class: "primary" }, "Sign in")));
-}
-
 async function currentView(message) {
   session ??= await send("slots");
   const target = currentTarget();
   document.title = `${target.slot ?? "Data"} · ${session.program}`;
   fill($("program"), session.program);
-  fill($("user"), session.user, !session.may_write && " (read-only)");
+  showViewer(session);
   fill($("slots"), session.slots.map(slot =>
     h("a", { href: href({ slot }), "aria-current": slot === target.slot && "page" }, slot)));
   if (!target.slot) return h("h1", null, "This program has no slots");
@@ -402,15 +379,18 @@ async function currentView(message) {
 
 async function render(message) {
   const turn = ++renders, view = $("view");
+  edited = [];
   view.setAttribute("aria-busy", true);
   // What was typed into the outgoing view would be lost.
   for (const element of view.querySelectorAll("input, select, textarea, button")) element.disabled = true;
   const content = await currentView(message).catch(error => {
-    if (error.status !== 401 && error.status !== 403) {
-      return notice("bad", sentence(error.message), " ", button("Try again", () => render(), "small"));
+    if (!isDenial(error)) {
+      return notice("bad", sentence(error.message), " ", button("Try again", () => render()));
     }
     session = null;
-    return loginView(error);
+    fill($("slots"));
+    fill($("user"));
+    return loginForm(() => render());
   });
   if (turn !== renders) return;
   fill(view, content);
@@ -420,5 +400,11 @@ async function render(message) {
 }
 
 $("dashboard").href = BASE;
-onhashchange = () => render();
-render();
+const hasEdits = () => edited.some(({ isChanged }) => isChanged());
+onbeforeunload = event => { if (hasEdits()) event.preventDefault(); };
+onhashchange = ({ oldURL }) => {
+  if (hasEdits() && !confirm("Discard your changes?")) history.pushState(null, "", oldURL);
+  else render();
+};
+if (/\/data\/*$/.test(location.pathname)) render();
+else fill($("view"), loginForm());

@@ -1,0 +1,41 @@
+"""Lets a browser keep an operator's key for the dashboard and the support page.
+
+The key is in a cookie that scripts cannot read, and that only `/__soma` gets. So every node accepts
+it without shared state, and revoking the key ends the login.
+"""
+
+from __future__ import annotations
+
+import re
+
+from ...http.messages.message import Headers, Request, RequestRejected
+from ...http.routes.request_value import cookies_of
+
+_COOKIE = "soma_operator"
+_SECONDS = 12 * 3600
+_KEY = re.compile(r"[\w.~+/=-]{1,3800}", re.ASCII)
+
+
+def adopt_cookie(request: Request) -> bool:
+    """Let the cookie stand for a bearer token, and return whether it does."""
+    has_token = request.headers.get(b"authorization", b"").lower().startswith(b"bearer ")
+    key = cookies_of(request).get(_COOKIE, "")
+    if has_token or not _KEY.fullmatch(key):
+        return False
+    request.headers = {**request.headers, b"authorization": f"Bearer {key}".encode()}
+    return True
+
+
+def adopt_body(request: Request) -> str:
+    """Let the key in the body of a login stand for a bearer token. Raises RequestRejected."""
+    key = request.body.decode("latin-1").strip()
+    if key and not _KEY.fullmatch(key):
+        raise RequestRejected(401, "this is no API key", closes=False)
+    request.headers = {**request.headers, b"authorization": f"Bearer {key}".encode()}
+    return key
+
+
+def login_cookie(request: Request, key: str) -> Headers:
+    """Return the header that stores a key, or that ends the login if it is empty."""
+    attributes = f"Path={request.root}/__soma; Max-Age={_SECONDS if key else 0}; HttpOnly"
+    return (("Set-Cookie", f"{_COOKIE}={key}; {attributes}; SameSite=Lax"),)
