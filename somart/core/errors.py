@@ -106,6 +106,9 @@ class SomaError(Exception):
     secrets: Sequence[str] = ()
     """The secrets among the variables of the failed call, which its message may quote."""
 
+    detail = ""
+    """What operators may see beyond the message, such as that of a Python exception."""
+
     client_message = ""
     """The message for HTTP clients, if this one names slots or constructs of the language."""
 

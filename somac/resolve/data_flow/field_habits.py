@@ -32,35 +32,42 @@ def field_habits(program: Program) -> dict[str, dict[str, dict[str, object]]]:
                 x for x in operations if x.name == "set" and x.args[1:] and not x.body.is_test
             ]
             table = stored_names(program).of(cell, slot)
-            keys[table] = {name: part for x in writes for name, part in _key_fields(program, x)}
+            keys[table] = _key_fields(program, writes)
             normalized[table] = dict(_normalized_fields(program, writes))
     facts = {"key_fields": keys, "normalized_fields": normalized}
     return {name: {table: x for table, x in tables.items() if x} for name, tables in facts.items()}
 
 
-def _key_fields(program: Program, write: Operation) -> Iterator[tuple[str, object]]:
+def _key_fields(program: Program, writes: list[Operation]) -> dict[str, object]:
+    """Return the position in the key of each field that some write takes from it, and none else."""
+    positions: dict[str, object] = {}
+    others: set[str] = set()
+    for write in writes:
+        own = dict(_fields_from_key(program, write))
+        positions |= own
+        others |= _new_fields(program, write).keys() - own.keys()
+    return {name: position for name, position in positions.items() if name not in others}
+
+
+def _fields_from_key(program: Program, write: Operation) -> Iterator[tuple[str, int]]:
     key, row = write.args
     parts = {WHOLE_KEY: key}
     if isinstance(key, n.ListLit) and key.is_tuple:
         parts = dict(enumerate(key.items))
     fields = _fields(program, write.body, row)
     for position, part in parts.items():
-        yield from ((name, position) for name, value in fields.items() if _is_same(value, part))
-        base = row.base if isinstance(row, n.Update) else row
+        if isinstance(part, n.Name | n.Field):  # two calls may have different results
+            yield from ((name, position) for name, value in fields.items() if value == part)
+        base = row.base if isinstance(row, n.Update) else row  # as in `set(t.id, { ...t, done })`
         if isinstance(part, n.Field) and part.target == base:
             yield part.name, position
-
-
-def _is_same(value: n.Expr, key: n.Expr) -> bool:
-    return isinstance(key, n.Name | n.Field) and value == key
 
 
 def _normalized_fields(program: Program, writes: list[Operation]) -> Iterator[tuple[str, object]]:
     applied: defaultdict[str, list[set[str]]] = defaultdict(list)
     for write in writes:
-        for name, value in _fields(program, write.body, write.args[1]).items():
-            if not (isinstance(value, n.Field) and value.name == name):
-                applied[name].append(set(_normalizers(program, write.body, value)))
+        for name, value in _new_fields(program, write).items():
+            applied[name].append(set(_normalizers(program, write.body, value)))
     for name, each in applied.items():
         if always := set.intersection(*each):
             yield name, sorted(always)
@@ -71,6 +78,12 @@ def _normalizers(program: Program, body: Body, value: n.Expr) -> Iterator[str]:
     if isinstance(call, n.Call) and call.name in NORMALIZERS and len(call.args) == 1:
         yield call.name
         yield from _normalizers(program, body, call.args[0])
+
+
+def _new_fields(program: Program, write: Operation) -> dict[str, n.Expr]:
+    """Return the fields that a write states, other than copies such as `email: old.email`."""
+    fields = _fields(program, write.body, write.args[1]).items()
+    return {name: x for name, x in fields if not (isinstance(x, n.Field) and x.name == name)}
 
 
 def _fields(program: Program, body: Body, row: n.Expr) -> dict[str, n.Expr]:

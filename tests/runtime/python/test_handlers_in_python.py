@@ -88,6 +88,16 @@ def test_wrong_types_are_reported_with_their_location(
     assert re.sub(r"papers_\d+", "MODULE", str(caught.value)) == message
 
 
+def test_operators_see_the_masked_message_of_an_exception(open_program: Open) -> None:
+    text = 'cell A { on f(password: String) [python("MODULE:f")] }'
+    app = open_program(text, "def f(password):\n    raise ValueError('refused ' + password)\n")
+    with pytest.raises(SomaError, match=r"ValueError$"):
+        app.call("A", "f", ["hunter2hunter2"])
+    (errors,) = app.call_metrics.errors.values()
+    assert "ValueError: refused" in errors.message
+    assert "hunter2" not in errors.message
+
+
 def test_an_exception_exposes_only_its_type(
     open_program: Open, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -111,6 +111,7 @@ def test_dead_jobs_are_named_paged_and_retried_together(page, desk):
     expect(queue.get_by_role("button")).to_have_text(["Next", "Close"])
     expect(page.get_by_role("button", name="Pause")).to_have_count(0)
     press(page, "Sign out")
+    page.get_by_label("API key").wait_for()
     sign_in(page, desk, "olga", "/__soma/")
     press(page, "Show jobs")
     press(queue, "Next")

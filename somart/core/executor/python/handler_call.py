@@ -107,7 +107,9 @@ async def call_python(
     if _REJECTED in outcome:
         raise invalid_value(outcome[_REJECTED])
     if _FAILED in outcome:
-        raise type_error(outcome[_FAILED]) from next(iter(causes), None)
+        error = type_error(outcome[_FAILED])
+        error.detail = causes[0].args[0] if causes else ""
+        raise error from next(iter(causes), None)
     if _ALL_VALUES not in outcome:
         return border.result(info, target, outcome[_YIELDED])
     values = outcome[_ALL_VALUES]

@@ -359,7 +359,7 @@ class Dashboard:
 
         caller = self._operator(_READERS, request, sender)
         may_write = OPERATOR_ROLE in caller.roles
-        operator = support_api.Operator(caller.user or OPERATOR, may_write, has_login, audit)
+        operator = support_api.Operator(caller.user or OPERATOR, may_write, audit, has_login)
         try:
             status, content = await support_api.respond(self._app, operator, request.body)
         except SomaError as error:

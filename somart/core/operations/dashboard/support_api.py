@@ -98,8 +98,8 @@ class Operator(NamedTuple):
 
     name: str
     may_write: bool
-    has_login: bool
     audit: Callable[[str, str], None]
+    has_login: bool = False
 
 
 async def respond(app: App, operator: Operator, body: bytes) -> tuple[int, Json]:
@@ -156,10 +156,17 @@ async def _rows_in_the_way(app: App, view: SlotView, shown_key: str, foreign_key
         condition = link["filters"][0] if "filters" in link else [KEY, "is", link["key"]]
         search = Search(filters=[Filter(*condition)])
         rows = (await search_rows(app, app.edit_log.views[link["slot"]], search)).rows
-        named = [[display_text(row.key), row_name(row.fields)] for row in rows[:_ROWS_IN_THE_WAY]]
+        named = [await _named(app, view, row) for row in rows[:_ROWS_IN_THE_WAY]]
         error = f"rows of {link['slot']} refer to this one: delete or change them first"
         return {"error": error, "in_the_way": {"all": link, "rows": named}}
     return {}
+
+
+async def _named(app: App, view: SlotView, row: Match) -> list[str | None]:
+    """Return the key and the name of a row. A membership is named after the user in its key."""
+    parts = {x for x in row.key if type(x) is str} if type(row.key) is list else set()
+    users = await app.run(view.cell, False, user_names, (app, parts))
+    return [display_text(row.key), ", ".join(users.values()) or row_name(row.fields)]
 
 
 async def _list_rows(app: App, view: SlotView, search: Search) -> Json:

@@ -303,6 +303,8 @@ def _errors(
         jobs = [job for job in failing if (job["cell"], job["handler"]) == (one.cell, one.handler)]
         for job in jobs:  # already reported, but without a location
             job.update(at=one.at, callers=list(one.callers), last=one.last)
+            if one.message.startswith(job["message"]):  # no job stores the text of an exception
+                job["message"] = one.message
         if not jobs:
             yield {
                 "kind": "timer" if one.timer else "errors",

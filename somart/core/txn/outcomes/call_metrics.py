@@ -292,6 +292,8 @@ class CallMetrics:
         chain = () if rejection else callers(error, self._source_map)
         group.callers = tuple(line.partition(": ")[0] for line in chain)
         message = bug or without_database(error.required_reason) or error.public_message
+        if error.detail and not error.is_concealed:
+            message += f": {error.detail}"
         message = mask_text(message, error.secrets)
         group.message = printable(without_url_paths(message))[: limits.ERROR_SHOWN]
 
