@@ -113,7 +113,11 @@ class Accounts(_AccountsBase):
             user,
             self.app.codecs.checked(
                 std.with_(
-                    known, "email", email, "password_hash", await self.checked_hash(password)
+                    known,
+                    "email",
+                    std.lowercase(email),
+                    "password_hash",
+                    await self.checked_hash(password),
                 ),
                 "accounts",
                 "Account",
@@ -285,7 +289,9 @@ class Accounts(_AccountsBase):
         await self.emit_async("address_released", account["email"])
         await self.accounts.set(
             ops.entry(req, "user"),
-            self.app.codecs.checked(std.with_(account, "email", email), "accounts", "Account"),
+            self.app.codecs.checked(
+                std.with_(account, "email", std.lowercase(email)), "accounts", "Account"
+            ),
         )
         await self.notify(account["email"], f"Your address has changed to {ops.text(email)}")
         await self.revoke_access(ops.entry(req, "user"), account["email"])
