@@ -3,98 +3,130 @@
     tickets.set(ticket.id, ticket)                    `id` is the key
     users.set(id, { email: lowercase(email) })        `email` is in lower case
 
-Writes that copy a field say nothing about it.
+A write that copies a field from a stored row says nothing about it.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator
+from itertools import islice
+from typing import NamedTuple
 
 from somart.core.model.stored_types import NORMALIZERS, WHOLE_KEY
 
 from ...frontend import nodes as n
 from ...frontend.program import Program, sections
 from ..code.bodies import Body
-from ..code.call_syntax import written_fields
+from ..code.callgraph import CallEdge
 from ..code.effects import Operation, effects_of
 from ..stored.stored_names import stored_names
-from .rule_aggregates import definition
+from .value_origins import MAX_CALLS, Frame, Path, is_served, origins
+
+_MOST_CALLERS = 20
+"""How many ways to one write are followed."""
+_SCALARS = ("String", "Int", "BigInt", "UUID", "Date")
 
 
-def field_habits(program: Program) -> dict[str, dict[str, dict[str, object]]]:
+class _Source(NamedTuple):
+    """What a value is made of, whatever variables it passes, and the `normalizers` on its way."""
+
+    identity: object
+    normalizers: frozenset[str]
+    is_input: bool
+    """Whether it is neither a literal nor the same field of a stored row."""
+
+
+def field_habits(program: Program) -> dict[str, dict[str, object]]:
     """Return the `key_fields` and the `normalized_fields` of `StorageFacts`."""
-    keys, normalized = {}, {}
+    facts: dict[str, dict[str, object]] = {"key_fields": {}, "normalized_fields": {}}
     for cell in program.live:
         for slot in (slot for memory in sections(cell, n.Memory) for slot in memory.slots):
-            operations = effects_of(program).on_slot(slot)
-            writes = [
-                x for x in operations if x.name == "set" and x.args[1:] and not x.body.is_test
-            ]
-            table = stored_names(program).of(cell, slot)
-            keys[table] = _key_fields(program, writes)
-            normalized[table] = dict(_normalized_fields(program, writes))
-    facts = {"key_fields": keys, "normalized_fields": normalized}
-    return {name: {table: x for table, x in tables.items() if x} for name, tables in facts.items()}
+            writes, table = _Writes(program, slot), stored_names(program).of(cell, slot)
+            for fact, fields in zip(facts.values(), writes.habits(), strict=True):
+                if fields:
+                    fact[table] = fields
+    return facts
 
 
-def _key_fields(program: Program, writes: list[Operation]) -> dict[str, object]:
-    """Return the position in the key of each field that some write takes from it, and none else."""
-    positions: dict[str, object] = {}
-    others: set[str] = set()
-    for write in writes:
-        own = dict(_fields_from_key(program, write))
-        positions |= own
-        others |= _new_fields(program, write).keys() - own.keys()
-    return {name: position for name, position in positions.items() if name not in others}
+class _Writes:
+    """Each `set` on a slot, once for each chain of calls that leads to it."""
+
+    def __init__(self, program: Program, slot: n.Slot) -> None:
+        self._program, self._slot, self._effects = program, slot, effects_of(program)
+        self._writes = [
+            (frame, write)
+            for write in self._effects.on_slot(slot)
+            if write.name == "set" and len(write.args) == 2 and is_served(program, write.body)
+            for frame in islice(self._frames(write.body, ()), _MOST_CALLERS)
+        ]
+
+    def _frames(self, entry: Body, calls: tuple[CallEdge, ...]) -> Iterator[Frame]:
+        edges = [
+            x for x in self._effects.graph.callers(entry) if is_served(self._program, x.caller)
+        ]
+        if not edges or len(calls) == MAX_CALLS or (entry.handler and entry.handler.routes):
+            frame = Frame(entry)
+            for call in calls:
+                frame = frame.calling(call.callee, call.args)
+            yield frame
+        else:
+            for edge in edges:
+                yield from self._frames(edge.caller, (edge, *calls))
+
+    def habits(self) -> tuple[dict[str, int], dict[str, list[str]]]:
+        """Return the position of each field in the key, and the normalizers of fields and keys."""
+        keys = [self._key_parts(frame, write) for frame, write in self._writes]
+        positions, normalized = {}, dict[str, set[str]]()
+        for position, sources in (part for key in keys for part in key.items()):
+            # Only insertions need to normalize a key, so one write that does is enough.
+            normalized.setdefault(str(position), set()).update(*(x.normalizers for x in sources))
+        record = self._program.records.get(self._slot.type.args[-1].name) if keys else None
+        for field in record.fields if record else ():
+            if field.type.name not in _SCALARS:
+                continue
+            values = [set(self._sources(x, y.args[1], (field.name,))) for x, y in self._writes]
+            if (at := _position_in_key(values, keys)) is not None:
+                positions[field.name] = at
+            inputs = [[x.normalizers for x in sources if x.is_input] for sources in values]
+            applied = [set[str]().union(*each) for each in inputs if each]
+            normalized[field.name] = set.intersection(*applied) if applied else set()
+        return positions, {name: sorted(names) for name, names in normalized.items() if names}
+
+    def _key_parts(self, frame: Frame, write: Operation) -> dict[int, set[_Source]]:
+        key = write.args[0]
+        for origin in islice(origins(self._program, frame, key), 1):
+            if isinstance(origin.node, n.ListLit) and origin.node.is_tuple:
+                parts = enumerate(origin.node.items)
+                return {at: set(self._sources(origin.frame, part)) for at, part in parts}
+        return {WHOLE_KEY: set(self._sources(frame, key))}
+
+    def _sources(
+        self, frame: Frame, value: n.Node, path: Path = (), applied: tuple[str, ...] = ()
+    ) -> Iterator[_Source]:
+        for inner, node, part, read in origins(self._program, frame, value, path):
+            is_step = isinstance(node, n.Call) and node.name in (*NORMALIZERS, "to_string")
+            if isinstance(node, n.Call) and is_step and node.args and node.name not in applied:
+                yield from self._sources(inner, node.args[0], (), (*applied, node.name))
+                continue
+            variable = self._effects.resolution.scopes(inner.body).var(node)
+            identity = variable if isinstance(node, n.Name) and variable else id(node)
+            is_stored = bool(read and read.slot and read.slot[1] is self._slot)
+            is_literal = isinstance(node, n.Unit) or (isinstance(node, n.Str) and not node.value)
+            is_input = not (is_literal or (is_stored and part[-1:] == path[-1:] and not applied))
+            yield _Source((identity, part), frozenset(applied) - {"to_string"}, is_input)
 
 
-def _fields_from_key(program: Program, write: Operation) -> Iterator[tuple[str, int]]:
-    key, row = write.args
-    parts = {WHOLE_KEY: key}
-    if isinstance(key, n.ListLit) and key.is_tuple:
-        parts = dict(enumerate(key.items))
-    fields = _fields(program, write.body, row)
-    for position, part in parts.items():
-        if isinstance(part, n.Name | n.Field):  # two calls may have different results
-            yield from ((name, position) for name, value in fields.items() if value == part)
-        base = row.base if isinstance(row, n.Update) else row  # as in `set(t.id, { ...t, done })`
-        if isinstance(part, n.Field) and part.target == base:
-            yield part.name, position
-
-
-def _normalized_fields(program: Program, writes: list[Operation]) -> Iterator[tuple[str, object]]:
-    applied: defaultdict[str, list[set[str]]] = defaultdict(list)
-    for write in writes:
-        for name, value in _new_fields(program, write).items():
-            applied[name].append(set(_normalizers(program, write.body, value)))
-    for name, each in applied.items():
-        if always := set.intersection(*each):
-            yield name, sorted(always)
-
-
-def _normalizers(program: Program, body: Body, value: n.Expr) -> Iterator[str]:
-    call = _definition(program, body, value)
-    if isinstance(call, n.Call) and call.name in NORMALIZERS and len(call.args) == 1:
-        yield call.name
-        yield from _normalizers(program, body, call.args[0])
-
-
-def _new_fields(program: Program, write: Operation) -> dict[str, n.Expr]:
-    """Return the fields that a write states, other than copies such as `email: old.email`."""
-    fields = _fields(program, write.body, write.args[1]).items()
-    return {name: x for name, x in fields if not (isinstance(x, n.Field) and x.name == name)}
-
-
-def _fields(program: Program, body: Body, row: n.Expr) -> dict[str, n.Expr]:
-    """Return the fields that a row's literal states, also before and after a spread."""
-    row = _definition(program, body, row)
-    if isinstance(row, n.Merge):
-        return {name: x for part in row.args for name, x in _fields(program, body, part).items()}
-    inherited = _fields(program, body, row.base) if isinstance(row, n.Update) else {}
-    return inherited | written_fields(row)
-
-
-def _definition(program: Program, body: Body, value: n.Expr) -> n.Expr:
-    let = definition(program, body, value) if isinstance(value, n.Name) else None
-    return value if let is None else let.value
+def _position_in_key(values: list[set[_Source]], keys: list[dict[int, set[_Source]]]) -> int | None:
+    """Return the part of the key from which some write takes a field, if none gives it another."""
+    for position in keys[0]:
+        is_taken = False
+        for sources, key in zip(values, keys, strict=True):
+            own = {(x.identity, x.normalizers) for x in key.get(position, ())}
+            is_same = any((x.identity, x.normalizers) in own for x in sources)
+            if not is_same and any(x.is_input for x in sources):
+                break
+            is_taken |= is_same
+        else:
+            if is_taken:
+                return position
+    return None

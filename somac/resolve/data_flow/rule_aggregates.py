@@ -144,7 +144,7 @@ def _required(node: n.Node | None, context: _Context) -> Iterator[RequiredTest]:
         case n.Match(_, arms):
             for arm in arms:
                 yield from _required(arm.body, context.at(Position.EARLIER))
-        case n.Name() if let := definition(context.program, context.body, node):
+        case n.Name() if let := _definition(context.program, context.body, node):
             if (var := resolve(context.program).scopes(context.body).var(node)) and var.reads == 1:
                 yield from _required(let.value, context.at(Position.EARLIER))
 
@@ -251,7 +251,7 @@ class _SumFinder:
                 self.add_terms(body, value)
             case n.Block((n.ExprStmt(value) | n.Return(value),)):
                 self.add_terms(body, value)
-            case n.Name() if let := definition(self._program, body, node):
+            case n.Name() if let := _definition(self._program, body, node):
                 if (var := self._resolution.scopes(body).var(node)) and var.reads == 1:
                     self.add_terms(body, let.value)
             case n.Call() if callee := self._resolution.callee(body, node):
@@ -359,7 +359,7 @@ def _is_aggregate(program: Program, body: Body, node: n.Node) -> bool:
     if operation := effects_of(program).at(body, node):
         return operation.slot is not None and is_range(operation.name)
     if isinstance(node, n.Name):
-        let = definition(program, body, node)
+        let = _definition(program, body, node)
         return let is not None and _is_aggregate(program, body, let.value)
     if isinstance(node, n.Call) and (callee := resolve(program).callee(body, node)):
         return _reads_range(program, callee)
@@ -382,7 +382,7 @@ def inputs_of(program: Program, body: Body, node: n.Node) -> tuple[Input, ...] |
         elif (var := scopes.var(given.variable)) in own or (var and var.function in functions):
             continue
         elif _is_aggregate(program, body, given.variable):  # it may be a query that has not run
-            let = definition(program, body, given.variable)
+            let = _definition(program, body, given.variable)
             if let is None or (more := inputs_of(program, body, let.value)) is None:
                 return None
             inputs += more
@@ -412,7 +412,7 @@ def _stage(program: Program, body: Body, node: n.Node) -> tuple[str, n.Node]:
     return "", node
 
 
-def definition(program: Program, body: Body, name: n.Name) -> n.Let | None:
+def _definition(program: Program, body: Body, name: n.Name) -> n.Let | None:
     """Return the `let` of a variable that is never assigned."""
     scopes = resolve(program).scopes(body)
     var = scopes.var(name)

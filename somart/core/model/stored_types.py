@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import field
 from functools import cache
 from typing import NamedTuple
@@ -33,7 +33,7 @@ HIDDEN = "hidden"
 """The member of a form that has the name and the value of each of its hidden inputs."""
 WHOLE_KEY = -1
 """Stands for a whole key among the positions of a tuple key's parts."""
-NORMALIZERS = {
+NORMALIZERS: dict[str, tuple[str, Callable[[str], str]]] = {
     "lowercase": ("in lower case", str.lower),
     "uppercase": ("in upper case", str.upper),
     "trim": ("without spaces around it", str.strip),

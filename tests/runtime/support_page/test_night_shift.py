@@ -97,7 +97,7 @@ def test_one_login_opens_both_pages_until_it_is_ended(page, desk):
     expect(dashboard.locator("#age")).to_have_text("live")
     press(page, "Sign out")
     expect(page.get_by_label("API key")).to_be_visible()
-    assert dashboard.reload().status == 403
+    expect(dashboard.get_by_label("API key")).to_be_visible()
 
 
 def test_dead_jobs_are_named_paged_and_retried_together(page, desk):

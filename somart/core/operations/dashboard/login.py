@@ -11,15 +11,19 @@ import re
 from ...http.messages.message import Headers, Request, RequestRejected
 from ...http.routes.request_value import cookies_of
 
-_COOKIE = "soma_operator"
 _SECONDS = 12 * 3600
 _KEY = re.compile(r"[\w.~+/=-]{1,3800}", re.ASCII)
 
 
-def adopt_cookie(request: Request) -> bool:
+def _cookie_name(program: str) -> str:
+    """Cookies are shared by all ports of a host, so each program has its own."""
+    return f"{re.sub('[^A-Za-z0-9_-]', '_', program)}_operator"
+
+
+def adopt_cookie(request: Request, program: str) -> bool:
     """Let the cookie stand for a bearer token, and return whether it does."""
     has_token = request.headers.get(b"authorization", b"").lower().startswith(b"bearer ")
-    key = cookies_of(request).get(_COOKIE, "")
+    key = cookies_of(request).get(_cookie_name(program), "")
     if has_token or not _KEY.fullmatch(key):
         return False
     request.headers = {**request.headers, b"authorization": f"Bearer {key}".encode()}
@@ -35,7 +39,7 @@ def adopt_body(request: Request) -> str:
     return key
 
 
-def login_cookie(request: Request, key: str) -> Headers:
+def login_cookie(request: Request, program: str, key: str) -> Headers:
     """Return the header that stores a key, or that ends the login if it is empty."""
     attributes = f"Path={request.root}/__soma; Max-Age={_SECONDS if key else 0}; HttpOnly"
-    return (("Set-Cookie", f"{_COOKIE}={key}; {attributes}; SameSite=Lax"),)
+    return (("Set-Cookie", f"{_cookie_name(program)}={key}; {attributes}; SameSite=Lax"),)

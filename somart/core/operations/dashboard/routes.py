@@ -134,7 +134,8 @@ class Dashboard:
             return support_page()
         if name == LOGIN:
             return await self._log_in(request, sender)
-        has_login = (name == PAGE or not _is_from_another_origin(request)) and adopt_cookie(request)
+        is_own = name == PAGE or not _is_from_another_origin(request)
+        has_login = is_own and adopt_cookie(request, self._app.spec.name)
         await self._identify(request, sender)
         if name == ROWS:
             return await self._handle_support(request, sender, has_login)
@@ -226,7 +227,8 @@ class Dashboard:
             await self._identify(request, sender)
             if not self._gate.admit(_READERS, request, sender, dashboard=True).proof:
                 raise RequestRejected(401, "the API key is unknown", closes=False)
-        return Response(200, b"{}", headers=(*_NO_STORE, *login_cookie(request, key)))
+        cookie = login_cookie(request, self._app.spec.name, key)
+        return Response(200, b"{}", headers=(*_NO_STORE, *cookie))
 
     async def is_operator(self, request: Request, sender: str) -> bool:
         """Return whether a request has the credentials of an operator, who may be read-only."""

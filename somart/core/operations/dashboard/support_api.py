@@ -129,7 +129,7 @@ async def respond(app: App, operator: Operator, body: bytes) -> tuple[int, Json]
         return 200, {
             "key": key,
             "key_label": type_label(view.decl.declared.key),
-            "fields": RowForm(app.codecs, view, None, None).describe(),
+            "fields": RowForm(app, view, None, None).describe(),
         }
     version = None if isinstance(request, _Add) else request.version
     editor = RowEditor(app, view, request.key, version, operator.name)
@@ -239,7 +239,7 @@ async def _show_row(app: App, view: SlotView, shown_key: str, operator: Operator
         "version": version,
         "lock": lock,
         "is_versioned": view.slot.rules.versioned,
-        "fields": None if row is None else RowForm(app.codecs, view, row, key).describe(),
+        "fields": None if row is None else RowForm(app, view, row, key).describe(),
         "states": await app.run(view.cell, False, _states, (view, text(key))),
         "parents": references.parents(key, fields),
         "children": references.children(key, fields),

@@ -109,7 +109,7 @@ class RowEditor:
             return Rejection(409, obstacle)
 
         def write(row: Row | None) -> None:
-            value = RowForm(app.codecs, view, row, self._key).apply(entered)
+            value = RowForm(app, view, row, self._key).apply(entered)
             self._store(value)
             if row is None:  # a handler must not draw the same id later
                 own_id = value.get("id") if type(value) is dict else None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import operator
+import re
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta, tzinfo
 from decimal import Decimal, InvalidOperation
@@ -14,7 +15,7 @@ from ...base.secret_text import MASK
 from ...errors import invalid_value
 from ...executor.audit.slot_view import KEY, VALUE, SlotView, display_text
 from ...model.stored_types import ANY, TypeName
-from ...model.time_zones import UnknownZone, instant_of, zone_of
+from ...model.time_zones import UnknownZone, instant_of, local_datetime, zone_of
 from ...values import Value, Variant
 from ...values.dates import parse_date, parse_datetime, parse_local_time
 from ...values.string_format import excerpt
@@ -23,6 +24,8 @@ DELETED_AT, DELETED_BY = "_deleted_at", "_deleted_by"
 """The further fields of a deleted row."""
 NUMBERS = (int, float, Decimal)
 _NUMBER_TYPES = ("Int", "BigInt", "Float", "Decimal")
+_UNIX_TIME = re.compile(r"[12][0-9]{9}(?:[0-9]{3})?")
+"""In seconds or milliseconds, as the page recognizes it."""
 _COMPARISONS = {
     "is": operator.eq,
     "is not": operator.ne,
@@ -45,6 +48,8 @@ class Filter(msgspec.Struct, array_like=True):
 def filter_test(view: SlotView, condition: Filter, zone: str) -> Callable[[Value], bool]:
     """Return the test for a field's value, which no masked one passes. Raises SomaError."""
     test, operand = condition.test, condition.operand.strip()
+    if test == "contains" and type_at(view, condition.field).name == "DateTime":
+        raise invalid_value(f'{condition.field} is a time: use "is" for a day')
     order = _order(view, condition.field, operand, zone) if test in _COMPARISONS else None
 
     def accepts(value: Value) -> bool:
@@ -97,6 +102,8 @@ def _order(view: SlotView, path: str, operand: str, zone: str) -> Order:
     elif name == "Date" and parse_date(operand) is None:
         wanted = "a day, such as 2030-01-31"
     elif name in _NUMBER_TYPES and number_in(operand) is None:
+        if name == "Int" and (period := _period(operand, zone)):  # it may be a Unix time
+            return lambda value: _within(value, *period)
         wanted = "a number"
     if wanted:
         raise invalid_value(f"{path} needs {wanted}, and not {excerpt(operand)}")
@@ -133,9 +140,13 @@ def _period(operand: str, zone_name: str) -> tuple[datetime, datetime] | None:
 
 
 def _within(value: Value, start: datetime, end: datetime) -> int | None:
-    if not (exact := parse_datetime(display_text(value) or "")):
+    shown = display_text(value) or ""
+    if exact := parse_datetime(shown):
+        instant = datetime.fromisoformat(exact)
+    elif _UNIX_TIME.fullmatch(shown):
+        instant = local_datetime(int(shown.ljust(13, "0")))
+    else:
         return None
-    instant = datetime.fromisoformat(exact)
     return (instant >= end) - (instant < start)
 
 

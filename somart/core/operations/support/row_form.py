@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ...base import limits
 from ...base.secret_text import MASK
-from ...executor.audit.slot_view import VALUE, Row, SlotView, display_text
+from ...executor.audit.slot_view import KEY, VALUE, Fields, Row, SlotView, display_text
 from ...model.stored_types import ANY, NORMALIZERS, RECORD_MARK, WHOLE_KEY, TypeName
 from ...validation.codecs import Codecs
 from ...validation.constraints import unconstrained
@@ -17,6 +17,9 @@ from ...values import Value, Variant, equals_strictly
 from ...values.json_codec import to_json
 from ...values.scalars import PRIMITIVES, SCALARS
 from .type_labels import type_label
+
+if TYPE_CHECKING:
+    from ...executor.app import App
 
 _SCALAR_NAMES = {SCALARS[name].representation: name for name in PRIMITIVES}
 
@@ -102,8 +105,8 @@ class RowForm:
     The `key` is None while a new row has none.
     """
 
-    def __init__(self, codecs: Codecs, view: SlotView, row: Row | None, key: Value) -> None:
-        facts = view.cell.app.spec.storage
+    def __init__(self, app: App, view: SlotView, row: Row | None, key: Value) -> None:
+        codecs, facts = app.codecs, app.spec.storage
         self._normalized = facts.normalized_fields.get(view.decl.table, {})
         self._is_new = row is None
         if row is None:
@@ -128,13 +131,20 @@ class RowForm:
                 and control.describe()["kind"] == "String"
             ):
                 control.lock = "masked"  # also while it is `()`, or a password would be stored
+        parts = dict(enumerate(key)) if type(key) is list else {}
+        self._key_parts = {at: display_text(x) for at, x in {**parts, WHOLE_KEY: key}.items()}
         self._from_key: dict[str, str | None] = {}
-        for name, position in facts.key_fields.get(view.decl.table, {}).items():
-            has_part = position != WHOLE_KEY and type(key) is list and position < len(key)
-            part = display_text(key[position] if has_part else key)
+        self._follow_key(facts.key_fields.get(view.decl.table, {}), shown)
+
+    def _follow_key(self, positions: Mapping[str, int], shown: Fields) -> None:
+        """Lock the fields that have the key. One that differs from it can be repaired."""
+        has_id = not self._is_new and display_text(shown.get("id")) == self._key_parts[WHOLE_KEY]
+        if has_id:  # also if the compiler could not follow its way
+            positions = {"id": WHOLE_KEY, **positions}
+        for name, position in positions.items():
             if name in self._controls and not self._controls[name].lock:
-                self._from_key[name] = part
-                if self._is_new or display_text(shown[name]) == part:  # or else it needs repair
+                self._from_key[name] = part = self._key_parts.get(position)
+                if self._is_new or display_text(shown[name]) == part:
                     self._controls[name].lock = "it follows the key"
 
     def describe(self) -> list[dict[str, Any]]:
@@ -146,6 +156,9 @@ class RowForm:
         values, problems = {}, {}
         if self._is_new:
             entered = {**self._from_key, **entered}
+            for position, part in self._key_parts.items():
+                if problem := self._misspelling(str(position), part):
+                    raise InvalidFields({KEY: problem})
         for name in self._missing(entered):
             is_locked = self._controls[name].lock
             problems[name] = "add such a row with soma eval" if is_locked else "a value is required"
@@ -167,10 +180,13 @@ class RowForm:
         if name in self._from_key:
             key = self._from_key[name]
             return "" if entered == key else f"it follows the key, and must be {key}"
+        return self._controls[name].lock or self._misspelling(name, entered)
+
+    def _misspelling(self, name: str, entered: str | None) -> str:
         for wording, normalize in map(NORMALIZERS.__getitem__, self._normalized.get(name, ())):
             if entered is not None and normalize(entered) != entered:
                 return f"the program stores this {wording}: enter {normalize(entered)}"
-        return self._controls[name].lock
+        return ""
 
     def _missing(self, entered: Mapping[str, str | None]) -> list[str]:
         """Return the fields without which a new row cannot be stored."""

@@ -9,6 +9,7 @@ from ...base.secret_text import MASK
 from ...errors import SomaError
 from ...executor.audit.slot_view import Fields
 from ...txn.transaction import CURRENT
+from ...values.dates import parse_datetime, parse_uuid
 
 if TYPE_CHECKING:
     from ...executor.app import App
@@ -20,8 +21,9 @@ _LONGEST = 80
 
 def row_name(fields: Fields, preferred: tuple[str, ...] = _OF_ROWS) -> str:
     """Return the start of the String that best describes a masked row, or ""."""
-    values = (fields.get(name) for name in (*preferred, *fields) if not name.endswith("id"))
-    return next((x[:_LONGEST] for x in values if type(x) is str and x not in ("", MASK)), "")
+    values = (fields.get(name) for name in (*preferred, *fields))
+    strings = (x for x in values if type(x) is str and x not in ("", MASK))
+    return next((x[:_LONGEST] for x in strings if not (parse_datetime(x) or parse_uuid(x))), "")
 
 
 def user_names(app: App, users: set[str]) -> dict[str, str]:

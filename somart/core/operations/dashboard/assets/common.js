@@ -57,6 +57,9 @@ function loginForm(proceed = () => location.reload()) {
 }
 
 function showViewer({ user, may_write, has_login }) {
-  const signOut = () => request("login", "").then(() => location.reload(), error => alert(sentence(error.message)));
+  const signOut = () => request("login", "").then(() => new BroadcastChannel(BASE).postMessage("out"), error => alert(sentence(error.message)));
   fill($("user"), user, user && !may_write && " (read-only)", " ", has_login && button("Sign out", signOut));
 }
+
+// Each tab follows a sign-out, since an open stream of events keeps the key with which it began.
+const signOuts = Object.assign(new BroadcastChannel(BASE), { onmessage: () => location.reload() });

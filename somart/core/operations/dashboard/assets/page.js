@@ -70,7 +70,7 @@ async function steer(deed, question, retried) {
   if (!confirm(question)) return;
   try {
     put("told", (await request("act", JSON.stringify(deed))).done);
-    if (retried) dead.retried = retried;
+    if (dead) dead = { ...dead, page: retried ? null : dead.page, retried: retried ?? [], failed: new Set() };
   } catch (error) { put("told", sentence(error.message)); }
   clearTimeout(fading);
   fading = setTimeout(() => put("told"), 15000);
@@ -147,9 +147,9 @@ function problem(one) {
 }
 
 // Return what has become of the jobs that the operator has retried.
-function outcome({ retried, page }) {
-  const failed = retried.filter(key => page.dead.includes(key)).length;
-  const pending = retried.filter(key => page.pending.includes(key)).length, gone = retried.length - failed - pending;
+function outcome({ retried, page, failed: failedKeys }) {
+  const failed = failedKeys.size;
+  const pending = retried.filter(key => page.pending.includes(key) && !failedKeys.has(key)).length, gone = retried.length - failed - pending;
   const counts = [[gone, page.partial ? "cannot be told among so many jobs" : "succeeded"], [pending, "not finished yet"], [failed, "failed again"]];
   return notice(failed ? "bad" : pending || page.partial ? "warn" : "ok", `Retried ${number(retried.length)}: `,
     counts.filter(([count]) => count).map(([count, words]) => `${number(count)} ${words}`).join(", "), ".");
@@ -160,7 +160,7 @@ function deadJobs({ handler, skip, page, retried }) {
   const row = job => h("li", null, dim(code(job.key.slice(-8))), h("span", null, code(job.call), job.run !== undefined && [" ", link(job.run)],
     h("div", null, reason(job.error), dim(` · enqueued ${clock(job.stored)}, tried ${job.tried} ${job.tried === 1 ? "time" : "times"}`))),
   h("span", { class: "row" }, action("Retry", { do: "retry", key: job.key }, `Retry ${job.call}?`, [job.key]),
-    job.run === undefined && action("Delete", { do: "drop", key: job.key }, `Delete the job ${job.call}? This cannot be undone.`, [])));
+    job.run === undefined && action("Delete", { do: "drop", key: job.key }, `Delete the job ${job.call}? This cannot be undone.`)));
   return h("section", { "aria-label": "Dead-letter queue" }, h("h2", null, "Dead-letter queue of ", code(handler), ` (${count})`),
     retried.length > 0 && outcome(dead), h("ul", { class: "todo" }, page.jobs.map(row)),
     h("p", { class: "row" }, page.dead.length > 1 && action("Retry all", { do: "retry", handler }, `Retry ${count} jobs of ${handler}?`, page.dead),
@@ -170,10 +170,12 @@ function deadJobs({ handler, skip, page, retried }) {
 }
 
 async function showDead(handler, skip = 0) {
-  const wanted = dead = { retried: [], ...(dead?.handler === handler && dead), handler, skip };
+  const wanted = dead = { retried: [], failed: new Set(), ...(dead?.handler === handler && dead), handler, skip };
   const page = await request(`jobs?${new URLSearchParams({ handler, skip })}`).catch(error => put("told", sentence(error.message)));
   if (!page || dead !== wanted) return;
   if (skip > 0 && !page.jobs.length) return showDead(handler);
+  // A job that has failed again may leave the queue later, because somebody deletes it.
+  for (const key of dead.retried) if (page.dead.includes(key)) dead.failed.add(key);
   dead.page = page;
   draw();
 }
