@@ -32,6 +32,7 @@ INVERTED = bytes(range(255, -1, -1))
 """The translation table that reverses the order of encodings."""
 
 _SMALL = 10**30
+_DIGITS = bytes.maketrans(bytes(range(10)), b"0123456789")
 _FIRST_OF_NUMERALS = frozenset("+-.0123456789iInN")
 
 
@@ -77,7 +78,7 @@ def _number(value: Decimal) -> bytes:
         body = b"%c" % (0x80 + exponent)
     else:
         body = b"%c%d" % (0xF0 if exponent > 0 else 0x10, 5 * 10**19 + exponent)
-    body += bytes(48 + digit for digit in value.as_tuple().digits).rstrip(b"0")
+    body += bytes(value.as_tuple().digits).translate(_DIGITS).rstrip(b"0")
     if value > 0:
         return _POSITIVE + body + b"\0"
     return _NEGATIVE + body.translate(INVERTED) + b"\xff\0"

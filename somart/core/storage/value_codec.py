@@ -324,7 +324,7 @@ def _fast_decoder() -> tuple[Callable[[str], Any], type[Exception]]:
 
 
 def _restore_values(found: Any) -> Value:
-    """Rebuild the Maps and variants that are encoded in plain JSON data."""
+    """Rebuild the Maps and variants that are encoded in plain JSON data, which this consumes."""
     if found.__class__ is list:
         return [_restore_values(item) for item in found]
     if found.__class__ is not dict:
@@ -332,13 +332,16 @@ def _restore_values(found: Any) -> Value:
     if _MAP in found:
         return {key: _restore_values(item) for key, item in found[_MAP]}
     if _VARIANT not in found:
-        return {key: _restore_values(item) for key, item in found.items()}
+        for key, item in found.items():  # in place, since most fields stay as they are
+            if item.__class__ not in _SCALARS:
+                found[key] = _restore_values(item)
+        return found
     kind, fields = found["__kind__"], found["__fields__"]
+    if kind == "tuple" and found[_VARIANT] == decimals.TYPE:
+        return Decimal(fields[0])
     items = tuple(map(_restore_values, fields)) if kind == "tuple" else None
     if items is not None and found[_VARIANT] == BYTES:
         return a2b_base64(items[0])
-    if items is not None and found[_VARIANT] == decimals.TYPE:
-        return Decimal(items[0])
     named = (
         {intern(name): _restore_values(item) for name, item in fields} if kind == "struct" else None
     )

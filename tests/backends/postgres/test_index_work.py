@@ -14,7 +14,8 @@ from somart.core.node.database_url import DatabaseUrl
 from somart.postgres import operator_entry
 from somart.postgres.store.administration import index_maintenance
 from somart.postgres.store.connections.connection import Connection
-from tests.backends.postgres.shop_nodes import node, run, sql
+from somart.postgres.store.layout.table import PostgresTable
+from tests.backends.postgres.shop_nodes import counted, node, run, sql
 from tests.support.commands import python_module
 
 pytestmark = pytest.mark.slow
@@ -194,7 +195,7 @@ def test_a_step_has_a_budget_of_entries_that_a_failure_halves(database_url, monk
     run(test)
 
 
-def test_a_restore_builds_the_indexes_that_it_knows(database_url):
+def test_a_restore_builds_the_indexes_that_it_knows(database_url, monkeypatch):
     url = DatabaseUrl(database_url)
     trees = "select indexdef from pg_indexes where tablename = 'entries' order by 1"
     chunks, progress = [], []
@@ -207,8 +208,14 @@ def test_a_restore_builds_the_indexes_that_it_knows(database_url):
             connection.execute("drop schema soma, soma_views cascade")
         backup = BackupReader(b"".join(chunks).splitlines(keepends=True), "backup")
         backup.header["indexes"]["Shop.notes"].append(".body|of_a_later_version:String")
+        backup.header["indexes"]["Shop.notes"].append(".views:Int")
+        decoded = counted(monkeypatch, PostgresTable, "decode")
         operator_entry.restore(url, backup.header, lambda: backup, None, progress.append)
-        assert progress == ["indexing Shop.notes: 80 entries", "sorting 80 index entries"]
+        assert progress == ["indexing Shop.notes: 88 entries", "sorting 88 index entries"]
+        assert len(decoded) == 8
+        of_views = "select id from soma.indexes where definition = '.views:Int'"
+        removal = f"delete from soma.entries where substr(owner, 1, 8) = ({of_views}) returning 1"
+        assert len(sql(database_url, removal)) == 8
         assert sql(database_url, trees) == trees_before
         async with notes_node(database_url, SEARCHED) as shop:
             assert_exact(database_url, shop)

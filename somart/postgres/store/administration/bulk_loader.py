@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import AsyncGenerator, Generator, Iterator, Sequence
+from collections.abc import AsyncGenerator, Generator, Iterable, Iterator, Sequence
+from struct import Struct
 
 from ....core.backends.staged_rows import BulkLoader, StagedRows
 from ....core.base import limits
@@ -21,6 +22,11 @@ from ..layout.table import PostgresTable
 _ROWS = "copy soma.rows (table_id, version, written, expires, key, kind, value) from stdin binary"
 _ROW_TYPES = "int4", "int8", "int8", "int8", "text", "text", "text"
 """The binary form of `text` is UTF-8, which is what the `bytea` columns hold."""
+_COPY_HEADER = b"PGCOPY\n\xff\r\n\0" + bytes(8)
+_COPY_TRAILER = b"\xff\xff"
+_FIRST_OF_TWO_FIELDS = Struct("!hi8s").pack
+_NEXT_FIELD = Struct("!i8s").pack
+"""A field starts with its length, and both fields of an entry continue with the index's id."""
 _SUMMARY = f"""select count(*), coalesce(sum(version), 0) from soma.rows
     where table_id = %s and {VISIBLE}"""
 _STATE = """select (select coalesce(sum(rows), 0) from soma.counts where table_id = t.id),
@@ -65,8 +71,8 @@ class PostgresLoader(BulkLoader):
             for table in tables:
                 yield from _copy_rows(connection, staged, table)
                 for index in staged.layouts[table].indexes:
-                    entries = staged.entry_pages(table, index)
-                    yield from copy_entries(connection, table.index_id(index.text), entries)
+                    for page in staged.entry_pages(table, index):
+                        yield copy_entries(connection, [(table.index_id(index.text), page)])
             self._validate(connection, staged, tables)
             ids = [table.id for table in tables]
             connection.execute("select soma.count(%s::int[], %s::int[])", (ids, counts))
@@ -107,13 +113,20 @@ def _copy_rows(connection: Blocking, staged: StagedRows, table: PostgresTable) -
         yield len(page)
 
 
-def copy_entries(
-    connection: Blocking, index_id: bytes, entries: Iterator[list[bytes]]
-) -> Iterator[int]:
-    """Store pages of entries, and yield the size of each."""
-    for page in entries:
-        with connection.cursor().copy("copy soma.entries (entry, owner) from stdin binary") as copy:
-            copy.set_types(("bytea", "bytea"))
-            for entry in page:
-                copy.write_row((index_id + entry, index_id + entry.rpartition(SEPARATOR)[2]))
-        yield len(page)
+def copy_entries(connection: Blocking, pages: Iterable[tuple[bytes, list[bytes]]]) -> int:
+    """Store pages of entries, each given after the id of its index, and return their number."""
+    count = 0
+    with connection.cursor().copy("copy soma.entries (entry, owner) from stdin binary") as copy:
+        copy.write(_COPY_HEADER)
+        for index_id, entries in pages:
+            copy.write(b"".join([_entry_row(index_id, entry) for entry in entries]))
+            count += len(entries)
+        copy.write(_COPY_TRAILER)
+    return count
+
+
+def _entry_row(index_id: bytes, entry: bytes) -> bytes:
+    """Return a row in the binary format of COPY, which takes the driver twice as long."""
+    key = entry.rpartition(SEPARATOR)[2]
+    first = _FIRST_OF_TWO_FIELDS(2, len(index_id) + len(entry), index_id)
+    return first + entry + _NEXT_FIELD(len(index_id) + len(key), index_id) + key

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import chain, groupby
+from operator import itemgetter
 from typing import Any
 
 from psycopg import RawCursor
@@ -34,38 +36,42 @@ def build_indexes(connection: Blocking, header: Mapping[str, Any], report: Repor
     ids: dict[str, int] = dict(connection.execute("select name, id from soma.tables").fetchall())
     connection.execute(_DROP_TREES)
     total = 0
-    for name, index in restorable_indexes(header):
-        if name not in ids or (index.machine and index.machine not in ids):
+    for name, named in groupby(restorable_indexes(header), itemgetter(0)):
+        if name not in ids:
             continue
         table = PostgresTable(name, SlotRules(), log=False)
         table.id = ids[name]
-        index_id = table.index_id(index.text)
-        machine_id = ids.get(index.machine)
-        initial = index.initial.encode() if index.machine else None
-        pages = _entry_pages(connection, table, index, machine_id)
-        # If a row is encrypted or damaged, the index is left to the nodes.
+        indexes = [index for _, index in named if not index.machine or index.machine in ids]
+        # If a row is encrypted or damaged, the table's indexes are left to the nodes.
         with suppress(SomaError), connection.transaction():
-            connection.execute(_REGISTER, (index_id, table.id, index.text, machine_id, initial))
-            for count in copy_entries(connection, index_id, pages):
-                total += count
+            for index in indexes:
+                initial = index.initial.encode() if index.machine else None
+                identity = table.index_id(index.text), table.id, index.text
+                connection.execute(_REGISTER, (*identity, ids.get(index.machine), initial))
+            for pages in _entry_pages(connection, table, indexes, ids):
+                total += copy_entries(connection, pages)
                 report(indexing_progress(name, total))
     report(f"sorting {total:,} index entries")
     connection.execute(_CREATE_TREES)
 
 
 def _entry_pages(
-    connection: Blocking, table: PostgresTable, index: Index, machine_id: int | None
-) -> Iterator[list[bytes]]:
+    connection: Blocking, table: PostgresTable, indexes: Sequence[Index], ids: Mapping[str, int]
+) -> Iterator[list[tuple[bytes, list[bytes]]]]:
+    """Yield each index's id and entries for one page of rows at a time, which it decodes once."""
     cursor = RawCursor(connection)
     next_key = b""
-    while rows := cursor.execute(ROWS_FROM_KEY, (table.id, next_key), binary=True).fetchall():
-        states = {}
-        if machine_id is not None:
-            stored = cursor.execute(_STATES, (machine_id, [row[0] for row in rows]), binary=True)
-            states = {key: TableEntry(state.decode()) for key, state in stored}
-        entries = []
-        for encoded, _digest, *row in rows:
-            key = table.decode_key(encoded)
-            entries += index.entries(key, table.decode(key, *row), states.get(encoded))
-        yield entries
-        next_key = rows[-1][0] + b"\0"
+    while page := cursor.execute(ROWS_FROM_KEY, (table.id, next_key), binary=True).fetchall():
+        stored_keys = [row[0] for row in page]
+        keys = list(map(table.decode_key, stored_keys))
+        rows = [table.decode(key, *row[2:]) for key, row in zip(keys, page, strict=True)]
+        pages = []
+        for index in indexes:
+            states = {}
+            if index.machine:
+                stored = cursor.execute(_STATES, (ids[index.machine], stored_keys), binary=True)
+                states = {key: TableEntry(state.decode()) for key, state in stored}
+            by_row = map(index.entries, keys, rows, map(states.get, stored_keys))
+            pages.append((table.index_id(index.text), list(chain.from_iterable(by_row))))
+        yield pages
+        next_key = stored_keys[-1] + b"\0"
