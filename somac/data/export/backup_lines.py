@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterator
+from itertools import repeat
+from operator import contains
 from typing import IO, Any
 
 import msgspec
@@ -19,6 +21,11 @@ class BackupLines:
         self._file = file
         self.header: dict[str, Any] = json.loads(file.readline())
         self._start = file.tell()
+
+    def mentions(self, word: str) -> bool:
+        """Return whether a word that JSON does not escape occurs in any row."""
+        self._file.seek(self._start)
+        return any(map(contains, self._file, repeat(word.encode())))
 
     def of_tables(self, numbers: Collection[int]) -> Iterator[Line]:
         """Yield the rows of some tables, without parsing those of the others."""

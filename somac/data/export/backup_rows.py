@@ -32,6 +32,7 @@ from somart.core.values import Value
 from somart.core.values.file_references import FileReference, described, referenced_files
 from somart.core.values.slot_keys import unescaped
 from somart.core.values.tuple_keys import decode_key
+from somart.core.values.value_types import FILE_TYPE
 from somart.data_commands.imported_files import references_in, with_ids
 
 from ..export_record import record_text
@@ -93,7 +94,10 @@ class BackupRows:
         if key is not None and header["proof"] is not None:
             self._cipher = Cipher(load_key(key, create=False))
             check_key(self._cipher, b64decode(header["proof"]), key)
-        self.has_files = CHUNKS in self._stored
+        # Looking for files takes a pass that decodes every row.
+        self.has_files = CHUNKS in self._stored and (
+            bool(self._cipher) or lines.mentions(FILE_TYPE)
+        )
         self.lacks_key = key is None and header["proof"] is not None
         wanted = {n for n, name in enumerate(self._stored) if name.endswith(_OWN_TABLES)}
         own = [line for line in lines.of_tables(wanted) if line[2] is not None]

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
 from pathlib import Path
+from types import NoneType
 
 from somart.core.model.stored_types import ANY
 from somart.core.std.csv.csv_writer import escape_formula, escape_text
@@ -95,12 +96,22 @@ def _marked_fields(is_time: bool, values: Sequence[Value]) -> list[str]:
             return _field(json_text(value))
         return "" if value is None else _field(escape(text_cell(value) or ""))
 
-    return list(map(marked, values))
+    return _converted(marked, values)
 
 
 def _plain_fields(column: Column, values: Sequence[Value]) -> list[str]:
     write = literal_writer(column)
-    return ["" if value is None else _field(write(value)) for value in values]
+    return _converted(lambda value: "" if value is None else _field(write(value)), values)
+
+
+def _converted(convert: Callable[[Value], str], values: Sequence[Value]) -> list[str]:
+    """Return the fields of a column. Ints need no escaping, and repeated strings only one."""
+    classes = set(map(type, values))
+    if classes == {int}:
+        return list(map(text, values))
+    if classes <= {str, NoneType}:
+        convert = {value: convert(value) for value in set(values)}.__getitem__
+    return list(map(convert, values))
 
 
 def literal_writer(column: Column) -> Callable[[Value], str]:

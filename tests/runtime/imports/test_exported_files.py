@@ -8,6 +8,8 @@ from random import Random
 import httpx
 import pytest
 
+from somac.data.export.backup_rows import BackupRows
+from tests.backends.postgres.shop_nodes import counted
 from tests.support.commands import soma_exit_code
 from tests.support.nodes import ServedNode
 from tests.support.ports import free_port
@@ -106,6 +108,15 @@ def test_a_missing_or_damaged_file_stores_no_row(tmp_path, capsys):
         output.write_text(output.read_text().replace('"Lease"', '"Edited"'))
         assert soma_exit_code(*command, "--existing", "replace") == 0
         assert contents(api, "/page") == CONTENTS
+
+
+def test_rows_without_files_are_not_searched_for_them(tmp_path, monkeypatch):
+    with serving(tmp_path) as (api, address):
+        for key in CONTENTS:
+            api.delete(f"/{key}").raise_for_status()
+        passes = counted(monkeypatch, BackupRows, "decode")
+        assert soma_exit_code("export", address, "-o", tmp_path / "rows.jsonl") == 0
+    assert len(passes) == 1
 
 
 def test_encrypted_files_need_the_key(tmp_path, capsys):
