@@ -118,7 +118,7 @@ def _remove(slot: Slot, key: Key) -> None:
     if (entry := transaction.get(_table(slot, key), key)) is None:
         return
     if isinstance(key, str):
-        slot.remove(key, entry)
+        slot.remove({key: entry})
     elif slot.rules.immutable or slot.rules.retain is not None:
         raise SomaError(f"slot '{slot.name}' keeps its records, so none can be deleted")
     else:

@@ -148,6 +148,10 @@ class MigratingReader:
         slot = self._converted(table)
         return self.raw.stream(table) if slot is None else slot.stream()
 
+    def converts(self, table: TableHandle) -> bool:
+        """Return whether some rows of a table may await a migration."""
+        return self._converted(table) is not None
+
     def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
         slot = None if table in self._up_to_date else self._converted(table)
         return self.raw.read_index(table, wanted) if slot is None else slot.read_index(wanted)

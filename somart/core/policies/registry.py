@@ -92,6 +92,9 @@ class Policies(LoopExtension):
                 if followed and (policy := self.slots.get(cell.soma_table(followed))):
                     machine.policy = policy
                     policy.lifetime.machines.append(machine)
+        for spec in (spec for policy in self.slots.values() for spec in policy.read_specs):
+            for table in self._all_slots.keys() & spec.tables:
+                self._all_slots[table].has_deleted_rows_read = True
         rules = (rule for cell in self._cells for rule in cell.soma_rules)
         for rule in (rule for rule in rules if rule.kind == FOREIGN_KEY):
             reads = rule.parts[0].reads

@@ -115,7 +115,7 @@ class IncrementalCheck:
     async def run(self) -> None:
         """Test the ids of the changed rows, and those of the rows that refer to them."""
         if self._condition.part.over == CHANGES:
-            written = self._changes.get(self._condition.tables[0][0].table, ())
+            written = self._relevant_keys(0, self._condition.tables[0][0])
             if any(await for_all(self._condition.change_problem, list(written))):
                 raise _violation(self._condition.rule)
             return
@@ -135,7 +135,7 @@ class IncrementalCheck:
     async def _follow_changes(self) -> None:
         for at, sources in enumerate(self._condition.tables):
             for source in sources:
-                if keys := self._changes.get(source.table):
+                if keys := self._relevant_keys(at, source):
                     rows = await fetched(self._changed_rows, self._reads[at], source, keys)
                     if at and self._condition.rule.kind == FOREIGN_KEY:
                         written = self._transaction.writes[source.table].data
@@ -145,6 +145,20 @@ class IncrementalCheck:
                         await self._follow_pairs(at, source, rows)
                     else:
                         await self._follow(at, source, rows, self.test)
+
+    def _relevant_keys(self, at: int, source: Source) -> Collection[Key]:
+        """Return the written keys of a read's table, without those that cannot break the rule."""
+        keys, rule = self._changes.get(source.table, ()), self._condition.rule
+        if not keys or rule.kind not in (FOREIGN_KEY, TENANT_REFERENCE, FIXED_TENANT):
+            return keys
+        if at == 0:  # a deleted row has neither a reference nor a tenant
+            written = self._transaction.writes[source.table].data
+            return [key for key in keys if written[key] is not None]
+        if rule.kind != FOREIGN_KEY:
+            return keys
+        # A row that refers to a key after its cascade is a written one, which is tested anyway.
+        child, cascaded = self._condition.tables[0][0].table, self._transaction.cascaded or ()
+        return [key for key in keys if (child, rule.name, key) not in cascaded]
 
     async def test(self, ids: Iterable[Id]) -> None:
         """Test some ids."""

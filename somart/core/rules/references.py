@@ -13,7 +13,7 @@ from ..model.index_spec import parse_index
 from ..model.rule_spec import RuleRead, RuleSpec
 from ..storage.fetching import gather
 from ..storage.index_ranges import IndexRange, IndexUnusable
-from ..storage.indexes import index_of, key_of
+from ..storage.indexes import index_of, key_of, keys_of
 from ..storage.interface import TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..txn.slots.unique_fields import unique_values
@@ -48,6 +48,20 @@ class Referrers:
                     return [(key_of(entry), row) for entry, row in matches], rest
         rows = transaction.stream(table)
         return [row for row in rows if self.refers(*row, target) is not False], None
+
+    def keys(self, target: Value) -> list[Key] | None:
+        """Return the keys of the rows that refer to `target`, or None if only the rows can tell."""
+        # In other columns, values that differ can have the same entry, as 7 and 7.0 do.
+        if any(column.spec.type not in ("Int", "String") for column in self._columns):
+            return None
+        if not {*map(type, self._parts(target))} <= {int, str}:
+            return None
+        for wanted in self._ranges(target):
+            with suppress(IndexUnusable):
+                page = CURRENT.get().read_index(self._source.table, wanted.reading("keys"))
+                if wanted.exact and not page.flags:
+                    return keys_of(entry for entry, _ in page.matches)
+        return None
 
     def _ranges(self, target: Value) -> Iterator[IndexRange]:
         """Yield a range for each type that the column may have: the key "7" is also the Int 7."""
@@ -85,7 +99,41 @@ class _Child(NamedTuple):
     rule: RuleSpec
 
 
-_Rows = dict[tuple[Source, Key], TableEntry]
+_Rows = dict[Key, TableEntry | None]
+"""Rows by key. None stands for a row that has not been read."""
+
+
+class _Page(NamedTuple):
+    """The rows that refer to one row. If it `is_exact`, an index shows that no other row can."""
+
+    rows: _Rows
+    is_exact: bool = False
+
+
+class _Cascade:
+    """The `doomed` rows of one deletion, and the values of the rows with a `cleared` reference.
+
+    `settled` is its addition to `Transaction.cascaded`.
+    """
+
+    def __init__(self) -> None:
+        self.doomed: dict[Source, _Rows] = defaultdict(dict)
+        self.cleared: dict[Source, dict[Key, Value]] = defaultdict(dict)
+        self.settled: set[tuple[TableHandle, str, Key]] = set()
+
+    def delete(self, source: Source, rows: _Rows) -> _Rows:
+        """Add rows to `doomed`, and return those that are new there."""
+        doomed = self.doomed[source]
+        new = {key: entry for key, entry in rows.items() if key not in doomed}
+        doomed.update(new)
+        return new
+
+    def clear(self, source: Source, rows: _Rows, path: Sequence[str]) -> None:
+        """Add rows to `cleared`, without their reference at `path`."""
+        cleared = self.cleared[source]
+        for key, entry in rows.items():
+            assert entry is not None
+            cleared[key] = _cleared(cleared[key] if key in cleared else source.value(entry), path)
 
 
 class Cascades:
@@ -105,39 +153,68 @@ class Cascades:
 
     def _apply(self, parent: Source, key: Key, deleted: TableEntry) -> None:
         # All rows are found first, because `NotFetched` repeats the deletion.
-        doomed, cleared = self._reached({(parent, key): deleted})
-        writes = []
-        for (source, stored), entry in (cleared | doomed).items():
+        cascade = self._reached({parent: {key: deleted}})
+        for source, rows in cascade.cleared.items():
             assert source.slot is not None
-            if (source, stored) in doomed:
-                source.slot.remove(stored, entry)
-                writes.append((source.slot, "delete", stored))
-            else:
-                source.slot.overwrite(stored, entry.value)
-                writes.append((source.slot, "set", stored))
-        for slot, operation, stored in writes:
-            slot.check_invariants(operation, stored)
+            for stored, value in rows.items():
+                if stored not in cascade.doomed[source]:
+                    source.slot.overwrite(stored, value)
+        for source, entries in cascade.doomed.items():
+            assert source.slot is not None
+            source.slot.remove(entries)
+        for source, rows in (cascade.cleared | cascade.doomed).items():
+            assert source.slot is not None
+            if source.slot.has_invariants:
+                for stored in cascade.cleared[source] | rows:
+                    is_deleted = stored in cascade.doomed[source]
+                    source.slot.check_invariants("delete" if is_deleted else "set", stored)
+        transaction = CURRENT.get()
+        transaction.cascaded = transaction.cascaded or set()
+        transaction.cascaded |= cascade.settled
 
-    def _reached(self, level: _Rows) -> tuple[_Rows, _Rows]:
-        """Return the rows to delete, and the new values of those that lose a reference."""
-        doomed: _Rows = {}
-        cleared: _Rows = {}
+    def _reached(self, level: dict[Source, _Rows]) -> _Cascade:
+        """Follow the foreign keys from some deleted rows, with one round trip for each level."""
+        cascade = _Cascade()
         while level:
             edges = [
                 (child, source, key, entry)
-                for (source, key), entry in level.items()
+                for source, rows in level.items()
                 for child in self._children[source.table]
+                for key, entry in rows.items()
             ]
-            pages, level = gather(partial(_referring, *edge) for edge in edges), {}
-            for ((source, _, rule), *_), page in zip(edges, pages, strict=True):
-                for key, entry in page:
-                    if rule.sets_null:
-                        earlier = cleared.get((source, key))
-                        row = earlier.value if earlier else source.value(entry)
-                        cleared[source, key] = TableEntry(_cleared(row, rule.referring_path))
-                    elif (source, key) not in doomed:
-                        doomed[source, key] = level[source, key] = entry
-        return doomed, cleared
+            pages, level = gather(partial(self._referring, *edge) for edge in edges), {}
+            for ((source, _, rule), _, parent_key, _), page in zip(edges, pages, strict=True):
+                if page.is_exact and not rule.target_field:
+                    cascade.settled.add((source.table, rule.name, parent_key))
+                if rule.sets_null:
+                    cascade.clear(source, page.rows, rule.referring_path)
+                elif new := cascade.delete(source, page.rows):
+                    level.setdefault(source, {}).update(new)
+        return cascade
+
+    def _referring(
+        self, child: _Child, parent: Source, key: Key, deleted: TableEntry | None
+    ) -> _Page:
+        if child.referrers is None:
+            entry = CURRENT.get().get(child.source.table, key)
+            return _Page({} if entry is None else {key: entry})
+        target = parent.key(key)
+        if field := child.rule.target_field:
+            assert deleted is not None
+            target = unique_values([field], parent.value(deleted))[0]
+        if target is None:
+            return _Page({})
+        if not self._needs_rows(child) and (keys := child.referrers.keys(target)) is not None:
+            return _Page(dict.fromkeys(keys), is_exact=True)
+        rows = child.referrers.page(target)[0]
+        return _Page(dict(row for row in rows if child.referrers.refers(*row, target)))
+
+    def _needs_rows(self, child: _Child) -> bool:
+        """Return whether a foreign key's action needs more than the keys of the referring rows."""
+        assert child.source.slot is not None
+        if child.rule.sets_null or not child.source.slot.removes_unread:
+            return True
+        return any(below.rule.target_field for below in self._children[child.source.table])
 
 
 def _cleared(row: Value, path: Sequence[str]) -> Value:
@@ -145,13 +222,3 @@ def _cleared(row: Value, path: Sequence[str]) -> Value:
     if not path or path[0] == "_value":
         return None
     return {**row, path[0]: _cleared(row[path[0]], path[1:])}
-
-
-def _referring(child: _Child, parent: Source, key: Key, deleted: TableEntry) -> list[Item]:
-    if child.referrers is None:
-        entry = CURRENT.get().get(child.source.table, key)
-        return [] if entry is None else [(key, entry)]
-    field = child.rule.target_field
-    target = unique_values([field], parent.value(deleted))[0] if field else parent.key(key)
-    rows = [] if target is None else child.referrers.page(target)[0]
-    return [row for row in rows if child.referrers.refers(*row, target)]

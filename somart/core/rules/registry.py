@@ -127,6 +127,10 @@ class Rules(LoopExtension):
                 self.at_commit += own
             if not rule.enforced:
                 self._unenforced += own
+        if rule.kind == RULE and rule.checked:
+            for sources in (own for part in parts for own in part.tables):
+                if sources[0].slot is not None:
+                    sources[0].slot.has_deleted_rows_read = True
         if rule.shard_field:
             fields = self._shard_fields.setdefault(constraint.tables[0].name, {})
             fields[rule.shard_field] = constraint

@@ -11,6 +11,7 @@ type flags. From the markers a query knows whether the index would hide an error
 from __future__ import annotations
 
 from collections.abc import Iterable
+from decimal import Decimal
 from hashlib import blake2b
 from typing import Any
 
@@ -30,7 +31,7 @@ from ..model.index_spec import (
 )
 from ..model.query import carried_columns, ordering_columns
 from ..model.row_expression import subtrees, tree_of
-from ..values import Value, text
+from ..values import Value, Variant, text
 from ..values.scalars import PRIMITIVES, SCALARS
 from ..values.slot_keys import ESCAPE
 from . import index_keys as keys
@@ -194,17 +195,19 @@ class Index:
             return []
         if not self.reads_values:
             row = _ANY_ROW
+        end = SEPARATOR + str(key).encode("utf-8", "surrogatepass")
         try:
             if self._encode is None:
                 heads, flags = self._index_keys(key, row, state)
             else:
                 encoded, flags = self._encode(key, row.value)
+                if not flags:
+                    return [encoded + end]
                 heads = [encoded]
         except INAPPLICABLE:
             heads, flags = [], FAILED
         if flags:
             heads.append(MARKER + flags.to_bytes(len(self.all_columns) * FLAG_BITS // 8))
-        end = SEPARATOR + str(key).encode("utf-8", "surrogatepass")
         return [head + end for head in heads]
 
     def _index_keys(
@@ -246,7 +249,7 @@ class Index:
             return False
         for name in self.fields:
             a, b = before.get(name, _ABSENT), after.get(name, _ABSENT)
-            if a is not b and not (type(a) is type(b) and type(a) in (int, str) and a == b):
+            if a is not b and not _is_same_scalar(a, b):
                 return False
         return True
 
@@ -257,6 +260,17 @@ class Index:
             end = entry.find(0xFF if column.descending else 0, at, at + column.room) + 1
             parts.append(entry[at : (at := end or at + column.room + HASH_BYTES)])
         return parts
+
+
+def _is_same_scalar(a: Value, b: Value) -> bool:
+    """Return whether nothing tells two scalars apart. `==` confuses 1 and 1.0, and 1.0 and 1.00."""
+    if type(a) is not type(b):
+        return False
+    if type(a) in (Decimal, float):
+        return str(a) == str(b)
+    if type(a) is Variant:
+        return not (a.items or a.fields) and a == b
+    return type(a) in (int, str) and bool(a == b)
 
 
 def _distinct(items: list[Value]) -> Iterable[Value]:

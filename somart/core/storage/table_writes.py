@@ -7,8 +7,10 @@ written since its last use, so a loop that writes and asks takes linear time.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
+from .fetching import gather
 from .rows import Key, TableEntry, is_reserved_key
 
 if TYPE_CHECKING:
@@ -87,12 +89,12 @@ class TableWrites:
         self._summaries, growth = summaries, summaries.get(None)
         if not isinstance(growth, _Growth) or growth.version != version:
             growth = summaries[None] = _Growth(data, version)
-        for key in list(growth.stale):
-            change = 0
-            if key in data and not is_reserved_key(key):
-                change = (data[key] is not None) - exists(key)
+        written = [key for key in growth.stale if key in data and not is_reserved_key(key)]
+        existed = dict(zip(written, gather(partial(exists, key) for key in written), strict=True))
+        for key in growth.stale:
+            change = (data[key] is not None) - existed[key] if key in existed else 0
             growth.total += change - growth.changes.pop(key, 0)
             if change:
                 growth.changes[key] = change
-            del growth.stale[key]
+        growth.stale.clear()
         return growth.total

@@ -253,6 +253,7 @@ class Transaction(Overlay[TableHandle]):
     * `trial`: it is a dry run, and will be rolled back. `unchecked`: no rules apply.
     * `only_enforced`: it is an operator's, and its commit checks only the `[enforced]` rules.
     * `aggregates`: what the running check of a rule has computed (see `enforced_rules.py`).
+    * `cascaded`: the table, foreign key and deleted key for which a cascade has left no referrer.
     * `final`: it has done something irrevocable.
     * `retryable`: it may be retried, so it can let others run while it waits.
     * `preemptible`: it is restarted if it computes for long (see `executor/time_slicer.py`).
@@ -278,6 +279,7 @@ class Transaction(Overlay[TableHandle]):
         "batches",
         "bound_form",
         "caller",
+        "cascaded",
         "caught",
         "cause",
         "cursors",
@@ -344,6 +346,7 @@ class Transaction(Overlay[TableHandle]):
         self.trial = self.final = self.retryable = self.preemptible = False
         self.only_enforced = False
         self.aggregates: dict[object, list[Any]] | None = None
+        self.cascaded: set[tuple[TableHandle, str, Key]] | None = None
         self.entity: str | None = None
         self.snapshot: Any = None
         self.is_fetched = self.has_exact_result = False
@@ -546,7 +549,7 @@ class Transaction(Overlay[TableHandle]):
         """Undo the writes and events since `mark`, in time linear in their number."""
         journal = self.journal
         if len(journal) > mark[0]:
-            self.cursors = None  # evictions may be undone
+            self.cursors = self.cascaded = None  # evictions and cascades may be undone
         while len(journal) > mark[0]:
             pending, key, before = journal.pop()
             if before is _MISSING:
@@ -570,7 +573,7 @@ class Transaction(Overlay[TableHandle]):
         self.writes, self.journal, self.events = {}, [], []
         self.journaling = self.marked = self.only_enforced = False
         self.loops.clear()
-        self.cursors = self.session = self.policy_notes = self.caught = None
+        self.cursors = self.session = self.policy_notes = self.caught = self.cascaded = None
         self.error_values = ()
         self.failed_requests = None
         self.abort()

@@ -153,16 +153,19 @@ def writes_of(
     version: int,
 ) -> Iterator[Write]:
     """Yield the changes of a table in their stored form. Raises SomaError."""
+    ranges = (read for read in reader.ranges.values() if read.tables[0] is table)
+    listed = dict(row for read in ranges for row in read.validated_rows())
     for key, entry in changes:
-        existed = None
+        replaced = listed.get(key)
+        existed = None if replaced is None else True
         if (table, key) in reader.reads:
-            existed = reader.header(table, key) is not None
+            existed, replaced = reader.header(table, key) is not None, reader.reads[table, key]
         if entry is not None:
             entry = TableEntry(entry.value, entry.written, min(entry.expires, I64_MAX), version)
         elif table.log and key >= NEW_RECORDS:  # evicted by the transaction that added it
             continue
         write = Write(table, key, entry, existed)
-        write.has_read, write.replaced = existed is not None, reader.reads.get((table, key))
+        write.has_read, write.replaced = existed is not None, replaced
         write.version = version
         yield write
 

@@ -466,7 +466,9 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         for table, pending in transaction.writes.items():
             if (order := table.order) is not None:
                 ranks.update(((order, key), order.rank(key)) for key in pending.data)
-            for key, entry in pending.data.items():
+            is_bulk = len(pending.data) > limits.ROWS_PER_PAGE
+            changes = table.in_bulk(pending.data) if is_bulk else pending.data.items()
+            for key, entry in changes:
                 if entry is None:
                     undo.append((table, key, table.drop(key), None))
                     if table.beside is not None and table not in replicated:

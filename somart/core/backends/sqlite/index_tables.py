@@ -190,8 +190,14 @@ class IndexTables:
             return _decoded(rows[key]) if key in rows else old(table, key)
 
         for index, number in self.tables.items():
-            keys = {*written.get(index.rows, ()), *written.get(index.states, ())}
+            rows, is_unaffected = index.rows, index.index.is_unaffected
             try:
+                keys = {
+                    key
+                    for key in written.get(rows, ())
+                    if not is_unaffected(old(rows, key), new(rows, key))
+                }
+                keys.update(written.get(index.states, ()))
                 before = {entry for key in keys for entry in index.entries_of(key, old)}
                 after = {entry for key in keys for entry in index.entries_of(key, new)}
                 self._write(f"DELETE FROM soma_index_{number} WHERE entry = ?", before - after)

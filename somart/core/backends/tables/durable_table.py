@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from ...base import limits
 from ...errors import SomaError
 from ...storage.rows import Key, TableEntry, is_reserved_key
+from ...storage.table_writes import Changed
 from ...storage.value_codec import encode
 from .row_cache import RowCache, Unstored, size_of
 from .table import Table
@@ -269,6 +270,15 @@ class StoredTable(Table):
             return super().drop(key)
         self._write(self._disk, key, None)
         return None
+
+    def in_bulk(self, changes: Changed) -> Iterator[tuple[Key, TableEntry | None]]:
+        """See `Table.in_bulk`. On disk, the old rows that watchers need are read in batches."""
+        remaining = iter(super().in_bulk(changes))
+        while batch := list(islice(remaining, limits.KEYS_AT_ONCE)):
+            if self._disk is not None and self.key_watchers < len(self.watchers):
+                with suppress(SomaError):  # see `_previous_entry`
+                    self._disk.entries([key for key, entry in batch if entry is None])
+            yield from batch
 
     def _previous_entry(self, disk: DiskTable, key: Key) -> TableEntry | None:
         """Return a key's previous entry for the watchers, even if it has expired.

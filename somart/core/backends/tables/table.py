@@ -14,11 +14,13 @@ from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import heapify, heappop, heappush
 from itertools import compress, islice
-from operator import attrgetter
+from operator import attrgetter, countOf
 from typing import TYPE_CHECKING, Any, Protocol
 
+from ...base import limits
 from ...model.slot_properties import PLAIN, SlotRules
 from ...storage.rows import Key, TableEntry, is_reserved_key
+from ...storage.table_writes import Changed
 from .eviction import EvictionOrder
 
 if TYPE_CHECKING:
@@ -471,6 +473,12 @@ class Table:
         for watcher in self.watchers:
             watcher(self, key, old, None)
         return old
+
+    def in_bulk(self, changes: Changed) -> Iterable[tuple[Key, TableEntry | None]]:
+        """Return many changes, prepared for a `put` or `drop` of each in turn."""
+        if countOf(changes.values(), None) > limits.ROWS_PER_PAGE:
+            self._sorted = None  # sorting again costs less than closing so many gaps
+        return changes.items()
 
     def _added(self, key: Key) -> None:
         self.shape += 1

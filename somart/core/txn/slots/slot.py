@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property, partial
 from types import NoneType
 from typing import TYPE_CHECKING, Any
@@ -82,6 +82,8 @@ class Slot:
         """By invariant: whether it is false after a write only because of rows stored earlier."""
         self.cascade: Callable[[str, TableEntry], None] | None = None
         """Deletes or changes the rows whose foreign key refers to a deleted row."""
+        self.has_deleted_rows_read = False
+        """Whether a rule or the audience of an event may read its rows after their deletion."""
         # Counting conflicts with every insertion and deletion, so it is done only where needed.
         self._counts = any(_uses_slot_length(invariant) for _, invariant in self._invariants)
         self._indexes: Sequence[Any] = decl.indexes
@@ -474,7 +476,7 @@ class Slot:
             return False
         mark = transaction.guard()
         try:
-            self.remove(key, entry)
+            self.remove({key: entry})
             if self.cascade is not None:
                 self.cascade(key, entry)
             self.check_invariants("delete", key)
@@ -490,11 +492,24 @@ class Slot:
             return True
         return self.policy is not None and self.policy.needs_values(deletes)
 
-    def remove(self, key: str, entry: TableEntry) -> None:
-        """Delete the row under a stored key, as a part of `delete`. Raises SomaError."""
-        self._reject_if_retained(entry, key)
-        self._save_version(CURRENT.get(), key, entry, is_deletion=True)
-        self._erase(self._table, key)
+    @property
+    def removes_unread(self) -> bool:
+        """Whether a cascade may `remove` the keys that an index lists, without their rows."""
+        if self.history is not None or self.rules.retain is not None or self.has_deleted_rows_read:
+            return False
+        is_migrating = getattr(CURRENT.get().base, "converts", None)
+        if self._converts_reads or (is_migrating and is_migrating(self._table)):
+            return False
+        return self.policy is None or not self.policy.tracks_rows()
+
+    def remove(self, rows: Mapping[str, TableEntry | None]) -> None:
+        """Delete the rows under some stored keys, as a part of `delete`. Raises SomaError."""
+        transaction = CURRENT.get()
+        for key, entry in rows.items():
+            if entry is not None:
+                self._reject_if_retained(entry, key)
+                self._save_version(transaction, key, entry, is_deletion=True)
+            self._erase(self._table, key)
 
     def overwrite(self, key: str, value: Value) -> None:
         """Replace the row under a stored key whatever the policies say, as a part of `delete`."""
@@ -657,6 +672,10 @@ class Slot:
         return key is not None
 
     # --- invariants ------------------------------------------------------------------------------
+
+    @property
+    def has_invariants(self) -> bool:
+        return bool(self._invariants)
 
     def check_invariants(self, operation: str, key: Key) -> None:
         """Raise SomaError if an invariant of the slot's memory block is now false."""

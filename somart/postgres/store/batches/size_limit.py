@@ -72,11 +72,13 @@ class SizeMeter:
             raise self._limit.error(self._rows)
 
     def counted(self, write: Write) -> Write:
-        """Add a row. Most commits are small, and need not compute the entries that stay."""
+        """Add a row. Entries that stay are neither computed nor sent, so they do not count."""
         if is_history(write.table.name):
             return write
-        indexes = write.table.declared if self._rows >= SAMPLED_ROWS else ()
-        self.add(_size(write.key, len(write.content), map(write.entries, indexes)))
+        entries = []
+        if write.entry is not None and self._rows >= SAMPLED_ROWS:
+            entries = [write.entries(x) for x in write.table.declared if write.affects(x)]
+        self.add(_size(write.key, len(write.content), entries))
         return write
 
 

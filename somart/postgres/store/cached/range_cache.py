@@ -228,6 +228,12 @@ class RangeCache:
             self.indexes[table, index] = CachedIndex(self, table, index)
         return self.indexes[table, index]
 
+    def forget(self, table: PostgresTable) -> None:
+        """Remove all pages of a table."""
+        for page, index in list(self.used.items()):
+            if index.table is table:
+                index.remove(page)
+
     @contextmanager
     def recording(self) -> Iterator[Applied]:
         """Collect the changes during a fetch, which its result may lack."""

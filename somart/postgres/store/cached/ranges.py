@@ -5,7 +5,7 @@ A read is validated by repeating it and comparing a digest of the keys and versi
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Hashable, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from copy import copy
 from hashlib import sha256
 from typing import Any, NamedTuple, Self, cast
@@ -192,6 +192,10 @@ class RangeRead:
         """The keys of the rows that its validation proves to be in its range."""
         return self.seen
 
+    def validated_rows(self) -> Iterable[Item]:
+        """Return the rows of its first table whose versions its validation proves."""
+        return ()
+
     def digest(self) -> bytes:
         """Return what `soma.outdated` computes for an unchanged result."""
         self._digest = self._digest or digest_of(self.found)
@@ -259,6 +263,9 @@ class KeyRead(PageRead):
         if request.form == "rows":
             pairs = zip(self.keys, rows, strict=True)
             self.rows = [(key, decode((table, key), row)) for key, row in pairs]
+
+    def validated_rows(self) -> Iterable[Item]:
+        return (row for row in self.rows if row[0] in self.seen)
 
     def is_changed_by(self, write: Write) -> bool:
         if write.key in self.seen:
@@ -372,6 +379,10 @@ class IndexRead(PageRead):
         self.seen = {key_of(entry) for entry, _ in self.found if entry < MARKER or has(entry)}
         states = {_STATE + self.tables[0].encode_key(key) for key in self.seen}
         self._set_found([(e, n) for e, n in self.found if e < FIRST or has(e) or e in states])
+
+    def validated_rows(self) -> Iterable[Item]:
+        keys = self.seen if self.request.form == "rows" else ()
+        return ((key, row) for key in keys if (row := self.entries.get((self.tables[0], key))))
 
     def is_changed_by(self, write: Write) -> bool:
         wanted, state = self._wanted, None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, insort
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 
 from ....core.storage.indexes import FIRST, index_key_of
 from ....core.storage.rows import Key, RowHeader, TableEntry, is_reserved_key
@@ -37,12 +37,13 @@ class WriteLog:
             found.update(self)
         return found
 
-    def all_changes(self) -> Iterator[IndexChanges]:
+    def all_changes(self, ignored: Container[PostgresTable] = ()) -> Iterator[IndexChanges]:
         """Yield the effects on all indexes and key orders in which a row moves."""
         ranges = self.cache.ranges
         indexes = [ranges.of(t, index) for t in self.by_table for index in (None, *t.indexes)]
         indexes += [one for one in ranges.indexes.values() if one.machine in self.by_table]
-        return (found for one in dict.fromkeys(indexes) if (found := self.changes(one)).by_key)
+        wanted = (index for index in dict.fromkeys(indexes) if index.table not in ignored)
+        return (changes for index in wanted if (changes := self.changes(index)).by_key)
 
     def stored(
         self, row: RowId, guesses: dict[RowId, int], needs_value: bool = True

@@ -198,8 +198,14 @@ class Write:
         """Return whether `replaced` is known, and if it `needs_value` is no mere header."""
         return self.has_read and not (needs_value and type(self.replaced) is RowHeader)
 
+    def affects(self, index: Index) -> bool:
+        """Return whether it may change the entries of the `replaced` row."""
+        return not index.is_unaffected(self.replaced, self.entry)
+
     def entries(self, index: Index) -> list[bytes]:
         """Return the row's entries. The server puts in the state of its entity."""
+        if self.entry is None:
+            return []
         if index not in self._entries:
             self._entries[index] = index.entries(self.key, self.entry)
         return self._entries[index]
