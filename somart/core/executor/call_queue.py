@@ -8,8 +8,14 @@ where it can be rejected, and not in the kernel, where probes would wait behind 
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import AsyncIterator, Callable, Hashable
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Hashable, Iterator
+from contextlib import (
+    AbstractAsyncContextManager,
+    AsyncExitStack,
+    asynccontextmanager,
+    contextmanager,
+    nullcontext,
+)
 from contextvars import copy_context
 from time import perf_counter, process_time
 from typing import TYPE_CHECKING
@@ -18,9 +24,10 @@ import trio
 
 from ..base.event_loop import let_others_run
 from ..errors import UNAVAILABLE, SomaError
+from .transaction_loop import Withdrawn
 
 if TYPE_CHECKING:
-    from ..storage.interface import Conflict
+    from ..storage.interface import Busy, Conflict
     from .app import App, BoundHandler
 
 FULL, TIMEOUT, DISCONNECTED = "full", "timeout", "disconnected"
@@ -100,6 +107,21 @@ class Permit:
             self.check()
             yield
 
+    @contextmanager
+    def waiting_for_row(self, conflict: Busy) -> Iterator[None]:
+        since = trio.current_time()
+        with (
+            self.queue.calls.set_aside(self.queue) if self.queue else nullcontext(),
+            trio.move_on_at(since + self.timeout - self.waited) as wait,
+        ):
+            yield
+        if wait.cancelled_caught:
+            raise Overloaded(TIMEOUT)
+        self.waited += trio.current_time() - since
+        self.check()
+        if self.on_conflict is not None and self.on_conflict(conflict):
+            raise Withdrawn  # another node has become the row's owner meanwhile
+
 
 _Waiter = tuple[Permit, float, Callable[[], bool | None]]
 """A permit, since when it has waited, and its callback."""
@@ -108,7 +130,10 @@ _Waiter = tuple[Permit, float, Callable[[], bool | None]]
 class _HandlerQueue:
     """The calls of one handler. If it `sends_statement`, starting one takes hardly any time."""
 
-    def __init__(self, name: Hashable, limit: int | None, sends_statement: bool) -> None:
+    def __init__(
+        self, calls: CallQueue, name: Hashable, limit: int | None, sends_statement: bool
+    ) -> None:
+        self.calls = calls
         self.name, self.limit, self.sends_statement = name, limit, sends_statement
         self.running = 0
         self.waiting: deque[_Waiter] = deque()
@@ -151,7 +176,7 @@ class CallQueue:
             waits = ready.info.is_async and not ready.info.memory_only
             limit = self._limit or (RUNNING_WITH_WAITS if waits else None)
             sends_statement = bool(ready.info.read_plan) and self._app.engine.has_remote_tables
-            queue = _HandlerQueue(ready.plan.name, limit, sends_statement)
+            queue = _HandlerQueue(self, ready.plan.name, limit, sends_statement)
             self._queues[queue.name, permit.is_forwarded] = queue
         if self._is_paused or queue.waiting or (queue.running and not self._has_room(queue)):
             return False
@@ -199,6 +224,25 @@ class CallQueue:
             self._finished += 1
             if queue.waiting:
                 self._notify()
+
+    @contextmanager
+    def set_aside(self, queue: _HandlerQueue) -> Iterator[None]:
+        """Count a running call as queued during a block, if there is room for that.
+
+        The calls that wait for one row would otherwise keep out those for all other rows.
+        """
+        if self.queued >= QUEUED:
+            yield
+            return
+        queue.running -= 1
+        self.queued += 1
+        if queue.waiting:
+            self._notify()
+        try:
+            yield
+        finally:
+            queue.running += 1
+            self.queued -= 1
 
     def _has_room(self, queue: _HandlerQueue) -> bool:
         slicer = self._app.slicer

@@ -10,7 +10,12 @@ Rules, migrations and time slicing take part as a `LoopExtension`. See design/ex
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Hashable, Iterator, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
+from contextlib import (
+    AbstractAsyncContextManager,
+    AbstractContextManager,
+    asynccontextmanager,
+    contextmanager,
+)
 from inspect import isawaitable
 from time import perf_counter
 from typing import Any, Protocol, TypeVar
@@ -18,6 +23,7 @@ from typing import Any, Protocol, TypeVar
 from ..base import limits
 from ..context.call_context import CAUSE, CallContext
 from ..errors import CONFLICT, NO_QUORUM, SomaError, as_soma_error
+from ..storage.fetching import RunAbandoned
 from ..storage.interface import (
     DURABLE,
     Busy,
@@ -75,6 +81,9 @@ class RunControl(Protocol):
         self, lock: AbstractAsyncContextManager[None]
     ) -> AbstractAsyncContextManager[None]:
         """Return a context that takes a busy lock, or raises an exception instead."""
+
+    def waiting_for_row(self, conflict: Busy) -> AbstractContextManager[None]:
+        """Return a context for a run's wait behind other calls. An exception ends the call."""
 
 
 class Withdrawn(Exception):
@@ -337,6 +346,9 @@ class TransactionLoop:
                     transaction.caught = None  # their tracebacks refer to the transaction
                 await self._before_commit(transaction)
                 return result
+            except RunAbandoned:
+                transaction.abort()
+                raise
             except NotFetched as missing:
                 transaction.restart()
                 transaction.rows_read = 0  # the same rows are read again
@@ -398,6 +410,8 @@ class TransactionLoop:
                     plan.atomic = plan.memory_only = False
                     plan.sliced, plan.read_only, interleavings = True, was_read_only, 0
                     turn.release()
+                except RunAbandoned as abandoned:
+                    raise abandoned.error from None
                 except Unplanned:
                     self._metrics.count_rerun(CAUSE.get())
                     plan.runs, interleavings = plan.runs + 1, 0

@@ -22,6 +22,8 @@ class NotFetched(BaseException):
     """
 
     weight = limits.RANGE_READ_WEIGHT
+    round_trips = 1
+    """0 if it only waits for another call of this node."""
 
     def __init__(self, fetch: Callable[[], Awaitable[None]]) -> None:
         self.fetch = fetch
@@ -35,6 +37,17 @@ class Missing(NotFetched):
         self.fetch = partial(source, items)
         self.source = source
         self.items = items
+
+
+class RunAbandoned(NotFetched):
+    """Raised by a fetch to end the call with `error`, without any effect."""
+
+    def __init__(self, error: Exception) -> None:
+        self.error = error
+        self.fetch = self._raise
+
+    async def _raise(self) -> None:
+        raise self
 
 
 def combined(missing: Iterable[NotFetched]) -> NotFetched:

@@ -169,7 +169,7 @@ async def _fetch_ahead(
 
 async def _wait(transaction: Transaction, missing: NotFetched) -> None:
     transaction.has_fetched = True
-    transaction.round_trips += 1
+    transaction.round_trips += missing.round_trips
     if transaction.final:  # a rerun would repeat its external effect
         await missing.fetch()
     else:

@@ -1,6 +1,7 @@
 """Decides when a transaction runs and what it reads from, so that it is unlikely to run in vain.
 
 * A first run of a handler with a read plan gets all its data from one statement (`statements`).
+* A run that may write queues for the rows that other runs are updating (`row_holds.py`).
 * A rerun first waits for the pending writes that it cannot read.
 * A call that keeps losing gets a turn at its rows, so that it cannot starve (`turns.py`).
 * Calls that consume the same range rerun one by one, and newcomers queue behind them.
@@ -111,6 +112,7 @@ class Admission(Prefetching):
         self._snapshot_pool = database.snapshot_pool
         self._guards = database.guards
         self._local = database.node.local_writes
+        self._holds = database.node.holds
         self._queued: dict[Hashable, float] = {}
         """The read-only handlers that are validated in the commit queue, and until when."""
         self._prefetched: tuple[Fetch, int, int] | None = None
@@ -228,7 +230,8 @@ class Admission(Prefetching):
 
     def overtakes(self, plan: RunPlan, member: Member) -> bool:
         """Return whether a member would make a rerun that is still reading lose again."""
-        return bool(self._reruns) and self._reruns.get(member.rivalry, plan) is not plan
+        rerun = self._reruns.get(member.rivalry, plan) if self._reruns else plan
+        return rerun is not plan and not self._holds.is_waiting(rerun)
 
     def send_statement(
         self,
@@ -318,11 +321,16 @@ class Admission(Prefetching):
             is_queued = not plan.read_only or monotonic() < self._queued.get(plan.name, 0)
             if is_queued and not (plan.sliced or has_turn):
                 reader.pending = self._committer.pending
+                # The holder of a row could be waiting for a nested or an exclusive run.
+                if not (plan.read_only or plan.nested or plan.exclusive):
+                    reader.holder = self._holds.holder(plan)
+                    reader.holder.reads.append(reader.reads)
         return reader
 
     def leave(self, plan: RunPlan) -> None:
         """See `AdmissionControl.leave`."""
         self._planned.pop(plan, None)
+        self._holds.release(plan)
         if isinstance(plan.conflict, Busy) and self._reruns.get(plan.conflict.row) is plan:
             del self._reruns[plan.conflict.row]
         if (grant := self.grant_of(plan)) is None:

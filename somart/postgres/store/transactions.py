@@ -243,6 +243,8 @@ def check_member(database: Database, reader: PostgresReader, member: Member) -> 
         grant.turn.member = member
         return True
     plan = reader.plan
+    if plan is not None and reader.holder is not None:
+        database.node.holds.learn(plan, member)
     if (
         plan is not None
         and member.speculates

@@ -21,6 +21,7 @@ from ..cached.commit_hints import CommitHints
 from .event_order import EventOrder
 from .local_writes import LocalWrites
 from .member import Outcome
+from .row_holds import RowHolds
 from .size_limit import SizeLimit
 
 
@@ -57,6 +58,7 @@ class NodeState:
         local_cache = 0 if data is None else cache // 2
         self.local = StandaloneEngine(data, clock=self.clock, cache=local_cache or cache)
         self.local_writes = LocalWrites(self.local)
+        self.holds = RowHolds()
         self.cache = Cache(cache - local_cache)
         self.hints = CommitHints(self.cache)
         self._outcomes: dict[int, Outcome] = {}

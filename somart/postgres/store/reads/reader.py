@@ -24,6 +24,7 @@ from ....core.storage.rows import HeaderKey, Item, Key, RowHeader, TableEntry
 from ....core.storage.table_writes import TableWrites
 from ....core.txn.transaction import CURRENT, ReadOnlyTransaction
 from ..batches.locks import scope_of
+from ..batches.row_holds import Holder
 from ..cached.cache import Cache, is_enough, observe, version_of
 from ..cached.cached_read import CachedRead
 from ..cached.range_cache import CachedIndex
@@ -104,7 +105,8 @@ class PostgresReader:
 
     With a `cache`, it uses what was cached after the tick `since`, and older data as long as the
     chances that it is outdated add up to less than `risk`. With `pending`, it reads the writes that
-    this node is still committing, and `depends` on their versions.
+    this node is still committing, and `depends` on their versions. With a `holder`, it queues for
+    the rows that other runs are updating.
 
     `sources` has what its reads have come from: a fetch, the `cache`, or something `UNCONFIRMED`.
     `plan` is None for hints. `local_commits` is `LocalWrites.applied` at its start. After
@@ -126,6 +128,7 @@ class PostgresReader:
         self.risk = 0.0
         self.pending: Callable[[], WriteLog] | None = None
         self.depends: set[int] = set()
+        self.holder: Holder | None = None
         self.assumes = False
         self.assumed_rows: list[RowId] = []
         self._likely_absent: set[RowId] = set()
@@ -155,6 +158,8 @@ class PostgresReader:
         return bool(self.depends) or (is_reader and self.pending is not None)
 
     async def _wait(self, response: Awaitable[T]) -> T:
+        if self.holder is not None:
+            self.holder.hold_updated_rows()
         try:
             return await response
         except SomaError as error:
@@ -311,6 +316,8 @@ class PostgresReader:
         if entry is _MISSING:
             if row[0].ids is not None:
                 return None
+            if self.holder is not None:
+                self.holder.check(row)
             entry = self.reads[row[0], row[1]] = self._find(row)
         elif type(entry) is RowHeader and type(row) is not HeaderKey:
             entry = self._with_value(row, entry)
