@@ -1049,7 +1049,9 @@ POSTGRES_HINTED_PEERS = 2
 POSTGRES_HINT_BYTES = 256 * 1024
 """The largest hint about a batch. The other nodes learn of larger batches by validation."""
 POSTGRES_CONTENDED_SECONDS = 5.0
-"""How long a handler that only reads keeps using snapshots or the commit queue."""
+"""How long a handler that only reads keeps using snapshots or the commit queue, and one that has
+queued for a row keeps reserving its ids.
+"""
 
 POSTGRES_UNINDEXED_ROWS = 100_000
 """The largest table that queries scan while its index is being built."""

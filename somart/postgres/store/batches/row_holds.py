@@ -9,11 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
 from contextlib import nullcontext
+from time import monotonic
 
 import trio
 
 from ....core.base import limits
-from ....core.storage.fetching import Missing, RunAbandoned
+from ....core.storage.fetching import RunAbandoned
 from ....core.storage.interface import Busy, RunPlan
 from ....core.txn.transaction import CURRENT
 from ..layout.table import RowId
@@ -28,6 +29,8 @@ class RowHolds:
         """The runs that want each row. The first one holds it."""
         self.written_tables: dict[Hashable, dict[str, bool]] = {}
         """The tables that each handler writes, and whether it last wrote all rows that it read."""
+        self.contended_until: dict[Hashable, float] = {}
+        """Until when the runs of each handler are expected to queue."""
         self._holders: dict[RunPlan, Holder] = {}
 
     def holder(self, plan: RunPlan) -> Holder:
@@ -69,15 +72,21 @@ class Holder:
         self._waited_for: set[RowId] = set()
         self._woken: trio.Event | None = None
 
-    def check(self, row: RowId) -> None:
-        """Raise NotFetched if the run should wait before its first read of a row."""
+    @property
+    def expects_to_wait(self) -> bool:
+        """Whether a run of its handler has recently had to queue."""
+        return monotonic() < self._holds.contended_until.get(self._plan.name, 0)
+
+    def must_wait(self, row: RowId) -> bool:
+        """Return whether the run should queue before its first read of a row."""
         if row not in self._queues or row in self._waited_for:
-            return
+            return False
         tables = self._holds.written_tables.get(self._plan.name)
-        if tables is None or row[0].name in tables:  # else it only reads, and overtakes nobody
-            missing = Missing(self._wait_for_rows, [(row[0], row[1])])
-            missing.round_trips = 0
-            raise missing
+        if tables is not None and row[0].name not in tables:  # it overtakes nobody by reading
+            return False
+        until = monotonic() + limits.POSTGRES_CONTENDED_SECONDS
+        self._holds.contended_until[self._plan.name] = until
+        return True
 
     def hold_updated_rows(self) -> None:
         """Hold the rows that the run has read and is expected to write, and pass on all others."""
@@ -103,7 +112,7 @@ class Holder:
         for row in list(self._held):
             self._leave(row)
 
-    async def _wait_for_rows(self, rows: list[RowId]) -> None:
+    async def wait_for_rows(self, rows: list[RowId]) -> None:
         """Wait for each row in turn. Raises RunAbandoned if the caller withdraws the call."""
         if self.awaited is None:
             self.hold_updated_rows()

@@ -175,6 +175,8 @@ class PostgresReader:
             draw = self.draws[counter] = Draw()
         # A long run would lose its guess, and a rerun must not lose again.
         may_guess = self.assumes and plan is not None and not (plan.sliced or plan.conflicts)
+        if self.holder is not None and self.holder.expects_to_wait:
+            may_guess = False
         number = counter.after(draw, last, may_guess)
         if number is None:
             drawn = len(draw.ids)
@@ -293,10 +295,15 @@ class PostgresReader:
             del self.ranges[name]
         for row in rows:
             self.reads.pop(row, None)
+        has_guessed = self._drop_guesses()
+        return bool(rows or ranges or has_guessed)
+
+    def _drop_guesses(self) -> bool:
+        """Return the ids that it has guessed, and report whether there were any."""
         guessed = [counter for counter, draw in self.draws.items() if draw.bound is not None]
         for counter in guessed:
             counter.put_back(self.draws.pop(counter))
-        return bool(rows or ranges or guessed)
+        return bool(guessed)
 
     # --- single rows ------------------------------------------------------------------------------
 
@@ -316,14 +323,23 @@ class PostgresReader:
         if entry is _MISSING:
             if row[0].ids is not None:
                 return None
-            if self.holder is not None:
-                self.holder.check(row)
+            if self.holder is not None and self.holder.must_wait(row):
+                held = Missing(self._queue_for, [(row[0], row[1])])
+                held.round_trips = 0
+                raise held
             entry = self.reads[row[0], row[1]] = self._find(row)
         elif type(entry) is RowHeader and type(row) is not HeaderKey:
             entry = self._with_value(row, entry)
         if entry is not None and entry.expires and entry.expires <= self.local.clock():
             return None
         return entry
+
+    async def _queue_for(self, rows: list[RowId]) -> None:
+        """Wait for rows that other runs hold."""
+        assert self.holder is not None
+        if self._drop_guesses():  # their commits would fail, and with them those that follow
+            raise NotFetched(checkpoint)  # from a wait, this restarts the handler
+        await self.holder.wait_for_rows(rows)
 
     def _with_value(self, row: RowId, header: RowHeader) -> TableEntry | None:
         """Return a row whose header was read. If it is another version, the run cannot commit."""
