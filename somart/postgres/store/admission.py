@@ -231,7 +231,8 @@ class Admission(Prefetching):
     def overtakes(self, plan: RunPlan, member: Member) -> bool:
         """Return whether a member would make a rerun that is still reading lose again."""
         rerun = self._reruns.get(member.rivalry, plan) if self._reruns else plan
-        return rerun is not plan and not self._holds.is_waiting(rerun)
+        # A row's queue orders its runs already, and each of them would lose in turn.
+        return rerun is not plan and not any(map(self._holds.has_queued, (plan, rerun)))
 
     def send_statement(
         self,

@@ -41,9 +41,9 @@ class RowHolds:
             self._holders[plan] = Holder(self, plan)
         return self._holders[plan]
 
-    def is_waiting(self, plan: RunPlan) -> bool:
-        """Return whether a call is queued for a row."""
-        return plan in self._holders and self._holders[plan].awaited is not None
+    def has_queued(self, plan: RunPlan) -> bool:
+        """Return whether a call's current run waits for a row, or has done so."""
+        return plan in self._holders and self._holders[plan].has_queued
 
     def learn(self, plan: RunPlan, member: Member) -> None:
         """Record which rows a handler updates, from a run that has finished."""
@@ -71,6 +71,10 @@ class Holder:
         self._held: set[RowId] = set()
         self._waited_for: set[RowId] = set()
         self._woken: trio.Event | None = None
+
+    @property
+    def has_queued(self) -> bool:
+        return self._woken is not None
 
     @property
     def expects_to_wait(self) -> bool:
