@@ -44,6 +44,7 @@ from ..model.rule_spec import RuleSpec
 from ..model.wire_form import received
 from ..model.workflow_spec import WorkflowSpec
 from ..storage.default_codec import decode_default
+from ..storage.fetching import gather
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry
 from ..storage.value_codec import storable
@@ -548,9 +549,12 @@ class Cell:
         def is_allowed(job: Job) -> bool:
             return self.app.policies is None or self.app.policies.may_cancel(to, job)
 
-        for table in self.app.outboxes.values():
-            for call in self.app.sought_calls(cell, handler, [storable(arg) for arg in args]):
-                cancel(CURRENT.get(), table, call, self.app.calls_running, is_allowed)
+        calls = self.app.sought_calls(cell, handler, [storable(arg) for arg in args])
+        gather(  # one round trip for all outboxes
+            partial(cancel, CURRENT.get(), table, call, self.app.calls_running, is_allowed)
+            for table in self.app.outboxes.values()
+            for call in calls
+        )
 
     async def soma_cancel_async(self, *args: Value, to: AudienceSpec = _UNNAMED) -> None:
         await fetched(partial(self.soma_cancel, to=to), *args)  # cancelling twice is harmless
