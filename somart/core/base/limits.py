@@ -794,6 +794,9 @@ INDEX_PAUSE_SECONDS = 1.0
 INDEX_STEP_ENTRIES = 5_000
 """The entries after which a step of an index build takes no further row."""
 
+INDEX_STEPS_PER_SCANNED_PAGE = 4
+"""The steps of a build that a query takes for each page that it reads for lack of the index."""
+
 INDEX_POSTPONEMENT_MS = 60_000
 """How long after the last batch of an unfinished import a node builds its indexes of words."""
 

@@ -26,7 +26,7 @@ from ..model.row_fields import cell
 from ..ops import truthy
 from ..storage.cursor import Cursor, Group, Row
 from ..storage.fetching import gather
-from ..storage.index_ranges import IndexUnusable
+from ..storage.index_ranges import IndexIncomplete, IndexUnusable
 from ..storage.interface import ALL
 from ..storage.listed_cursor import ListedCursor, can_rows_move
 from ..storage.narrowing import Substrings
@@ -37,6 +37,7 @@ from ..txn.slots.range_selectors import Operands, Ranges
 from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, fetched
 from ..values.value_types import Value, Variant
+from .awaited_index import IndexBuilt, Page, while_building
 from .caller_rows import CallerRace
 from .conditions import normal_form, resolved
 from .joins import JoinRace
@@ -138,19 +139,25 @@ class Execution:
         self._query, self._operands = query, operands
         self._plan, self._routes = query.plan, query.routes
         self._is_fallback = False
+        self._lacking: IndexIncomplete | None = None
+        """The best of the query's indexes that this node is still building."""
         self._unfinished: Stream | None = None
         """Filtered rows that must be read to their end, because any of them may raise an error."""
 
     async def result(self, fold: Fold) -> Value:
         """Return the fold of the query's items."""
         query = self._query
-        if query.has_groups and self._may_use_entries:
-            with suppress(IndexUnusable):
+        try:
+            if query.has_groups and self._may_use_entries:
                 return await self._from_groups(fold)
-        if query.has_totals and self._may_use_entries and (stored := self._final().stored):
-            with suppress(IndexUnusable):
+        except IndexUnusable as error:
+            self._note_unusable(error)
+        try:
+            if query.has_totals and self._may_use_entries and (stored := self._final().stored):
                 packing, totals = await fetched(query.totals, self._operands, stored.ranking)
                 return await stored.result(packing, totals, self._group_keys)
+        except IndexUnusable as error:
+            self._note_unusable(error)
         race = self.join_race
         if race and query.template and self._plan.goal == "count" and self._may_use_entries:
             with suppress(IndexUnusable):
@@ -159,8 +166,10 @@ class Execution:
         while True:
             try:
                 return await self._attempt(fold)
-            except IndexUnusable:
-                self._next_route()
+            except IndexUnusable as error:
+                self._next_route(error)
+                if isinstance(error, IndexBuilt):
+                    return await self.result(fold)
 
     def items(self) -> Stream:
         """Return the query's items. If a route fails, the next one continues where it stopped."""
@@ -173,19 +182,26 @@ class Execution:
                 try:
                     stream = stream or Window(await self._open(self._ranges()), skip=delivered)
                     page = await stream.read(most)
-                except IndexUnusable:
+                except IndexUnusable as error:
                     if delivered and self.pause is not None:  # other rows may precede them by now
                         raise SomaError("the query's index has become unusable") from None
                     stream = None
-                    self._next_route()
+                    self._next_route(error)
                 else:
                     delivered += len(page)
                     return page
 
         return Paged(read)
 
-    def _next_route(self) -> None:
-        if self.caller_race and self.caller_race.winner:
+    def _note_unusable(self, error: IndexUnusable) -> None:
+        if self._lacking is None and isinstance(error, IndexIncomplete):
+            self._lacking = error
+
+    def _next_route(self, error: IndexUnusable) -> None:
+        self._note_unusable(error)
+        if isinstance(error, IndexBuilt):
+            self._start(self._query, self._operands)
+        elif self.caller_race and self.caller_race.winner:
             self._start(*self.caller_race.winner)
             self.join_race = self.caller_race = None
         elif self.join_race and self.join_race.winner:
@@ -312,6 +328,7 @@ class Execution:
         else:
             cursor = policy.cursor(cursor, self._table, has_values) if policy else cursor
             next_rows = partial(query.page, cursor)
+        next_rows = self._beside_build(next_rows)
         if route.needs_key_sort and not (is_listed and route.sorts_keys):
             return Stream(await self._in_key_order(next_rows, values, ranges.exact))
 
@@ -378,6 +395,14 @@ class Execution:
             return rows
         return self.join_race.beside(rows, self._query, self._plan.routes[-len(self._routes)])
 
+    def _beside_build(
+        self, read: Callable[[int], Awaitable[Page]]
+    ) -> Callable[[int], Awaitable[Page]]:
+        # A download cannot change its route after its first page.
+        if self._lacking is None or self.pause is not None:
+            return read
+        return while_building(self._lacking, read)
+
     def _local_scan(self) -> Stream:
         """Return all values of a table on this node, which needs no cursor."""
         rows = iter(preempt.paced(self._slot.view().stream(self._table)))
@@ -385,7 +410,7 @@ class Execution:
         async def read(most: int) -> Items:
             return [entry.value for _, entry in islice(rows, most)]
 
-        return Paged(read)
+        return Paged(self._beside_build(read))
 
     async def _in_key_order(self, next_rows: ReadRows, values: bool, exact: bool) -> Items:
         """Sort some rows by key. Of many, only those that can matter are retained."""

@@ -206,6 +206,14 @@ class IndexUnusable(Exception):
     """
 
 
+class IndexIncomplete(IndexUnusable):
+    """This node is building the index. `build_some` takes a step, and tells whether more remain."""
+
+    def __init__(self, build_some: Callable[[], bool], is_complete: Callable[[], bool]) -> None:
+        self.build_some = build_some
+        self.is_complete = is_complete
+
+
 def select(
     index: Index,
     equal: Sequence[Value] = (),

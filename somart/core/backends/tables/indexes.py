@@ -15,7 +15,7 @@ from ...errors import SomaError
 from ...model.query import is_searched
 from ...model.slot_properties import SlotRules
 from ...storage.index_entries import ChangedEntries, SortedEntries
-from ...storage.index_ranges import IndexPage, IndexRange, IndexUnusable
+from ...storage.index_ranges import IndexIncomplete, IndexPage, IndexRange, IndexUnusable
 from ...storage.indexes import Index, index_of
 from ...storage.rows import Key, TableEntry
 
@@ -276,8 +276,10 @@ class TableIndex(Generic[Indexed]):
                 pass
         if self._is_in_memory:
             return self._memory
-        if (stored := self.stored()) is None or not stored.complete:
+        if (stored := self.stored()) is None:
             raise IndexUnusable
+        if not stored.complete:
+            raise IndexIncomplete(self.build_some, lambda: self.complete)
         if self._recent is None:
             unstored = self._host.unstored_keys
             self._recent = ChangedEntries(
