@@ -1,5 +1,9 @@
 """Calls that update one row queue for it, instead of overtaking each other."""
 
+from collections import Counter
+from itertools import chain
+from random import Random
+
 import pytest
 import trio
 
@@ -51,6 +55,11 @@ PROGRAM = """cell Bank {
     on buy_both(first: String, second: String) {
         _issue("{first} {_take(first)}")
         _issue("{second} {_take(second)}")
+    }
+    on buy_all(names: List<String>) {
+        let before = names |> map(name => quotas.get(name) ?? 0)
+        for name in names { _issue("{name} {_take(name)}") }
+        before
     }
     on note(quota: String) { _issue("note {quotas.get(quota)}") }
     on taken(quota: String) { quotas.get(quota) ?? 0 }
@@ -164,6 +173,22 @@ def test_calls_that_take_rows_in_opposite_orders_do_not_deadlock(database_url):
         async with node([database_url], UNSHARDED) as bank:
             await together([(bank, "buy_both", *pair) for pair in ("ab", "bc", "ca", "ba")] * 5)
             assert [await bank("taken", quota) for quota in "abc"] == [15, 15, 10]
+            assert not queues(bank.app)
+
+    run(test)
+
+
+@pytest.mark.parametrize("databases", [1, 3])
+def test_batched_reads_wait_for_several_rows_beside_their_fetches(shard_urls, databases):
+    source = PROGRAM.replace("SHARD", "shard: quotas," if databases > 1 else "")
+    rng = Random(1)
+    baskets = [[*rng.sample("abcdef", 3), f"cold {n}"] for n in range(40)]
+
+    async def test():
+        async with node(shard_urls[:databases], source) as bank:
+            await together((bank, "buy_all", basket) for basket in baskets)
+            for name, count in Counter(chain.from_iterable(baskets)).items():
+                assert await bank("taken", name) == count
             assert not queues(bank.app)
 
     run(test)

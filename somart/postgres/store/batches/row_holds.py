@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
 from contextlib import nullcontext
+from itertools import chain
 from time import monotonic
 
 import trio
@@ -93,23 +94,20 @@ class Holder:
         return True
 
     def hold_updated_rows(self) -> None:
-        """Hold the rows that the run has read and is expected to write, and pass on all others."""
+        """Hold the rows that the run has read and is expected to write, and pass on the others."""
         transaction = CURRENT.get(None)
         if transaction is None or sum(map(len, self.reads)) > limits.POSTGRES_HELD_ROWS:
             return
         written = {table.name: writes.data for table, writes in transaction.writes.items()}
         tables = self._holds.written_tables.get(self._plan.name, {})
-        updated = {
-            (table, key)
-            for reads in self.reads
-            for table, key in reads
-            if tables.get(table.name) or key in written.get(table.name, ())
-        }
-        for row in self._held - updated:
-            self._leave(row)
-        for row in updated - self._queues.keys():
-            self._queues[row] = [self]
-            self._held.add(row)
+        for row in chain.from_iterable(self.reads):
+            table, key = row
+            if not (tables.get(table.name) or key in written.get(table.name, ())):
+                if row in self._held:  # a queue of mere readers would never end
+                    self._leave(row)
+            elif row not in self._queues:
+                self._queues[row] = [self]
+                self._held.add(row)
 
     def release(self) -> None:
         """Pass on all rows."""
@@ -147,15 +145,16 @@ class Holder:
             first_runs = (n for n, other in enumerate(queue) if n and not other._plan.runs)
             position = next(first_runs, position)
         queue.insert(position, self)
-        self.awaited, self._woken = row, trio.Event()
+        self.awaited = row
+        self._woken = woken = trio.Event()
         try:
             last_holder = None
-            while queue[0] is not self and queue[0] is not last_holder:
+            while not woken.is_set() and queue[0] is not last_holder:
                 last_holder = queue[0]
                 with trio.move_on_after(limits.POSTGRES_HOLD_SECONDS):
-                    await self._woken.wait()
+                    await woken.wait()
         finally:
-            if self.awaited is not None:
+            if not woken.is_set():
                 self.awaited = None
                 queue.remove(self)
 
