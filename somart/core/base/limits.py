@@ -1039,7 +1039,7 @@ POSTGRES_TURNS = 2
 POSTGRES_TURN_SECONDS = 1.5
 """How many calls of a node can keep rivals away from their rows at once, and for how long."""
 POSTGRES_HOLD_SECONDS = 1.5
-"""How long a run waits for a row without any progress of its queue. It then reads the row anyway."""
+"""How long a run waits for a row whose queue does not move. It then reads the row anyway."""
 POSTGRES_HELD_ROWS = 200
 """A run that has read more rows holds no further ones, since each round trip looks at them all."""
 POSTGRES_SNAPSHOT_WAIT_SECONDS = 1.5

@@ -130,15 +130,13 @@ def test_a_burst_on_a_cold_node_runs_each_call_once(shard_urls, databases):
     run(test)
 
 
-@pytest.mark.parametrize(("handler", "most"), [("buy_late", 0), ("buy_with_id", 3)])
-def test_other_shapes_queue_once_their_handler_has_run(database_url, handler, most):
-    """The first holder may have guessed an id, and then loses with the calls that follow it."""
-
+@pytest.mark.parametrize("handler", ["buy_late", "buy_with_id"])
+def test_other_shapes_queue_once_their_handler_has_run(database_url, handler):
     async def test():
         async with node([database_url], UNSHARDED) as bank:
             await bank(handler, "another", "ada")
             await together([(bank, handler, "hall", "ada")] * 30)
-            assert conflicts(bank.app) <= most
+            assert conflicts(bank.app) == 0
             assert await bank("taken", "hall") == 30
 
     run(test)

@@ -197,6 +197,7 @@ class PostgresReader:
             self.fetched_ranges[read.name] = read
             self._fetched.update(read.entries)
         self.receive(fetch)
+        self._restart_without_guesses()
         if cached and self._is_unchanged({}):
             self.sources.discard(self.cache)
         if is_checked and not self._is_unchanged(repeated):
@@ -337,9 +338,16 @@ class PostgresReader:
     async def _queue_for(self, rows: list[RowId]) -> None:
         """Wait for rows that other runs hold."""
         assert self.holder is not None
-        if self._drop_guesses():  # their commits would fail, and with them those that follow
-            raise NotFetched(checkpoint)  # from a wait, this restarts the handler
+        self._restart_without_guesses()
         await self.holder.wait_for_rows(rows)
+
+    def _restart_without_guesses(self) -> None:
+        """Restart a run that has guessed ids, if its handler's runs now queue and reserve theirs.
+
+        Its commit would fail, and with it those that follow it in the queue.
+        """
+        if self.holder is not None and self.holder.expects_to_wait and self._drop_guesses():
+            raise NotFetched(checkpoint)
 
     def _with_value(self, row: RowId, header: RowHeader) -> TableEntry | None:
         """Return a row whose header was read. If it is another version, the run cannot commit."""
