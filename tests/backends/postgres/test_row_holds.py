@@ -12,15 +12,13 @@ from somart.core.base import limits
 from somart.core.executor import call_queue
 from somart.core.executor.call_queue import Permit
 from somart.postgres.store.reads.fetcher import Fetcher
-from tests.backends.postgres import test_forwarding
+from tests.backends.postgres.linked_nodes import post, remote_shop, result, two_nodes
 from tests.backends.postgres.sharded_nodes import node, run
 from tests.backends.postgres.shop_nodes import together
-from tests.backends.postgres.test_forwarding import post, result
 from tests.support.programs import compile_text
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
-server, on_two_nodes = test_forwarding.server, test_forwarding.on_two_nodes
 
 # The key of a ticket depends on the quota, so no call can fetch it in advance.
 PROGRAM = """cell Bank {
@@ -95,9 +93,8 @@ def gate(monkeypatch):
 
 
 @pytest.fixture
-def shop(monkeypatch):
-    """Makes `on_two_nodes` serve this program."""
-    monkeypatch.setattr(test_forwarding, "program", lambda _: compile_text(UNSHARDED))
+def on_two_nodes(postgres_server, monkeypatch):
+    return two_nodes(postgres_server, monkeypatch, lambda _: compile_text(UNSHARDED))
 
 
 def conflicts(*apps):
@@ -227,9 +224,7 @@ def test_calls_pass_a_holder_that_has_stalled(database_url, gate, monkeypatch):
     run(test)
 
 
-def test_queued_requests_leave_room_for_other_rows_and_time_out(
-    shop, on_two_nodes, gate, monkeypatch
-):
+def test_queued_requests_leave_room_for_other_rows_and_time_out(on_two_nodes, gate, monkeypatch):
     monkeypatch.setattr(call_queue, "RUNNING", 3)
 
     async def test(site, _):
@@ -248,9 +243,9 @@ def test_queued_requests_leave_room_for_other_rows_and_time_out(
     on_two_nodes(test)
 
 
-def test_queued_requests_move_to_the_owner_of_their_row(shop, on_two_nodes, gate):
+def test_queued_requests_move_to_the_owner_of_their_row(on_two_nodes, gate):
     async def test(first, second):
-        quota = await test_forwarding.remote_shop(first)
+        quota = await remote_shop(first)
         hot_keys = first.forwarding._contention._hot
         announced = dict(hot_keys)
         hot_keys.clear()
@@ -268,7 +263,7 @@ def test_queued_requests_move_to_the_owner_of_their_row(shop, on_two_nodes, gate
     on_two_nodes(test)
 
 
-def test_a_race_on_two_nodes_has_few_conflicts(shop, on_two_nodes):
+def test_a_race_on_two_nodes_has_few_conflicts(on_two_nodes):
     seats = []
 
     async def buy(site):
