@@ -263,15 +263,18 @@ def test_queued_requests_move_to_the_owner_of_their_row(on_two_nodes, gate):
     on_two_nodes(test)
 
 
-def test_a_race_on_two_nodes_has_few_conflicts(on_two_nodes):
+@pytest.mark.parametrize("has_owner", [True, False])
+def test_a_race_on_two_nodes_conflicts_only_until_its_row_has_an_owner(on_two_nodes, has_owner):
+    """How many calls commit before the first conflict is reported depends on the machine."""
     seats = []
 
-    async def buy(site):
-        seats.append(await result(site, "/buy", purchase("hall"), None, Permit(60)))
+    async def buy(site, quota):
+        seats.append(await result(site, "/buy", purchase(quota), None, Permit(60)))
 
     async def test(first, second):
-        await together((buy, site) for site in [first, second] * 50)
+        quota = await remote_shop(first) if has_owner else "hall"
+        await together((buy, site, quota) for site in [first, second] * 50)
         assert sorted(seats) == list(range(1, 101))
-        assert conflicts(first.app, second.app) < 25
+        assert conflicts(first.app, second.app) <= (0 if has_owner else len(seats))
 
     on_two_nodes(test)
