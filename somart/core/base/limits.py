@@ -797,6 +797,9 @@ INDEX_PAUSE_SECONDS = 1.0
 INDEX_STEP_ENTRIES = 5_000
 """The entries after which a step of an index build takes no further row."""
 
+INDEX_STEPS_PER_SCANNED_PAGE = 4
+"""The steps of a build that a query takes for each page that it reads for lack of the index."""
+
 INDEX_POSTPONEMENT_MS = 60_000
 """How long after the last batch of an unfinished import a node builds its indexes of words."""
 
@@ -1038,6 +1041,10 @@ per connection by default, shared by all.
 POSTGRES_TURNS = 2
 POSTGRES_TURN_SECONDS = 1.5
 """How many calls of a node can keep rivals away from their rows at once, and for how long."""
+POSTGRES_HOLD_SECONDS = 1.5
+"""How long a run waits for a row whose queue does not move. It then reads the row anyway."""
+POSTGRES_HELD_ROWS = 200
+"""A run that has read more rows holds no further ones, since each round trip looks at them all."""
 POSTGRES_SNAPSHOT_WAIT_SECONDS = 1.5
 """How long a read-only call waits for a snapshot before it runs without one."""
 POSTGRES_CACHED_PAGE_ROWS = 1_000
@@ -1048,7 +1055,9 @@ POSTGRES_HINTED_PEERS = 2
 POSTGRES_HINT_BYTES = 256 * 1024
 """The largest hint about a batch. The other nodes learn of larger batches by validation."""
 POSTGRES_CONTENDED_SECONDS = 5.0
-"""How long a handler that only reads keeps using snapshots or the commit queue."""
+"""How long a handler that only reads keeps using snapshots or the commit queue, and one that has
+queued for a row keeps reserving its ids.
+"""
 
 POSTGRES_UNINDEXED_ROWS = 100_000
 """The largest table that queries scan while its index is being built."""

@@ -24,6 +24,7 @@ from ....core.storage.rows import HeaderKey, Item, Key, RowHeader, TableEntry
 from ....core.storage.table_writes import TableWrites
 from ....core.txn.transaction import CURRENT, ReadOnlyTransaction
 from ..batches.locks import scope_of
+from ..batches.row_holds import Holder
 from ..cached.cache import Cache, is_enough, observe, version_of
 from ..cached.cached_read import CachedRead
 from ..cached.range_cache import CachedIndex
@@ -104,7 +105,8 @@ class PostgresReader:
 
     With a `cache`, it uses what was cached after the tick `since`, and older data as long as the
     chances that it is outdated add up to less than `risk`. With `pending`, it reads the writes that
-    this node is still committing, and `depends` on their versions.
+    this node is still committing, and `depends` on their versions. With a `holder`, it queues for
+    the rows that other runs are updating.
 
     `sources` has what its reads have come from: a fetch, the `cache`, or something `UNCONFIRMED`.
     `plan` is None for hints. `local_commits` is `LocalWrites.applied` at its start. After
@@ -126,6 +128,7 @@ class PostgresReader:
         self.risk = 0.0
         self.pending: Callable[[], WriteLog] | None = None
         self.depends: set[int] = set()
+        self.holder: Holder | None = None
         self.assumes = False
         self.assumed_rows: list[RowId] = []
         self._likely_absent: set[RowId] = set()
@@ -155,6 +158,8 @@ class PostgresReader:
         return bool(self.depends) or (is_reader and self.pending is not None)
 
     async def _wait(self, response: Awaitable[T]) -> T:
+        if self.holder is not None:
+            self.holder.hold_updated_rows()
         try:
             return await response
         except SomaError as error:
@@ -170,6 +175,8 @@ class PostgresReader:
             draw = self.draws[counter] = Draw()
         # A long run would lose its guess, and a rerun must not lose again.
         may_guess = self.assumes and plan is not None and not (plan.sliced or plan.conflicts)
+        if self.holder is not None and self.holder.expects_to_wait:
+            may_guess = False
         number = counter.after(draw, last, may_guess)
         if number is None:
             drawn = len(draw.ids)
@@ -190,6 +197,7 @@ class PostgresReader:
             self.fetched_ranges[read.name] = read
             self._fetched.update(read.entries)
         self.receive(fetch)
+        self._restart_without_guesses()
         if cached and self._is_unchanged({}):
             self.sources.discard(self.cache)
         if is_checked and not self._is_unchanged(repeated):
@@ -288,10 +296,15 @@ class PostgresReader:
             del self.ranges[name]
         for row in rows:
             self.reads.pop(row, None)
+        has_guessed = self._drop_guesses()
+        return bool(rows or ranges or has_guessed)
+
+    def _drop_guesses(self) -> bool:
+        """Return the ids that it has guessed, and report whether there were any."""
         guessed = [counter for counter, draw in self.draws.items() if draw.bound is not None]
         for counter in guessed:
             counter.put_back(self.draws.pop(counter))
-        return bool(rows or ranges or guessed)
+        return bool(guessed)
 
     # --- single rows ------------------------------------------------------------------------------
 
@@ -311,12 +324,30 @@ class PostgresReader:
         if entry is _MISSING:
             if row[0].ids is not None:
                 return None
+            if self.holder is not None and self.holder.must_wait(row):
+                held = Missing(self._queue_for, [(row[0], row[1])])
+                held.round_trips = 0
+                raise held
             entry = self.reads[row[0], row[1]] = self._find(row)
         elif type(entry) is RowHeader and type(row) is not HeaderKey:
             entry = self._with_value(row, entry)
         if entry is not None and entry.expires and entry.expires <= self.local.clock():
             return None
         return entry
+
+    async def _queue_for(self, rows: list[RowId]) -> None:
+        """Wait for rows that other runs hold."""
+        assert self.holder is not None
+        self._restart_without_guesses()
+        await self.holder.wait_for_rows(rows)
+
+    def _restart_without_guesses(self) -> None:
+        """Restart a run that has guessed ids, if its handler's runs now queue and reserve theirs.
+
+        Its commit would fail, and with it those that follow it in the queue.
+        """
+        if self.holder is not None and self.holder.expects_to_wait and self._drop_guesses():
+            raise NotFetched(checkpoint)
 
     def _with_value(self, row: RowId, header: RowHeader) -> TableEntry | None:
         """Return a row whose header was read. If it is another version, the run cannot commit."""
