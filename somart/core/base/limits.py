@@ -1043,6 +1043,8 @@ POSTGRES_TURN_SECONDS = 1.5
 """How many calls of a node can keep rivals away from their rows at once, and for how long."""
 POSTGRES_HOLD_SECONDS = 1.5
 """How long a run waits for a row whose queue does not move. It then reads the row anyway."""
+POSTGRES_HOLD_ROUND_TRIPS = 32
+"""After this many a run passes on its rows, so that quick calls do not queue behind slow ones."""
 POSTGRES_HELD_ROWS = 200
 """A run that has read more rows holds no further ones, since each round trip looks at them all."""
 POSTGRES_SNAPSHOT_WAIT_SECONDS = 1.5

@@ -59,6 +59,13 @@ PROGRAM = """cell Bank {
         for name in names { _issue("{name} {_take(name)}") }
         before
     }
+    on buy_after_search(quota: String, round_trips: Int) {
+        let seat = _take(quota)
+        let next = 0
+        for _ in range(0, round_trips) { next += 1 + (tickets.get("free {next}") ?? 0) }
+        _issue("slow {next}")
+        seat
+    }
     on note(quota: String) { _issue("note {quotas.get(quota)}") }
     on taken(quota: String) { quotas.get(quota) ?? 0 }
 }"""
@@ -217,6 +224,21 @@ def test_calls_pass_a_holder_that_has_stalled(database_url, gate, monkeypatch):
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(bank, "buy", "hall", "slow")
                 await gate.reached.wait()
+                assert await bank("buy", "hall", "ada") == 1
+                gate.opened.set()
+            assert await bank("taken", "hall") == 2
+
+    run(test)
+
+
+def test_calls_pass_a_holder_that_makes_many_round_trips(database_url, gate):
+    async def test():
+        async with node([database_url], UNSHARDED) as bank:
+            async with trio.open_nursery() as nursery:
+                round_trips = limits.POSTGRES_HOLD_ROUND_TRIPS + 1
+                nursery.start_soon(bank, "buy_after_search", "hall", round_trips)
+                await gate.reached.wait()
+                assert not queues(bank.app)
                 assert await bank("buy", "hall", "ada") == 1
                 gate.opened.set()
             assert await bank("taken", "hall") == 2

@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta, tzinfo
 from decimal import Decimal, InvalidOperation
+from functools import partial
 from typing import Literal
 
 import msgspec
@@ -97,13 +98,13 @@ def _order(view: SlotView, path: str, operand: str, zone: str) -> Order:
         wanted = f"one of {', '.join(choices)}"
     elif name == "DateTime":
         if period := _period(operand, zone):
-            return lambda value: _within(value, *period)
+            return partial(_within, period=period)
         wanted = "a day or a time, such as 2030-01-31 or 2030-01-31 09:30"
     elif name == "Date" and parse_date(operand) is None:
         wanted = "a day, such as 2030-01-31"
     elif name in _NUMBER_TYPES and number_in(operand) is None:
         if name == "Int" and (period := _period(operand, zone)):  # it may be a Unix time
-            return lambda value: _within(value, *period)
+            return partial(_within, period=period)
         wanted = "a number"
     if wanted:
         raise invalid_value(f"{path} needs {wanted}, and not {excerpt(operand)}")
@@ -139,7 +140,8 @@ def _period(operand: str, zone_name: str) -> tuple[datetime, datetime] | None:
         return None
 
 
-def _within(value: Value, start: datetime, end: datetime) -> int | None:
+def _within(value: Value, period: tuple[datetime, datetime]) -> int | None:
+    start, end = period
     shown = display_text(value) or ""
     if exact := parse_datetime(shown):
         instant = datetime.fromisoformat(exact)

@@ -72,6 +72,7 @@ class Holder:
         self._held: set[RowId] = set()
         self._waited_for: set[RowId] = set()
         self._woken: trio.Event | None = None
+        self._round_trips = 0
 
     @property
     def has_queued(self) -> bool:
@@ -95,6 +96,10 @@ class Holder:
 
     def hold_updated_rows(self) -> None:
         """Hold the rows that the run has read and is expected to write, and pass on the others."""
+        self._round_trips += 1
+        if self._round_trips > limits.POSTGRES_HOLD_ROUND_TRIPS:
+            self.release()
+            return
         transaction = CURRENT.get(None)
         if transaction is None or sum(map(len, self.reads)) > limits.POSTGRES_HELD_ROWS:
             return
