@@ -81,7 +81,8 @@ class _Writes:
             # Only insertions need to normalize a key, so one write that does is enough.
             normalized.setdefault(str(position), set()).update(*(x.normalizers for x in sources))
         record = self._program.records.get(self._slot.type.args[-1].name) if keys else None
-        for field in record.fields if record else ():
+        fields = record.fields if record else ()
+        for field in fields:
             if field.type.name not in _SCALARS:
                 continue
             values = [set(self._sources(x, y.args[1], (field.name,))) for x, y in self._writes]
