@@ -128,7 +128,7 @@ class _Load:
                 bound = getattr(cell, decl.attribute)
                 self._slots[name] = getattr(bound, "local", bound)
                 self._row_types[name] = decl.declared.row.text
-        self._checks = SetChecks(app, app.rules, [*self._slots.values()])
+        self._checks = SetChecks(app, app.rules, [*self._slots.values()], loader.stores_entries)
         self._steps: AsyncGenerator[str, None] | None = None
         self._is_truncated = False
         self.staged = StagedRows(self._staging_file(), self._checks.layouts)

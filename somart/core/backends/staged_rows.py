@@ -50,6 +50,8 @@ class BulkLoader(Protocol):
     """Where the staging file belongs, or None for the temporary directory."""
     identity: str
     """Distinguishes the data of stores that have no `folder`."""
+    stores_entries: bool
+    """Whether `write` takes the index entries from the staged rows."""
 
     def accepts(self, table: Any, indexes: Sequence[Index]) -> bool:
         """Return whether it can fill a table, given the entries of these indexes."""

@@ -9,6 +9,7 @@ import trio
 
 from somac.data.bulk_load import BulkLoad
 from somart.core.base import limits
+from somart.core.storage.indexes import Index
 from somart.core.storage.value_codec import encode
 from somart.data_commands.bulk_import import import_bulk
 
@@ -102,6 +103,30 @@ def test_both_rows_of_a_conflict_are_left_out_wherever_they_are(backend):
     async def test(shop):
         left, _ = await load(shop, [*writes, team(1)])
         assert left == [*sorted(conflicting), *range(600, 620)]
+
+    run(backend, test, source)
+
+
+def test_entries_that_no_rule_queries_are_computed_once(backend, monkeypatch):
+    source = """cell type Note { topic: String }
+    cell Shop {
+        memory { notes: Map<Int, Note> }
+        SCALE()
+        on about(topic: String) { notes.values |> count(n => n.topic == topic) }
+    }"""
+    computed, entries = Counter(), Index.entries
+
+    def counted(index, key, *rows):
+        computed[index, key] += 1
+        return entries(index, key, *rows)
+
+    monkeypatch.setattr(Index, "entries", counted)
+
+    async def test(shop):
+        writes = [["Shop.notes", number, {"topic": f"t{number % 2}"}] for number in range(600)]
+        assert await load(shop, writes) == ([], [])
+        assert await shop("about", "t1") == 300
+        assert [*computed.values()] == [1] * 600
 
     run(backend, test, source)
 

@@ -37,6 +37,7 @@ class EmbeddedLoader(BulkLoader):
     """The `BulkLoader` of an engine with a data directory."""
 
     identity = ""
+    stores_entries = False
 
     def __init__(self, engine: LoadedEngine) -> None:
         self._engine, self.folder = engine, engine.data_dir

@@ -38,6 +38,7 @@ class PostgresLoader(BulkLoader):
     """The `BulkLoader` of a single database."""
 
     folder = None
+    stores_entries = True
 
     def __init__(self, store: AnyStore, pool: Pool) -> None:
         self._store, self._pool = store, pool
