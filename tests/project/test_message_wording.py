@@ -30,6 +30,7 @@ LAYOUT = "it only shortens or splits a message for display"
 EXCEPTIONS = {
     "manifest.parse_manifest": "a message of tomllib",
     "errors._translate": "a message of Python",
+    "node_overview._errors": "it only chooses the longer form of one message for display",
     "client._failure": "a message of the HTTP library",
     "connection._open": "a message of PostgreSQL",
     "refusals._refusal_of": "libpq gives the SQLSTATE of a failed login only in its message",

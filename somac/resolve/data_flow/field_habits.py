@@ -80,7 +80,8 @@ class _Writes:
         for position, sources in (part for key in keys for part in key.items()):
             # Only insertions need to normalize a key, so one write that does is enough.
             normalized.setdefault(str(position), set()).update(*(x.normalizers for x in sources))
-        record = self._program.records.get(self._slot.type.args[-1].name) if keys else None
+        types = self._slot.type.args  # a plain `Map` has none
+        record = self._program.records.get(types[-1].name) if keys and types else None
         fields = record.fields if record else ()
         for field in fields:
             if field.type.name not in _SCALARS:

@@ -16,7 +16,7 @@ cell Shop [public] {
     on both(part: Part, name: String) [POST "/api/both"] { parts.set(part.id, part) }
     on mail(to: String) [POST "/api/mail", rate_limit(1, "1h", to)] { print(to) }
     on keyed(key: String [header("X-Key")]) [POST "/api/keyed"] { print(key) }
-    on tag(tags: Map<String, Int>, n: Int) [POST "/api/tags"] { print(tags, n) }
+    on tag(tags: List<List<List<List<List<List<Int>>>>>>, n: Int) [POST "/api/tags"] { print(n) }
     on count_it() [POST "/api/count", commit_on_error] {
         parts.delete(1)
         response(401, "no")

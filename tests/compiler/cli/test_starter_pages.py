@@ -325,7 +325,7 @@ def correct_a_note(olga):
     author = field(olga, "author").input_value()
     for changes, outcome in (
         ({"title": "Corrected", "author": ANN}, "a note keeps its author"),
-        ({"author": author}, f"{api(olga, 'GET', '/me')['id']} changed the row"),
+        ({"author": author}, f"{api(olga, 'GET', '/me')['email']} changed the row"),
     ):
         fill(olga, changes)
         control(olga, "Save").click()

@@ -64,7 +64,7 @@ OF_USED_PARTS = """
 
 NEVER_CACHED = """
     _IdFlow.__init__ _renamed_handlers _sends_events _slots_named_by_jobs id_sources
-    reads_request_url restricting_offers secret_stores
+    reads_request_url restricting_offers secret_stores _Writes._frames
 """
 """Only `CellLowering.declarations` and the modules of the whole program use these."""
 

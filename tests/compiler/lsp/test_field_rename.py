@@ -117,7 +117,7 @@ def test_a_cell_completes_to_its_handlers_slots_and_constants(tmp_path):
         (
             "form.fields.rank.",
             "name text texts checked error code limit minimum maximum step files label kind"
-            " required optional multiple choices",
+            " required optional multiple choices parts",
         ),
     ],
 )

@@ -104,7 +104,9 @@ class Mutations:
 
 
 def as_one_file(main):
-    text = "".join(path.read_text("utf-8") for path in (main, *sorted(main.parent.glob("lib/*"))))
+    """Leave out the pages, whose generated code has no source of its own."""
+    parts = sorted(path for path in main.parent.glob("lib/*") if "pages" not in path.name)
+    text = "".join(path.read_text("utf-8") for path in (main, *parts))
     return re.sub(r"(?m)^use .*", "", text)
 
 

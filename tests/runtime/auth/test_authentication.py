@@ -253,7 +253,7 @@ def test_missing_auth_configuration_fails_startup(environment: dict[str, str], s
 
 
 def test_the_dashboard_shows_access_rules(shop: Served) -> None:
-    page = dashboard_page(shop.spec, "Shop", "{}").body.decode()
+    page = dashboard_page(shop.spec, "Shop", "{}", "{}").body.decode()
     for words in (
         "<td>user</td>",
         "<td>role(admin, clerk)</td>",

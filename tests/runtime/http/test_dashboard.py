@@ -42,7 +42,7 @@ def spec(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ProgramSpec:
 
 
 def page_of(spec: ProgramSpec) -> str:
-    return dashboard_page(spec, "Till", '{"proofs": {}}').body.decode()
+    return dashboard_page(spec, "Till", '{"proofs": {}}', "{}").body.decode()
 
 
 def test_invariants_are_listed(spec: ProgramSpec) -> None:

@@ -147,7 +147,7 @@ def test_a_queue_is_paused_by_name_and_stays_visible(
         assert b'soma_stored_calls{state="waiting"} 1\n' in metrics
         assert b'soma_stored_calls{state="stopped"} 1\n' in metrics
         assert (await desk.act({**pause, "do": "resume"}, desk.shows("ann")))[0] == 200
-        state = await desk.until(lambda state: state["stored"] == {"waiting": 1})
+        state = await desk.until(lambda state: state["stored"] == {"waiting": 0})
         assert state["paused"] == []
         assert (await desk.client.json("GET", "/times/b"))["result"] == 1
 

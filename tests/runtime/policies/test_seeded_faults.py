@@ -131,7 +131,7 @@ test "seeded faults" {
     Seeded.order(id)
     advance_clock(0)
     assert contains(Seeded.outcome(), "Plan") && contains(Seeded.peek(id), "Plan")
-    as_user("eve")
+    as_user(STRANGER)
     assert !contains(Seeded.outcome(), "Plan")
     as_user(())
     assert !contains(Seeded.peek(id), "Plan")
@@ -144,6 +144,8 @@ test "seeded faults" {
 def test_job_results_and_absent_fields_leak_nothing_and_events_are_reported(name, tmp_path):
     subject = SUBJECTS[name]
     more = CARELESS.replace("ROW", subject.row).replace("SETUP", subject.setup)
+    signup = 'Users.signup({ email: "eve@example.com", password: "12345678" }).id'
+    more = more.replace("STRANGER", signup if name == "helpdesk" else '"eve"')
     path = seeded(tmp_path, name, subject.absent, more)
     warned = [one.span.line for one in check(*loaded(path)) if one.code == "W257"]
     assert any("publish" in path.read_text().splitlines()[line - 1] for line in warned)

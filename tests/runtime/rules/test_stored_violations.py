@@ -79,7 +79,7 @@ def test_validation_resumes_lists_keys_and_runs_once(backend):
             assert {one.rows for one in shop.app.rules.status.values()} == {23}
             assert sum("3 stored rows: orders 'x', 'y', 'z'" in line for line in shop.log) == 5
             state = state_of(shop.app, {}, None, stored=False)
-            assert [one["kind"] for one in state["attention"]] == ["rule"] * 5
+            assert [one["kind"] for one in state["attention"]] == ["waiting", *["rule"] * 5]
             assert not await shop.accepts("put", "b", "gone", "b", 1)
             await shop("register", "bob")
             await shop("drop", "x")

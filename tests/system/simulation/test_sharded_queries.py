@@ -28,8 +28,8 @@ def scans(monkeypatch):
     monkeypatch.setattr(ReadCoordinator, "entries", lambda *a: found.append(a[1]) or entries(*a))
     next_route = Execution._next_route
 
-    def fall_back(execution):
-        next_route(execution)
+    def fall_back(execution, *cause):
+        next_route(execution, *cause)
         if execution._routes[0].is_scan:
             found.append(execution._table.name)
 

@@ -165,7 +165,8 @@ def _error_stats(app: App) -> Iterator[ErrorStat]:
         is_ill = app.call_metrics.handlers[name].ill
         fresh = now - errors.last <= limits.ATTENTION_MS and (often or not errors.is_rejection)
         # Retries are what a job is for, and one that still fails is listed as a job.
-        pressing = is_ill if timer else fresh and (is_ill or not errors.is_job)
+        has_recovered = errors.is_job and not is_ill and not errors.is_rejection
+        pressing = is_ill if timer else fresh and not has_recovered
         fields = errors.message, errors.count, errors.first, errors.last, errors.callers
         yield ErrorStat(name.cell, name.handler, at, timer, errors.is_rejection, pressing, *fields)
 

@@ -84,7 +84,6 @@ def state_of(
         *(_violated_rule(one) for one in rules if one["state"] in ("violated", "unproved")),
     ]
     attention.sort(key=lambda item: (item["level"] != BAD, item["since"] or 0))
-    dead_count = sum(alert["count"] for alert in failing if alert["stopped"])
     manifest = app.spec.manifest
     seen_queues = (report.queues for report in reports.values())
     queues = sorted(set(app.operator_actions.queues()).union(*seen_queues))
@@ -103,7 +102,7 @@ def state_of(
         "calls": [_calls(app, name, seen) for name, seen in recent.items()],
         "paused": paused,
         "queues": [{"cell": cell, "what": what} for cell, what in queues],
-        "stored": {"waiting": max(0, count_jobs(app, hints) - dead_count) if stored else None},
+        "stored": {"waiting": _pending_jobs(app, hints, failing) if stored else None},
         "phase": cluster.get("phase"),
         "leader": cluster.get("leader"),
         "nodes": [_node(member, reports.get(member["id"])) for member in members],
@@ -111,6 +110,11 @@ def state_of(
         "unheard": sorted((others or {}).keys() - received.keys()),
         "changes": _changes(updates, actions, reports),
     }
+
+
+def _pending_jobs(app: App, hints: Reader, failing: list[Json]) -> int:
+    dead = sum(alert["count"] for alert in failing if alert["stopped"])
+    return max(0, count_jobs(app, hints) - dead)
 
 
 async def read_briefly(app: App, read: Callable[[Reader], T]) -> T | None:
