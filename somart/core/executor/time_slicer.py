@@ -31,7 +31,7 @@ from time import monotonic, process_time, thread_time
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import trio
-from greenlet import getcurrent, greenlet
+from greenlet import getcurrent, greenlet  # type: ignore[import-untyped]
 
 from ..base import limits
 from ..base.event_loop import let_others_run
