@@ -199,6 +199,8 @@ REMAINING = {
     "display": "it returns a String, or else its argument, which may be markup",
     "an index into a Shape": "the library `ui` looks up a title by a computed status",
     "http_request": "another service decides what it responds",
+    "send_request": "its response may be that of any route",
+    "with": "the library `ui` replaces the error in a copy of a form's field",
     "from_json": "the program names no type, or an untyped one",
     "a test's call": "a test knows which of a handler's outcomes it has arranged",
     "test request": "the claims of a request are untyped",
