@@ -18,11 +18,11 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from somac.explore.explorer import ProgramExplorer
-from somac.explore.model.search_budget import SearchBudget
 from somac.load import load
 from somac.manifest import load_manifest
-from somac.verify.data_rules import with_rules
+from somac.properties.data_rules import with_rules
+from somac.verify.search.explorer import ProgramExplorer
+from somac.verify.search.model.search_budget import SearchBudget
 
 HERE = Path(__file__).resolve().parent
 CASES = HERE.parent / "tests" / "compiler" / "verify" / "rules"

@@ -35,15 +35,15 @@ from somac.frontend import nodes as n
 from somac.frontend.program import Program
 from somac.frontend.source import Source
 from somac.manifest import Manifest
-from somac.verify import verify
-from somac.verify.checks.distribution import distribution_block
-from somac.verify.logic.ctl import parse
-from somac.verify.logic.kripke import Kripke
-from somac.verify.logic.model_checker import CtlChecker
-from somac.verify.logic.state_space import explore
-from somac.verify.logic.witness_paths import TraceFinder
-from somac.verify.replicas import cluster_model
-from somac.verify.replicas.replica_model import (
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.checks.distribution import distribution_block
+from somac.verify.model_checker.logic.ctl import parse
+from somac.verify.model_checker.logic.kripke import Kripke
+from somac.verify.model_checker.logic.model_checker import CtlChecker
+from somac.verify.model_checker.logic.state_space import explore
+from somac.verify.model_checker.logic.witness_paths import TraceFinder
+from somac.verify.model_checker.replicas import cluster_model
+from somac.verify.model_checker.replicas.replica_model import (
     HistoryObserver,
     LogSystem,
     MergeSystem,

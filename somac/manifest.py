@@ -646,7 +646,7 @@ def _cluster(table: _Table) -> ClusterSection:
 
 
 def _verify(table: _Table) -> dict[str, Any]:
-    """Check the types in `[verify]` and `[verify.MACHINE]`. `somac.verify` checks the names."""
+    """Check the types in `[verify]` and `[verify.MACHINE]`. The verifier checks the names."""
     _check_properties(table)
     for key, value in table.data.items():
         if key not in VERIFY_KEYS and isinstance(value, dict):  # a state machine with that name

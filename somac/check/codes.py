@@ -1,4 +1,4 @@
-"""The explanation of every diagnostic code, parsed from the reference page `diagnostics.md`.
+"""The explanation of every diagnostic code, parsed from `diagnostics.md` in this package.
 
 An entry is a heading `## CODE: title` and an explanation, optionally followed by the fenced
 examples `Wrong:` and `Right:`. The tests compile every example.
@@ -32,4 +32,5 @@ def _parse_entry(entry: str) -> CodeInfo:
 
 
 PAGE = files(__package__).joinpath("diagnostics.md").read_text("utf-8")
-CODES = {info.code: info for info in map(_parse_entry, PAGE.split("\n## ")[1:])}
+INTRODUCTION, *_ENTRIES = PAGE.split("\n## ")
+CODES = {info.code: info for info in map(_parse_entry, _ENTRIES)}

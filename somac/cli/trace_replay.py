@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from somart.core.protocols.capabilities import delivers
 
 from ..frontend.diagnostics import Severity
-from ..schedule.liveness_verdicts import with_liveness
-from ..verify import verify
+from ..verify.model_checker import verify
+from ..verify.scheduler.liveness_verdicts import with_liveness
 from .pipeline.compile_pipeline import compile_for_models, read_runnable
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from somart.core.txn.machines.entity_state_machine import Machine
     from somart.core.txn.program import ProgramSpec
 
-    from ..verify.results.report import VerifyReport
+    from ..verify.model_checker.results.report import VerifyReport
 
 Values = Sequence[Sequence[object]]  # candidate values for each parameter
 Takers = Sequence[tuple[str, Values]]

@@ -22,6 +22,7 @@ from ..frontend.linking.file_links import links_of
 from ..frontend.program import Program
 from ..frontend.source import Source
 from ..manifest import DATA_KEYS, Manifest
+from ..properties.data_rules import state_rules, with_rules
 from ..resolve.annotations.access_control import credential_source
 from ..resolve.annotations.claims import claims_record
 from ..resolve.code.effects import has_external_calls
@@ -77,8 +78,6 @@ def generate(
     Raises `CompileError` if the program is nested too deeply for Python.
     """
     if "rules" in manifest.verify:
-        from ..verify.data_rules import with_rules  # most runs never load the verifier
-
         program = with_rules(program, manifest)[0]
     new_context = _contexts(program, manifest)
     context = new_context()
@@ -180,8 +179,6 @@ def _program_module(
 def _state_rules(program: Program, manifest: Manifest) -> tuple[tuple[object, ...], ...]:
     if manifest.verify.keys().isdisjoint(DATA_KEYS):
         return ()
-    from ..verify.data_rules import state_rules  # most runs never load the verifier
-
     return tuple(map(tuple, state_rules(program, manifest)))
 
 

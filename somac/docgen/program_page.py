@@ -6,8 +6,6 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from textwrap import indent
 
-from ..access.table import Table
-from ..access.table_file import recorded_routes
 from ..frontend import nodes as n
 from ..frontend.declarations.program_scale import top_level_scales
 from ..frontend.declarations.settings import setting_text
@@ -17,6 +15,8 @@ from ..frontend.syntax.comments import comment_above
 from ..frontend.syntax.printer import expr_text, signature_text, type_text
 from ..resolve.annotations.routes import unrouted_handlers
 from ..resolve.code.effects import describe_effects
+from ..verify.access_table.table import Table
+from ..verify.access_table.table_file import recorded_routes
 from ..workflows.control_flow import steps_in
 from ..workflows.sequential import without_generated_code
 from .state_diagram import render_diagram

@@ -773,7 +773,7 @@ class Property(Node):
 
 
 class Workflow(Handler):
-    """`workflow name(id: String) [properties] { … }` (design/workflow-lowering.md).
+    """`workflow name(id: String) [properties] { … }` (design/workflow-engine.md).
 
     Only its blocks contain `Step`, `Undo` and `End`. Loading replaces it by ordinary sections.
     """
@@ -813,7 +813,7 @@ class End(Node):
 
 
 class Page(Handler):
-    """`page name(org: Int) [GET "/parts"] { … }` (design/page-lowering.md).
+    """`page name(org: Int) [GET "/parts"] { … }` (design/web-pages.md).
 
     Only its blocks contain `Heading`, `Show`, `Table` and `Button`. Loading replaces it by ordinary
     handlers.
@@ -1105,7 +1105,7 @@ class Policy(Node):
 
 
 class Tenant(Node):
-    """`tenant org in slot { … }` (design/tenant-isolation.md). The row of its range is the key.
+    """`tenant org in slot { … }` (design/access-control.md). The row of its range is the key.
 
     Loading turns `rows` into two private handlers, and leaves their names in `role` and `test`.
     """

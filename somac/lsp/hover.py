@@ -18,7 +18,7 @@ from ..resolve.code.bodies import handler_body
 from ..resolve.code.effects import describe_effects
 from ..resolve.code.scopes import Scopes
 from ..typecheck import infer
-from ..verify.results.report import VerifyReport
+from ..verify.model_checker.results.report import VerifyReport
 from ..workflows.sequential import without_generated_code
 from .annotation_context import annotations_at
 from .documents import Document

@@ -6,10 +6,10 @@ from somart.core.protocols.capabilities import delivers
 
 from ..frontend.diagnostics import Severity
 from ..manifest import load_manifest
-from ..verify import verify
-from ..verify.logic.model_cache import ModelCache
-from ..verify.precomputed_models import precomputed_results
-from ..verify.results.report import VerifyReport
+from ..verify.model_checker import verify
+from ..verify.model_checker.logic.model_cache import ModelCache
+from ..verify.model_checker.precomputed_models import precomputed_results
+from ..verify.model_checker.results.report import VerifyReport
 from .documents import DocumentAnalysis
 
 

@@ -1,4 +1,4 @@
-"""Lowers pages to ordinary handlers that call the library `ui` (design/page-lowering.md).
+"""Lowers pages to ordinary handlers that call the library `ui` (design/web-pages.md).
 
 Read `page_handlers` first. It uses `tables` and `buttons`, and these use `lookups` and `rows`.
 """

@@ -1,4 +1,4 @@
-"""Finds the foreign keys that imply the tenant of a row (design/tenant-isolation.md).
+"""Finds the foreign keys that imply the tenant of a row (design/access-control.md).
 
     orders: Map<Int, Order> [tenant(org), references(event -> events)]
 

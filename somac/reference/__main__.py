@@ -6,11 +6,17 @@ import sys
 from pathlib import Path
 
 from .annotations_page import annotations_page
+from .diagnostics_page import diagnostics_page
 from .page import page
 
-PAGE = Path("docs") / "reference" / "builtins.md"
+FOLDER = Path("docs") / "reference"
+GENERATORS = {
+    "builtins.md": page,
+    "annotations.md": annotations_page,
+    "diagnostics.md": diagnostics_page,
+}
 
 if __name__ == "__main__":
-    for path, text in ((PAGE, page()), (PAGE.with_name("annotations.md"), annotations_page())):
-        path.write_text(text, "utf-8")
-        sys.stdout.write(f"wrote {path}\n")
+    for name, generate in GENERATORS.items():
+        (FOLDER / name).write_text(generate(), "utf-8")
+        sys.stdout.write(f"wrote {FOLDER / name}\n")

@@ -19,10 +19,7 @@ CONTENTS = "manual"
 FENCE = re.compile(r"(?ms:^(?P<fence>`{3,}).*?^(?P=fence)$)")
 
 _PACKAGE = Path(__file__).resolve().parents[1]
-_LINKED_FILES = {
-    "reference/cheat-sheet.md": _PACKAGE / "reference" / "cheat-sheet.md",
-    "reference/diagnostics.md": _PACKAGE / "check" / "diagnostics.md",
-}
+_LINKED_FILES = {"reference/cheat-sheet.md": _PACKAGE / "reference" / "cheat-sheet.md"}
 """The pages that are symbolic links in a checkout. A wheel has only their targets."""
 _NOT_INSTALLED = "contributing/"
 # Both patterns also match code, so that what looks like a heading or a link in it is skipped.

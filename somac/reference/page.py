@@ -25,7 +25,7 @@ _HEAD = """\
 # Builtins
 
 This page lists the builtin functions, each with a tested example and its result as JSON.
-`soma explain split` prints one entry, also for a [deprecated one](older-forms.md).
+`soma explain split` prints one entry, also for a [deprecated one](language.md#older-forms).
 `python -m somac.reference` generates the page.
 
 A parameter with `?` or a default may be omitted, and `…` repeats what precedes it. `Number` is an

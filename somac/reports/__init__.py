@@ -1,1 +1,1 @@
-"""Reports about a program: its outline, its query plans, and the wording of its verdicts."""
+"""Reports about a program: its query plans, its locks, its promises and the code of its pages."""

@@ -1,15 +1,11 @@
-"""The static verifier for a program's state machines, handlers and declarations.
+"""The verifier: everything that `soma verify` runs. See design/verifier.md.
 
 Reading order, from the lowest layer up:
 
-1. `logic/`: the CTL model checker, which knows nothing of Soma.
-2. `machines/`: state machines as graphs, with the handlers that drive them.
-3. `replicas/`: finite models of replicas and of cluster membership.
-4. `results/`: the results as data, as text and as JSON.
-5. `checks/`: the checks that fill the report.
-6. `selection` and `verify`: the choice of properties, and the entry point.
+1. `model_checker/`: checks state machines and replicas as graphs, without their data.
+2. `prover/`: proves rules, policies and liveness for all data, by induction with z3.
+3. `search/`: runs the compiled handlers on small inputs, to find counterexamples.
+4. `access_table/`: records who can do what, and compares a program with that record.
+5. `verdicts/`: turns these results into one verdict for each property.
+6. `scheduler/`: decides the order of the work and its budget. A run starts in its `order.py`.
 """
-
-from .verify import verify
-
-__all__ = ["verify"]

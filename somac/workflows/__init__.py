@@ -1,4 +1,4 @@
-"""Lowers workflows to state machines, slots and jobs (design/workflow-lowering.md)."""
+"""Lowers workflows to state machines, slots and jobs (design/workflow-engine.md)."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The pages `/auth/NAME/login` and `/auth/NAME/callback`, which end in a session.
 
-A login in progress is a signed cookie, so any node can finish it (design/identity.md).
+A login in progress is a signed cookie, so any node can finish it (design/access-control.md).
 """
 
 from __future__ import annotations

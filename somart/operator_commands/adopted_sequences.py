@@ -1,7 +1,7 @@
 """Keeps a restore from silently rewinding the slots that stand for SQL sequences.
 
 `next_id()` jumps ahead after a restore. Such a jump would ruin a series of invoice numbers, and
-only the operator can find out how many were drawn since the backup (design/adoption.md).
+only the operator can find out how many were drawn since the backup (design/bulk.md).
 """
 
 from __future__ import annotations

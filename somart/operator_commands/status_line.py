@@ -24,7 +24,7 @@ if IS_LINUX:  # A process that is forked during a write would inherit locked str
 
 
 class _Updater(threading.Thread):
-    is_fork_safe = True  # see `somac/prove/smt/workers.py`
+    is_fork_safe = True  # see `somac/verify/prover/smt/workers.py`
 
 
 class StatusLine:

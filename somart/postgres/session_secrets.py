@@ -1,4 +1,4 @@
-"""The session secrets of nodes on PostgreSQL, none of which a dump reveals (design/identity.md).
+"""The session secrets of nodes on PostgreSQL, which no dump reveals (design/access-control.md).
 
 Up to Soma 0.8, nodes could sign with a generated secret in `soma.secrets`. That table also has the
 retired secrets (`core/http/auth/retired_secrets.py`), each sealed for its successor.

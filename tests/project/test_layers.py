@@ -15,7 +15,7 @@ from tests.project.source_nodes import nodes_of
 from tests.support.paths import ROOT
 
 # Each may import only those before it.
-LAYERS = ["frontend", "resolve", "check", "verify", "codegen", "cli"]
+LAYERS = ["frontend", "resolve", "check", "codegen", "verify", "cli"]
 
 
 @cache

@@ -34,6 +34,7 @@ REMOVED = (
     # Former names of modules, and what only the generated code of earlier releases used.
     r"python somart\.(Arrow|ops\.record|node\.main|tracing\.locate|Slot\.among|Slot\.first)",
     r"python somac\.(frontend\.load\.load|fixing\.(find_fixes|apply_edits)|linting\.lint)",
+    r"python somac\.verify\.verify",
 )
 """Patterns of the lines that the changelog lists as removed."""
 

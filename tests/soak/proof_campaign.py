@@ -11,7 +11,7 @@ import sys
 import time
 import traceback
 
-from somac.prove.invariants import induction
+from somac.verify.prover.invariants import induction
 from tests.compiler.prove.soundness_trial import Trial, run_trial
 
 

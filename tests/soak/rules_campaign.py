@@ -12,12 +12,12 @@ import sys
 import time
 from contextlib import suppress
 
-from somac.explore.explorer import ProgramExplorer
-from somac.explore.model.actions import ActionGenerator
-from somac.explore.model.input_values import ValueGenerator, hints_of
-from somac.explore.model.search_budget import SearchBudget
 from somac.load import load_text
 from somac.manifest import Manifest
+from somac.verify.search.explorer import ProgramExplorer
+from somac.verify.search.model.actions import ActionGenerator
+from somac.verify.search.model.input_values import ValueGenerator, hints_of
+from somac.verify.search.model.search_budget import SearchBudget
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from tests.support.programs import compile_program
 

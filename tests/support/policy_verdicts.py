@@ -1,11 +1,11 @@
 """Verifies only the policies of a program, in this process and without a budget for proofs."""
 
-from somac.explore import SearchBudget
-from somac.prove.budget import WorkBudget
-from somac.reports.policy_verdicts import judged_policies
-from somac.schedule.options import RunOptions
-from somac.schedule.policy_verification import PolicyVerification
-from somac.schedule.progress import Progress
+from somac.verify.prover.budget import WorkBudget
+from somac.verify.scheduler.options import RunOptions
+from somac.verify.scheduler.policy_verification import PolicyVerification
+from somac.verify.scheduler.progress import Progress
+from somac.verify.search import SearchBudget
+from somac.verify.verdicts.policy_verdicts import judged_policies
 
 
 def policy_verdicts(program, manifest, budget=None, **judging):

@@ -1,6 +1,6 @@
 """Checks that a button's post changes only what its route does, and what its user has changed.
 
-The prover and the access table rely on the first, and skip these posts (design/page-lowering.md).
+The prover and the access table rely on the first, and skip these posts (design/web-pages.md).
 """
 
 from __future__ import annotations

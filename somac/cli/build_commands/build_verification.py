@@ -15,19 +15,19 @@ from ...frontend import nodes as n
 from ...frontend.diagnostics import Severity
 from ...frontend.program import Program
 from ...manifest import REQUIRE_PROOF, Manifest
+from ...properties.data_rules import as_verified, has_properties
 from ...resolve.access.policies import policies_of
 from ...resolve.code.python_modules import python_calls
-from ...schedule.liveness_verdicts import with_liveness
-from ...schedule.options import RunOptions
-from ...schedule.order import with_verdicts
-from ...verify import verify
-from ...verify.data_rules import as_verified, has_properties
-from ...verify.logic.model_cache import ModelCache
-from ...verify.machines.waiting_states import LIVENESS
-from ...verify.results.findings import TIMED_OUT, VIOLATED
-from ...verify.results.json_report import summary
-from ...verify.results.report import PropertyVerdict, VerifyReport
-from ...verify.selection import is_needed_by_build, required_selection
+from ...verify.model_checker import verify
+from ...verify.model_checker.logic.model_cache import ModelCache
+from ...verify.model_checker.machines.waiting_states import LIVENESS
+from ...verify.model_checker.results.findings import TIMED_OUT, VIOLATED
+from ...verify.model_checker.results.json_report import summary
+from ...verify.model_checker.results.report import PropertyVerdict, VerifyReport
+from ...verify.model_checker.selection import is_needed_by_build, required_selection
+from ...verify.scheduler.liveness_verdicts import with_liveness
+from ...verify.scheduler.options import RunOptions
+from ...verify.scheduler.order import with_verdicts
 from ..base.terminal import print_error, print_stderr
 from ..pipeline.certificate_cache import cached_verdicts, store_verdicts
 from ..pipeline.compile_pipeline import CompilationUnit

@@ -199,7 +199,7 @@ def _try_on_data(
 
     from ...data.data_check import DataCheck
     from ...data.findings import version_finding
-    from ...verify.data_rules import with_rules
+    from ...properties.data_rules import with_rules
     from ..pipeline.compile_pipeline import compile_in_memory, read_runnable
     from .data_copy import copy_data, members_of
 
@@ -252,8 +252,8 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     """Return what the proofs of a program's rules assume about stored data."""
     from ...frontend.nodes import DataRule
     from ...frontend.program import sections
+    from ...properties.data_rules import has_manifest_properties, has_properties
     from ...resolve.data_flow.rule_checks import PROVED, is_checked
-    from ...verify.data_rules import has_manifest_properties, has_properties
     from ..pipeline.certificate_cache import cached_verdicts, store_verdicts
     from ..pipeline.result_cache import model_cache
 
@@ -269,7 +269,7 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     assumptions: dict[str, Any] = {}
 
     def prove() -> int:
-        from ...schedule.rule_verification import assumptions_of
+        from ...verify.scheduler.rule_verification import assumptions_of
 
         with progress("proving the rules"), model_cache(str(unit.path)) as cache:
             texts = assumptions_of(program, manifest, cache)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from ...access.recording import table_of
-from ...access.table import Table
 from ...check import check
 from ...frontend.diagnostics import Severity
+from ...verify.access_table.recording import table_of
+from ...verify.access_table.table import Table
 from ..base.terminal import progress, report_diagnostics
 from .compile_pipeline import CompilationUnit
 

@@ -27,7 +27,7 @@ from ...input_files import Digests as Digests
 from ...input_files import changed_paths
 
 if TYPE_CHECKING:
-    from ...verify.logic.model_cache import ModelCache
+    from ...verify.model_checker.logic.model_cache import ModelCache
 
 ENTRY_BYTES_MAX = 64 * 1024 * 1024  # of model results, which accumulate over edits
 CACHE_BYTES_MAX = 1024**3
@@ -107,7 +107,7 @@ def store_bytes(path: str, form: str, data: bytes) -> None:
 @contextmanager
 def model_cache(path: str) -> Iterator[ModelCache]:
     """Yield the cache of a program's model checking results, and save new results on exit."""
-    from ...verify.logic.model_cache import ModelCache
+    from ...verify.model_checker.logic.model_cache import ModelCache
 
     memory = ModelCache(load_model_results(path), _shipped, partial(store_model_results, path))
     yield memory
@@ -115,13 +115,13 @@ def model_cache(path: str) -> Iterator[ModelCache]:
 
 
 def _shipped() -> dict[str, Any]:
-    from ...verify.precomputed_models import precomputed_results  # imports the models
+    from ...verify.model_checker.precomputed_models import precomputed_results  # imports the models
 
     return precomputed_results()
 
 
 def load_model_results(path: str) -> dict[str, Any]:
-    """Return the results saved by this exact version for `somac.verify.logic.model_cache`."""
+    """Return the results saved by this exact version for the verifier's `ModelCache`."""
     try:
         models = json.loads(_read_checked(_models_file(path)))
         return models if isinstance(models, dict) else {}

@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from ...access.comparison import changes_since
-from ...access.table_file import (
+from ...frontend.base.gc_pause import gc_paused
+from ...input_files import access_path
+from ...properties.data_rules import as_verified
+from ...verify.access_table.comparison import changes_since
+from ...verify.access_table.table_file import (
     WRITE_COMMAND,
     InvalidAccessFile,
     NewerAccessFile,
@@ -14,11 +17,8 @@ from ...access.table_file import (
     read_access_file,
     table_text,
 )
-from ...frontend.base.gc_pause import gc_paused
-from ...input_files import access_path
-from ...reports.access_verdict import AccessReview
-from ...verify.data_rules import as_verified
-from ...verify.results.findings import Finding
+from ...verify.model_checker.results.findings import Finding
+from ...verify.verdicts.access_verdict import AccessReview
 from ..base.atomic_write import write_in_place
 from ..base.process_setup import with_deep_stack
 from ..base.source_discovery import importing_entry

@@ -10,7 +10,7 @@ from types import FrameType
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ...explore import ExplorationMonitor, SearchBudget
+    from ...verify.search import ExplorationMonitor, SearchBudget
 
 DEEP = 8 * 3600.0
 """The time budget of `--deep` in seconds, meant for an overnight run."""
@@ -40,8 +40,8 @@ class DeepExploration:
 
     def begin(self) -> SearchBudget:
         """Start monitoring and return the search budget, which allows half of the memory."""
-        from ...explore import ExplorationMonitor, SearchBudget
-        from ...explore.model.progress import half_of_memory
+        from ...verify.search import ExplorationMonitor, SearchBudget
+        from ...verify.search.model.progress import half_of_memory
 
         self._monitor = self._monitor or ExplorationMonitor(half_of_memory())
         most = sys.maxsize

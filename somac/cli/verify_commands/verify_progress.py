@@ -8,9 +8,9 @@ import sys
 from collections import Counter
 from tempfile import TemporaryFile
 
-from ...schedule.progress import Progress
-from ...verify.logic.model_cache import ModelCache
-from ...verify.results.findings import INCONCLUSIVE, VIOLATED
+from ...verify.model_checker.logic.model_cache import ModelCache
+from ...verify.model_checker.results.findings import INCONCLUSIVE, VIOLATED
+from ...verify.scheduler.progress import Progress
 from .verify_summary import LARGE, VERDICTS, printable
 
 _ERASE_LINE = "\r\033[K"

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 from ..base.terminal import print_error
 
 if TYPE_CHECKING:
-    from ...verify.results.finding_messages import ReportSummary
-    from ...verify.results.findings import Finding, Scope, Status, VerdictKind
+    from ...verify.model_checker.results.finding_messages import ReportSummary
+    from ...verify.model_checker.results.findings import Finding, Scope, Status, VerdictKind
 
 MARKS = {"pass": ("✓", "32"), "warning": ("⚠", "33"), "fail": ("✗", "31")}
 MARKS["unproved"] = "~", "36"

@@ -1,1 +1,1 @@
-"""Reads an existing SQL database, and writes a program for it (design/adoption.md)."""
+"""Reads an existing SQL database, and writes a program for it (design/bulk.md)."""

@@ -186,7 +186,7 @@ integrity#foreign-keys
 integrity#changing-a-ttl
     expire_existing(1h)     SLOT           confirms this `ttl` for the stored rows
 
-tenants#slots-of-a-tenant
+policies#slots-of-a-tenant
     tenant(org)             SLOT           each row belongs to the tenant in this field
     no_tenant               SLOT           its rows belong to no tenant
 
@@ -238,10 +238,10 @@ job-options#rate-limits-and-concurrency-limits
 job-options#unique-jobs-and-their-status
     unique id               JOB            at most one job with this key is pending
 
-tenants#jobs-within-a-tenant
+policies#jobs-within-a-tenant
     tenant org              JOB            the job can use only the rows of this tenant
 
-audiences#naming-an-audience
+policies#naming-an-audience
     row orders[id]          AUDIENCE       visible to those who may read this row
     caller                  AUDIENCE       visible to the caller
     public                  AUDIENCE       visible to everyone

@@ -1,4 +1,4 @@
-"""Prepares the handlers that decide who a caller is (design/identity.md).
+"""Prepares the handlers that decide who a caller is (design/access-control.md).
 
 They run before there is a caller, so they bypass policies, and they share the record `Caller`.
 Later phases see only an ordinary annotation, record and `if`.

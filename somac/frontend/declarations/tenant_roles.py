@@ -1,4 +1,4 @@
-"""Turns the body of a `tenant` declaration into two private handlers (design/tenant-isolation.md).
+"""Turns the body of a `tenant` declaration into two private handlers (design/access-control.md).
 
     tenant org in orgs { if caller.claims.org == org { caller.claims.role } }
 

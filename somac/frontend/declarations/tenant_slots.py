@@ -1,4 +1,4 @@
-"""Turns `tenant(org)` into a policy and enforced rules (design/tenant-isolation.md).
+"""Turns `tenant(org)` into a policy and enforced rules (design/access-control.md).
 
     pins: Map<Int, Pin> [tenant(org), references(note -> notes)]
 

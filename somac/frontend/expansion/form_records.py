@@ -1,4 +1,4 @@
-"""Declares the records that `Form<T>` stands for (design/typed-forms.md).
+"""Declares the records that `Form<T>` stands for (design/web-pages.md).
 
 Form<Post>      →   FormOfPost { value: Post?, fields: FormFieldsOfPost, errors: List<String> }
                     FormFieldsOfPost { title: FormField, author: FormFieldsOfAuthor }

@@ -4,7 +4,7 @@
 
 has two alternatives of one test each. The first compares the paths `row.author` and `caller.user`.
 The second uses `row.org`, `caller.user`, the slot `members`, its field `role` and the constant
-`Admin`. That is enough for `soma check`, which has no solver (design/tenant-isolation.md).
+`Admin`. That is enough for `soma check`, which has no solver (design/access-control.md).
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
     for note in notes { is_member(note.org, note.author) }
     for comment in comments { notes.has(comment.note) }
 
-A policy sees all rows, so both hold for every user. See design/tenant-isolation.md.
+A policy sees all rows, so both hold for every user. See design/access-control.md.
 """
 
 from __future__ import annotations

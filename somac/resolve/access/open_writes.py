@@ -3,7 +3,7 @@
     policy "shown" for p in pages { p.published || p.author == caller.user }
 
 It names no operation, so any user may also overwrite a published page. See
-design/tenant-isolation.md.
+design/access-control.md.
 """
 
 from __future__ import annotations

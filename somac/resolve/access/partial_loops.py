@@ -2,7 +2,7 @@
 
     for hook in hooks.values |> filter(h => h.org == org) { later deliver(hook) }
 
-If only admins read `hooks`, a member's call delivers nothing. See design/tenant-isolation.md.
+If only admins read `hooks`, a member's call delivers nothing. See design/access-control.md.
 """
 
 from __future__ import annotations

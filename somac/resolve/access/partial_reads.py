@@ -4,7 +4,7 @@
 
 If users read only their own bookings, each of them finds the room free. `absence_checks.py` finds
 the reads whose absence matters, and this module tells whether the caller sees all rows that such a
-read selects. See design/tenant-isolation.md.
+read selects. See design/access-control.md.
 """
 
 from __future__ import annotations

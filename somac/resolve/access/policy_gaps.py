@@ -1,6 +1,6 @@
 """Finds the code through which rights or protected data may pass where no policy applies.
 
-These are only candidates. `somac/explore/access_search.py` looks for calls that use them.
+These are only candidates. `somac/verify/search/access_search.py` looks for calls that use them.
 """
 
 from __future__ import annotations

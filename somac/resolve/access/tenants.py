@@ -1,4 +1,4 @@
-"""The tenant of a program, and the slots that belong to it (design/tenant-isolation.md)."""
+"""The tenant of a program, and the slots that belong to it (design/access-control.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Recognises the code of pages that analyses may skip (design/page-lowering.md)."""
+"""Recognises the code of pages that analyses may skip (design/web-pages.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where `encrypted` slots and secret settings may flow (design/workflow-lowering.md)."""
+"""Where `encrypted` slots and secret settings may flow (design/workflow-engine.md)."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ ADDED_FIELDS = "#fields"
 COMMITS = "#commits"
 """The strong table with each node's last mixed commit (`strong/local_half.py`)."""
 EDITS, LOCAL_EDITS, EPHEMERAL_EDITS = ".#edits", ".#local_edits", ".#ephemeral_edits"
-"""The suffixes of a cell's tables that record operators' writes (design/support.md)."""
+"""The suffixes of a cell's tables that record operators' writes (design/serving.md)."""
 
 PAST_RECORDS = (CHANGES, VERSION_LOG, PAGES, BUCKETS, HISTORY, EDITS, LOCAL_EDITS)
 """The suffixes of the tables that record the past of a slot, a state machine or a cell."""

@@ -1,6 +1,6 @@
 """Which names are those of secrets, and how secrets are found in a message.
 
-`values/masking.py` applies this to values (design/support.md).
+`values/masking.py` applies this to values (design/serving.md).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Moves versions of format 1 to their rows, and removes old ones (design/support.md)."""
+"""Moves versions of format 1 to their rows, and removes old ones (design/serving.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Evaluates all waits again when changes may have passed their watches (design/workflow-runs.md).
+"""Evaluates all waits again when changes may have passed their watches (design/workflow-engine.md).
 
 Another version may have written a row that it does not await, or may have had another condition.
 """

@@ -1,4 +1,4 @@
-"""Which columns of an index narrow the locks of a range on PostgreSQL (design/postgres-locks.md).
+"""Which columns of an index narrow the locks of a range on PostgreSQL (design/postgres.md).
 
 The store takes its locks by this rule, and `soma explain` reports by it.
 """

@@ -1,4 +1,4 @@
-"""Decides which names of users belong to an identity provider (design/identity.md). No I/O."""
+"""Decides, without I/O, which names belong to an identity provider (design/access-control.md)."""
 
 from __future__ import annotations
 

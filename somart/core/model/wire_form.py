@@ -1,4 +1,4 @@
-"""The form in which values leave a program. See design/wire.md.
+"""The form in which values leave a program. See design/compiler.md.
 
 A variant knows its type, so it gets its wire form wherever it is. A record is a plain Map, so the
 compiler passes a *layout* that says where the records are. A layout is one of:

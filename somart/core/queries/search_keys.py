@@ -1,4 +1,4 @@
-"""Finds the keys of a search's matches, and orders them without rows (design/text-search.md).
+"""Finds the keys of a search's matches, and orders them without rows (design/storage.md).
 
 Every read may raise `IndexUnusable`, and can be repeated after `NotFetched`.
 """

@@ -1,4 +1,4 @@
-"""Loads the rows for the keys of a search, each at most once (design/text-search.md)."""
+"""Loads the rows for the keys of a search, each at most once (design/storage.md)."""
 
 from __future__ import annotations
 

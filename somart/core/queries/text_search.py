@@ -1,4 +1,4 @@
-"""The stages with which a query evaluates `text_search` (design/text-search.md)."""
+"""The stages with which a query evaluates `text_search` (design/storage.md)."""
 
 from __future__ import annotations
 

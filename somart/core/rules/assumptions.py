@@ -1,7 +1,7 @@
 """Evaluates what a proof assumes about stored data: the types in rows, and inferred lemmas.
 
-`somac/prove/invariants/stored_facts.py` describes them. A lemma is a formula of the prover, as
-nested lists.
+`somac/verify/prover/invariants/stored_facts.py` describes them. A lemma is a formula of the
+prover, as nested lists.
 """
 
 from __future__ import annotations

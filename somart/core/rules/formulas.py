@@ -1,6 +1,6 @@
 """Evaluates the prover's formulas on rows.
 
-`somac/prove/invariants/stored_facts.py` writes them as lists.
+`somac/verify/prover/invariants/stored_facts.py` writes them as lists.
 
     ["<=", 0, ["column", "stock", [".count"], "int", ["variable", "_id"]]]
 

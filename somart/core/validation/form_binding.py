@@ -1,4 +1,4 @@
-"""Decides which stored values an edit form keeps (design/typed-forms.md)."""
+"""Decides which stored values an edit form keeps (design/web-pages.md)."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Builds the values of `Form<T>`, whose records the compiler's `form_records.py` declares.
 
-See design/typed-forms.md.
+See design/web-pages.md.
 """
 
 from __future__ import annotations

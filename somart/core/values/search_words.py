@@ -1,4 +1,4 @@
-"""What `text_search` indexes of a row, and how it matches and ranks one (design/text-search.md).
+"""What `text_search` indexes of a row, and how it matches and ranks one (design/storage.md).
 
 The index has each word. Of text without spaces it has each pair of neighbouring characters and the
 last character, so that every character begins an entry:

@@ -1,4 +1,4 @@
-"""The order of Strings: by code point, except for DateTimes with microseconds (design/adoption.md).
+"""The order of Strings: by code point, except for DateTimes with microseconds (design/bulk.md).
 
 `…00.12345600Z` must follow `…00.123Z`, so it sorts, and is stored in keys, as `…00.123Z45600`.
 """

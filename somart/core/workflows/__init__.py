@@ -1,1 +1,1 @@
-"""The runs of workflows: their owners, jobs, waits and fan-outs (design/workflow-runs.md)."""
+"""The runs of workflows: their owners, jobs, waits and fan-outs (design/workflow-engine.md)."""

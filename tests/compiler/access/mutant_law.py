@@ -9,9 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from somac.access import earlier_version, recording
-from somac.access.changes import Kind
-from somac.access.comparison import changes_since
 from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.frontend.nodes import PAGE_PART
@@ -21,6 +18,9 @@ from somac.manifest import load_manifest
 from somac.resolve.access.entry_names import route_name
 from somac.resolve.access.rights import rights_of
 from somac.resolve.code.effects import effects_of
+from somac.verify.access_table import earlier_version, recording
+from somac.verify.access_table.changes import Kind
+from somac.verify.access_table.comparison import changes_since
 from tests.compiler.access.code_mutants import mutants_of
 from tests.compiler.access.data_mutants import data_mutants_of
 from tests.support.commands import call_soma

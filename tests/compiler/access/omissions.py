@@ -5,9 +5,6 @@ from enum import Enum
 from pathlib import Path
 from typing import NamedTuple
 
-from somac.access.comparison import changes_since
-from somac.access.recording import table_of
-from somac.access.table_file import read_access_file
 from somac.check import check
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import walk
@@ -19,6 +16,9 @@ from somac.lsp.parse_cache import cached_parse
 from somac.manifest import load_manifest
 from somac.resolve.annotations.access_control import AccessPolicy, access_of
 from somac.resolve.annotations.slot_annotations import slot_annotations
+from somac.verify.access_table.comparison import changes_since
+from somac.verify.access_table.recording import table_of
+from somac.verify.access_table.table_file import read_access_file
 
 KINDS = ("guard", "policy", "tenant", "persistent")
 _GUARD = re.compile(r"(?<=[\[,\s])(user|(role|signed)\([^)]*\))(?=\s*[,\]])")

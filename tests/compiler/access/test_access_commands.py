@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from somac.access.recording import table_of
-from somac.access.table_file import file_text, read_access_file, recorded_routes
+from somac.verify.access_table.recording import table_of
+from somac.verify.access_table.table_file import file_text, read_access_file, recorded_routes
 from tests.compiler.access.versions import checked
 from tests.support.commands import call_soma
 
@@ -80,7 +80,7 @@ def test_a_wider_policy_fails_with_an_example():
 
 
 def test_an_unchanged_program_and_a_changed_route_need_no_solver(monkeypatch):
-    monkeypatch.setattr("somac.prove.smt.solver.Solver._send", None)
+    monkeypatch.setattr("somac.verify.prover.smt.solver.Solver._send", None)
     record()
     assert call_soma("access", "--check").code == 0
     MAIN.write_text(LEAKING)

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from somac.access.recording import table_of
+from somac.verify.access_table.recording import table_of
 from somart import SomaError
 from somart.testing import TestApp
 from tests.compiler.access import access_programs as programs

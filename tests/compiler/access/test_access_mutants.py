@@ -6,10 +6,10 @@ import subprocess
 
 import pytest
 
-from somac.access.comparison import changes_since
-from somac.access.recording import table_of
 from somac.load import load
 from somac.manifest import load_manifest
+from somac.verify.access_table.comparison import changes_since
+from somac.verify.access_table.recording import table_of
 from tests.compiler.access.mutant_law import FAILS, NAMES, PROGRAMS, UNSEEN, MutantTrial
 
 pytestmark = pytest.mark.slow

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from somac.access.comparison import changes_since
-from somac.access.recording import table_of
-from somac.access.table_file import file_text
 from somac.manifest import LoginSection, Manifest, OidcSection
+from somac.verify.access_table.comparison import changes_since
+from somac.verify.access_table.recording import table_of
+from somac.verify.access_table.table_file import file_text
 from tests.compiler.access.versions import changes_between, checked, kinds_between, sides_of
 from tests.support.programs import load_program
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from somac.access.comparison import changes_since
-from somac.access.recording import table_of
-from somac.access.table_file import file_text, read_access_file
 from somac.manifest import Manifest
+from somac.verify.access_table.comparison import changes_since
+from somac.verify.access_table.recording import table_of
+from somac.verify.access_table.table_file import file_text, read_access_file
 from tests.compiler.access.mutant_law import PROGRAMS
 from tests.compiler.access.versions import checked
 from tests.support.soak_cases import ci_keeps

@@ -2,9 +2,9 @@
 
 import pytest
 
-from somac.access.comparison import changes_since
-from somac.access.recording import table_of
 from somac.manifest import Manifest
+from somac.verify.access_table.comparison import changes_since
+from somac.verify.access_table.recording import table_of
 from tests.compiler.access.team_program import teams
 from tests.compiler.access.versions import changes_between, checked, kinds_between
 

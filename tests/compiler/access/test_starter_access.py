@@ -8,12 +8,12 @@ import shutil
 import pytest
 
 from bench.grown.generator import write_base
-from somac.access.comparison import changes_since
-from somac.access.recording import table_of
-from somac.access.table_file import file_text, read_access_file
 from somac.input_files import access_path
 from somac.load import load
 from somac.manifest import load_manifest
+from somac.verify.access_table.comparison import changes_since
+from somac.verify.access_table.recording import table_of
+from somac.verify.access_table.table_file import file_text, read_access_file
 from tests.support.commands import call_soma
 from tests.support.paths import ROOT
 

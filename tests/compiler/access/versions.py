@@ -1,10 +1,10 @@
 """Records the table of one version of a program, and compares another with it."""
 
-from somac.access.comparison import changes_since
-from somac.access.recording import table_of
 from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.manifest import Manifest
+from somac.verify.access_table.comparison import changes_since
+from somac.verify.access_table.recording import table_of
 from tests.support.programs import load_program
 
 

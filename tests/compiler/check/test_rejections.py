@@ -2,9 +2,9 @@
 
 import pytest
 
-from somac.access.recording import table_of
 from somac.check import check
 from somac.manifest import Manifest
+from somac.verify.access_table.recording import table_of
 from tests.support.programs import load_program
 
 PROGRAM = """cell type Draft { qty: Int, next: String, inner: Inner?, tags: List<String> }

@@ -15,7 +15,7 @@ from somac.cli import run_command
 from somac.cli.pipeline.compile_pipeline import compile_in_memory, read_runnable
 from somac.cli.source_commands.new import new_project, starters
 from somac.deploy import deployment_spec
-from somac.verify import verify
+from somac.verify.model_checker import verify
 from somart.cell_tests.runner import run_tests
 from somart.core.protocols.capabilities import delivers
 

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from somac.explore import ExplorationMonitor, SearchBudget, explore
 from somac.load import load_text
 from somac.manifest import Manifest
+from somac.verify.search import ExplorationMonitor, SearchBudget, explore
 from tests.support import forked
 from tests.support.commands import SOMA
 

@@ -26,7 +26,7 @@ SOURCE = """cell Counter {
 WITH_ENDLESS_SEARCH = """
 import threading
 from somac.cli import main
-from somac.schedule.rule_search import RuleSearch
+from somac.verify.scheduler.rule_search import RuleSearch
 def last_rounds(*_):
     threading.Event().wait()
 last_rounds.__module__, last_rounds.__qualname__ = RuleSearch.__module__, "RuleSearch.last_rounds"

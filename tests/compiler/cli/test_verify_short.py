@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from somac.explore.explorer import ProgramExplorer
-from somac.prove.invariants.induction import Induction
-from somac.prove.smt import workers
+from somac.verify.prover.invariants.induction import Induction
+from somac.verify.prover.smt import workers
+from somac.verify.search.explorer import ProgramExplorer
 from tests.support.commands import call_soma
 
 pytestmark = pytest.mark.slow

@@ -3,10 +3,10 @@
 import pytest
 
 from somac.cli import run_command
-from somac.explore import SearchBudget, explore
 from somac.load import load_text
 from somac.manifest import Manifest
 from somac.plan.amounts import Amount
+from somac.verify.search import SearchBudget, explore
 from somart.core.errors import SomaError
 from somart.testing import TestApp
 from tests.support.programs import compile_program, without_checker

@@ -13,8 +13,8 @@ from somac.manifest import Manifest
 from somac.plan.program_plans import plans_of
 from somac.reports.query_plans import plans_text
 from somac.typecheck import infer
-from somac.verify import verify
-from somac.verify.results.text_report import cost_lines
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.results.text_report import cost_lines
 from somart import App, SomaError, StandaloneEngine, std
 from somart.core.base import limits
 from tests.support.programs import compile_program, load_program

@@ -26,19 +26,19 @@ from somac.frontend.catalogue.builtins import Effect
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove.goals.program_model import ProgramModel
-from somac.prove.invariants.queries import script_of
-from somac.prove.memory_model import values as v
-from somac.prove.memory_model.state import BEFORE
-from somac.prove.smt import terms as t
-from somac.prove.smt.solver import Solver
-from somac.prove.smt.terms import Term
-from somac.prove.symbolic.execution import Execution, Progress, Unmodelled, stored_row
-from somac.prove.symbolic.failures import FallibleExecution, FallibleInterpreter
-from somac.prove.symbolic.interpreter import Interpreter
-from somac.prove.symbolic.steps import transactions_of
-from somac.prove.symbolic.times import SCALES
 from somac.resolve.code.effects import effects_of
+from somac.verify.prover.goals.program_model import ProgramModel
+from somac.verify.prover.invariants.queries import script_of
+from somac.verify.prover.memory_model import values as v
+from somac.verify.prover.memory_model.state import BEFORE
+from somac.verify.prover.smt import terms as t
+from somac.verify.prover.smt.solver import Solver
+from somac.verify.prover.smt.terms import Term
+from somac.verify.prover.symbolic.execution import Execution, Progress, Unmodelled, stored_row
+from somac.verify.prover.symbolic.failures import FallibleExecution, FallibleInterpreter
+from somac.verify.prover.symbolic.interpreter import Interpreter
+from somac.verify.prover.symbolic.steps import transactions_of
+from somac.verify.prover.symbolic.times import SCALES
 from somart import SomaError
 from somart.core.values import Variant
 from somart.core.values.slot_keys import unescaped

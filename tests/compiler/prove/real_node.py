@@ -12,7 +12,7 @@ from random import Random
 from typing import NamedTuple
 
 from somac.frontend.program import Program
-from somac.prove.memory_model.tables import Table
+from somac.verify.prover.memory_model.tables import Table
 from somart import App, SomaError, StandaloneEngine
 from somart.core.context.call_context import Identity
 from somart.core.errors import FAILURES

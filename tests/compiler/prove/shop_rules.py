@@ -4,10 +4,10 @@ from somac.frontend.nodes import DataRule
 from somac.frontend.program import sections
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.schedule.options import RunOptions
-from somac.schedule.order import with_verdicts
-from somac.verify.results.report import VerifyReport
-from somac.verify.selection import Selection
+from somac.verify.model_checker.results.report import VerifyReport
+from somac.verify.model_checker.selection import Selection
+from somac.verify.scheduler.options import RunOptions
+from somac.verify.scheduler.order import with_verdicts
 
 SEATS = """cell type Quota { id: Int, size: Int, taken: Int }
 cell type Hold { quota: Int, holder: String, seats: Int [gt(0)] }

@@ -15,26 +15,26 @@ from functools import lru_cache
 from itertools import count
 from typing import NamedTuple
 
-from somac.explore import SearchBudget
-from somac.explore.explorer import ProgramExplorer
 from somac.frontend.syntax.printer import param_text
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove.goals.program_model import ProgramModel
-from somac.prove.goals.prover import Effort
-from somac.prove.goals.verdicts import Verdicts
-from somac.prove.invariants.properties import KEY
-from somac.prove.invariants.queries import GOAL, Fact, script_of
-from somac.prove.memory_model import values as v
-from somac.prove.memory_model.state import BEFORE, WRITTEN, Layer, State, written
-from somac.prove.smt import terms as t
-from somac.prove.smt.solver import Solver
-from somac.prove.symbolic.axioms import axioms
-from somac.prove.symbolic.execution import parameter_symbol, stored_row
-from somac.prove.symbolic.functions import is_time, rank
-from somac.prove.symbolic.keys import tuple_of
-from somac.prove.symbolic.steps import Step
-from somac.verify.data_rules import as_handlers
+from somac.properties.data_rules import as_handlers
+from somac.verify.prover.goals.program_model import ProgramModel
+from somac.verify.prover.goals.prover import Effort
+from somac.verify.prover.goals.verdicts import Verdicts
+from somac.verify.prover.invariants.properties import KEY
+from somac.verify.prover.invariants.queries import GOAL, Fact, script_of
+from somac.verify.prover.memory_model import values as v
+from somac.verify.prover.memory_model.state import BEFORE, WRITTEN, Layer, State, written
+from somac.verify.prover.smt import terms as t
+from somac.verify.prover.smt.solver import Solver
+from somac.verify.prover.symbolic.axioms import axioms
+from somac.verify.prover.symbolic.execution import parameter_symbol, stored_row
+from somac.verify.prover.symbolic.functions import is_time, rank
+from somac.verify.prover.symbolic.keys import tuple_of
+from somac.verify.prover.symbolic.steps import Step
+from somac.verify.search import SearchBudget
+from somac.verify.search.explorer import ProgramExplorer
 from somart.core.values import Variant
 from somart.core.values.dates import parse_datetime
 from somart.core.values.tuple_keys import decode_key

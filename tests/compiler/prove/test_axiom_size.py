@@ -1,8 +1,8 @@
 """The axioms of a query grow in proportion to its terms."""
 
-from somac.prove.smt import terms as t
-from somac.prove.symbolic.axioms import axioms
-from somac.prove.symbolic.functions import rounded
+from somac.verify.prover.smt import terms as t
+from somac.verify.prover.symbolic.axioms import axioms
+from somac.verify.prover.symbolic.functions import rounded
 
 
 def axioms_of_scale_rules(rows):

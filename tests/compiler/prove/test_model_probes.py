@@ -7,11 +7,11 @@ import pytest
 
 from somac.frontend import nodes as n
 from somac.frontend.catalogue.builtins import BUILTINS
-from somac.prove.smt import terms as t
-from somac.prove.symbolic.builtin_calls import Builtins
-from somac.prove.symbolic.execution import Execution
-from somac.prove.symbolic.interpreter import Interpreter
-from somac.prove.symbolic.memory import Memory
+from somac.verify.prover.smt import terms as t
+from somac.verify.prover.symbolic.builtin_calls import Builtins
+from somac.verify.prover.symbolic.execution import Execution
+from somac.verify.prover.symbolic.interpreter import Interpreter
+from somac.verify.prover.symbolic.memory import Memory
 from tests.compiler.prove.builtin_probes import (
     DECLARATIONS,
     dynamic_probes,

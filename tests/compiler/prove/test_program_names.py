@@ -4,9 +4,9 @@ import pytest
 
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove.goals.program_proofs import ProgramProofs
-from somac.prove.smt import terms as t
-from somac.prove.symbolic.times import SCALES
+from somac.verify.prover.goals.program_proofs import ProgramProofs
+from somac.verify.prover.smt import terms as t
+from somac.verify.prover.symbolic.times import SCALES
 
 PROGRAM = """cell Cache {
     memory { SLOT: Map<String, Int> }

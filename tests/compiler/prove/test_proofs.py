@@ -9,12 +9,12 @@ import pytest
 
 from somac.cli.pipeline.compile_pipeline import read
 from somac.manifest import Manifest
-from somac.prove import prove
-from somac.prove.goals.program_proofs import ProgramProofs
-from somac.prove.invariants import induction
-from somac.prove.symbolic import assumptions
-from somac.verify.data_rules import with_rules
-from somac.verify.logic.model_cache import ModelCache
+from somac.properties.data_rules import with_rules
+from somac.verify.model_checker.logic.model_cache import ModelCache
+from somac.verify.prover import prove
+from somac.verify.prover.goals.program_proofs import ProgramProofs
+from somac.verify.prover.invariants import induction
+from somac.verify.prover.symbolic import assumptions
 from tests.support.paths import TESTS
 from tests.support.programs import load_program
 
@@ -369,7 +369,7 @@ def test_proofs_need_no_z3_without_properties_and_ignore_the_hash_seed():
         import sys
         from somac.load import load, load_text
         from somac.manifest import Manifest
-        from somac.prove import prove
+        from somac.verify.prover import prove
         assert prove(load_text("cell A {{ on f() {{ 1 }} }}").program, Manifest()) == {{}}
         assert "z3" not in sys.modules
         print(prove(load({str(RULES / "deposit" / "right.cell")!r}).program, Manifest()))

@@ -6,9 +6,9 @@ from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove.goals.program_model import ProgramModel
-from somac.prove.goals.prover import Effort
-from somac.prove.goals.verdicts import Verdicts
+from somac.verify.prover.goals.program_model import ProgramModel
+from somac.verify.prover.goals.prover import Effort
+from somac.verify.prover.goals.verdicts import Verdicts
 
 pytestmark = pytest.mark.slow
 

@@ -4,14 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from somac.prove.invariants import properties
-from somac.prove.invariants.induction import Induction
-from somac.prove.memory_model import tables
-from somac.prove.memory_model import values as v
-from somac.prove.memory_model.state import State
-from somac.prove.smt import sums
-from somac.prove.smt import terms as t
-from somac.prove.symbolic import (
+from somac.verify.prover.invariants import properties
+from somac.verify.prover.invariants.induction import Induction
+from somac.verify.prover.memory_model import tables
+from somac.verify.prover.memory_model import values as v
+from somac.verify.prover.memory_model.state import State
+from somac.verify.prover.smt import sums
+from somac.verify.prover.smt import terms as t
+from somac.verify.prover.symbolic import (
     axioms,
     builtin_calls,
     declared_types,
@@ -23,7 +23,7 @@ from somac.prove.symbolic import (
     steps,
     times,
 )
-from somac.prove.symbolic.execution import Execution
+from somac.verify.prover.symbolic.execution import Execution
 from tests.compiler.prove.soundness_trial import run_trial
 
 

@@ -8,13 +8,13 @@ import pytest
 from somac.cli.pipeline.compile_pipeline import read
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove import prove
-from somac.prove.goals import prover
-from somac.prove.goals.program_proofs import ProgramProofs
-from somac.prove.invariants.induction import Induction
-from somac.prove.smt import workers
-from somac.prove.smt.solver import Solver, SolverError
-from somac.verify.logic.model_cache import ModelCache
+from somac.verify.model_checker.logic.model_cache import ModelCache
+from somac.verify.prover import prove
+from somac.verify.prover.goals import prover
+from somac.verify.prover.goals.program_proofs import ProgramProofs
+from somac.verify.prover.invariants.induction import Induction
+from somac.verify.prover.smt import workers
+from somac.verify.prover.smt.solver import Solver, SolverError
 from tests.compiler.prove.real_node import RealNode
 from tests.support.paths import ROOT
 from tests.support.programs import load_program

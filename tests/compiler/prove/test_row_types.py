@@ -7,8 +7,8 @@ import pytest
 
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove.goals.program_model import ProgramModel
-from somac.prove.symbolic.steps import Step
+from somac.verify.prover.goals.program_model import ProgramModel
+from somac.verify.prover.symbolic.steps import Step
 
 HANDLERS = (
     'on add(id: String) [POST "/add"] { rows.set(id, { a: 1, b: "x", c: true }) }',

@@ -4,7 +4,7 @@ import pytest
 
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove import prove
+from somac.verify.prover import prove
 
 PROGRAM = """cell Teams [user] {
     memory {

@@ -7,7 +7,7 @@ import pytest
 
 SCRIPT = """
 import os, signal, threading
-from somac.prove.smt.solver import Solver
+from somac.verify.prover.smt.solver import Solver
 
 received = []
 signal.signal(signal.SIGINT, lambda *_: received.append("SIGINT"))

@@ -8,8 +8,8 @@ from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove.goals.program_proofs import ProgramProofs
-from somac.prove.goals.prover import Prover
+from somac.verify.prover.goals.program_proofs import ProgramProofs
+from somac.verify.prover.goals.prover import Prover
 from somart.core.rules.formulas import MISSING, FormulaEvaluator
 
 pytestmark = pytest.mark.slow

@@ -5,13 +5,13 @@ from contextlib import closing
 import pytest
 
 from somac.check import check
-from somac.explore import SearchBudget
-from somac.explore.explorer import ProgramExplorer
-from somac.explore.replay import broken_after
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove import prove
+from somac.verify.prover import prove
+from somac.verify.search import SearchBudget
+from somac.verify.search.explorer import ProgramExplorer
+from somac.verify.search.replay import broken_after
 
 pytestmark = pytest.mark.slow
 

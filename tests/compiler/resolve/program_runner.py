@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from somac.check import check
 from somac.manifest import Manifest
-from somac.verify import verify
-from somac.verify.checks.termination import TerminationChecker
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.checks.termination import TerminationChecker
 from somart import App, SomaError, StandaloneEngine
 from somart.core.protocols.capabilities import delivers
 from tests.support.programs import compile_program, load_program

@@ -8,14 +8,14 @@ from somac.check import check
 from somac.check.storage.shard_routing import routings
 from somac.codegen import may_change
 from somac.eval_compiler import _problems as eval_problems
-from somac.explore.model.slicing import STATES, Slicer
 from somac.frontend.catalogue.builtins import BUILTINS, Builtin, Effect
 from somac.frontend.diagnostics import Severity
 from somac.manifest import Manifest
-from somac.prove.memory_model.context import Context
 from somac.resolve import resolve
 from somac.resolve.code.effects import describe_effects
-from somac.verify.machines.reachable_code import Reachability
+from somac.verify.model_checker.machines.reachable_code import Reachability
+from somac.verify.prover.memory_model.context import Context
+from somac.verify.search.model.slicing import STATES, Slicer
 from tests.support.programs import load_program
 
 PROGRAM = """cell A {

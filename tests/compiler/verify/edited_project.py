@@ -10,12 +10,12 @@ from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.load import load
 from somac.manifest import load_manifest
-from somac.schedule.options import RunOptions
-from somac.schedule.order import with_verdicts
-from somac.schedule.progress import Progress
-from somac.verify import verify
-from somac.verify.logic.model_cache import ModelCache
-from somac.verify.results.report import verdict_of
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.logic.model_cache import ModelCache
+from somac.verify.model_checker.results.report import verdict_of
+from somac.verify.scheduler.options import RunOptions
+from somac.verify.scheduler.order import with_verdicts
+from somac.verify.scheduler.progress import Progress
 from somart.core.protocols.capabilities import delivers
 
 MAIN = """use seats

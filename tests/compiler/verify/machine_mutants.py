@@ -9,7 +9,7 @@ from functools import cache
 from somac.frontend import nodes as n
 from somac.frontend.program import sections
 from somac.load import load
-from somac.verify.machines.state_graph import MachineGraph
+from somac.verify.model_checker.machines.state_graph import MachineGraph
 from tests.support.paths import TESTS
 
 EXAMPLES = TESTS / "programs"

@@ -4,13 +4,13 @@ import re
 
 import pytest
 
-from somac.explore import SearchBudget
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.reports.verdicts import _with_short_ids
-from somac.schedule.options import RunOptions
-from somac.schedule.order import with_verdicts
-from somac.verify.results.report import VerifyReport
+from somac.verify.model_checker.results.report import VerifyReport
+from somac.verify.scheduler.options import RunOptions
+from somac.verify.scheduler.order import with_verdicts
+from somac.verify.search import SearchBudget
+from somac.verify.verdicts.property_verdicts import _with_short_ids
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from somac.frontend.program import handlers_of
 from somac.load import load_text
-from somac.verify.machines.constant_propagation import VALUES_MAX, ConstantPropagation
+from somac.verify.model_checker.machines.constant_propagation import VALUES_MAX, ConstantPropagation
 from tests.compiler.verify.verify_programs import about, report_on
 
 MACHINE = "state m { new -> paid paid -> sent new -> gone }"

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from somac.frontend.diagnostics import Severity
-from somac.verify.results.report import PropertyVerdict, VerifyReport
-from somac.verify.results.text_report import text_report
+from somac.verify.model_checker.results.report import PropertyVerdict, VerifyReport
+from somac.verify.model_checker.results.text_report import text_report
 from tests.compiler.verify.verify_programs import machine, report_on
 
 JOB = machine(

@@ -6,9 +6,9 @@ import pytest
 
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.verify import verify
-from somac.verify.checks.distribution import NOT_ENFORCED, distribution_block, plan_of
-from somac.verify.results.text_report import note_lines
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.checks.distribution import NOT_ENFORCED, distribution_block, plan_of
+from somac.verify.model_checker.results.text_report import note_lines
 from somart.core.protocols.capabilities import CAPABILITIES, delivers
 from tests.compiler.verify.verify_programs import lines, report_on
 

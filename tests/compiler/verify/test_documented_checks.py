@@ -8,7 +8,7 @@ import pytest
 
 from somac.load import load
 from somac.manifest import Manifest, load_manifest
-from somac.verify import verify
+from somac.verify.model_checker import verify
 from tests.compiler.verify.verify_programs import PARCEL, PARCEL_TOML, report_on
 from tests.support.paths import ROOT, TESTS
 

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import pytest
 
-from somac.verify.logic.state_space import explore
+from somac.verify.model_checker.logic.state_space import explore
 
 Commit = tuple[tuple[str, ...], str, frozenset[int], frozenset[tuple[str, int]]]
 

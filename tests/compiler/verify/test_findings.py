@@ -6,10 +6,10 @@ import json
 from dataclasses import replace
 
 from somac.frontend.source import Source, Span
-from somac.verify.results.findings import Finding
-from somac.verify.results.json_report import json_report, summary
-from somac.verify.results.report import VerifyReport
-from somac.verify.results.text_report import summary_lines, text_report
+from somac.verify.model_checker.results.findings import Finding
+from somac.verify.model_checker.results.json_report import json_report, summary
+from somac.verify.model_checker.results.report import VerifyReport
+from somac.verify.model_checker.results.text_report import summary_lines, text_report
 from tests.compiler.verify.verify_programs import machine, report_on
 
 PLACE = Span(Source("shop/app.cell", "cell A {\n  rule x\n}"), 11, 15)

@@ -8,7 +8,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somac.verify.logic.ctl import DEPTH_MAX, Formula, FormulaError, atom, atoms, parse
+from somac.verify.model_checker.logic.ctl import (
+    DEPTH_MAX,
+    Formula,
+    FormulaError,
+    atom,
+    atoms,
+    parse,
+)
 from tests.compiler.verify.verify_reference import random_formula
 
 

@@ -7,23 +7,27 @@ import random
 
 import pytest
 
-from somac.verify.logic.ctl import parse
-from somac.verify.logic.fairness import FairnessConstraint
-from somac.verify.logic.kripke import Kripke
-from somac.verify.logic.model_checker import CtlChecker
-from somac.verify.logic.state_space import SearchSummary, search, walk
-from somac.verify.replicas.generic_replica_model import (
+from somac.verify.model_checker.logic.ctl import parse
+from somac.verify.model_checker.logic.fairness import FairnessConstraint
+from somac.verify.model_checker.logic.kripke import Kripke
+from somac.verify.model_checker.logic.model_checker import CtlChecker
+from somac.verify.model_checker.logic.state_space import SearchSummary, search, walk
+from somac.verify.model_checker.replicas.generic_replica_model import (
     RUNS,
     explore_log_system,
     explore_merge_system,
 )
-from somac.verify.replicas.replica_instantiation import NAMINGS_MAX, NamedSystem, replay_named
-from somac.verify.replicas.replica_liveness_model import (
+from somac.verify.model_checker.replicas.replica_instantiation import (
+    NAMINGS_MAX,
+    NamedSystem,
+    replay_named,
+)
+from somac.verify.model_checker.replicas.replica_liveness_model import (
     always_converges,
     product_of,
     unbounded_model,
 )
-from somac.verify.replicas.replica_model import (
+from somac.verify.model_checker.replicas.replica_model import (
     HistoryObserver,
     LogSystem,
     MergeSystem,
@@ -84,7 +88,9 @@ def test_replicas_that_share_a_log(setting: ModelBounds) -> None:
 
 
 def test_a_log_that_accepts_stale_writes_is_a_violation(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("somac.verify.replicas.replica_model.find_conflicting_key", lambda *_: None)
+    monkeypatch.setattr(
+        "somac.verify.model_checker.replicas.replica_model.find_conflicting_key", lambda *_: None
+    )
     assert explore_log_system(RUNS[0], False) is None
 
 
@@ -101,7 +107,9 @@ def test_replicas_converge_whatever_their_state_machine(
     level: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert always_converges(level)
-    monkeypatch.setattr("somac.verify.replicas.replica_liveness_model.latest", lambda here, _: here)
+    monkeypatch.setattr(
+        "somac.verify.model_checker.replicas.replica_liveness_model.latest", lambda here, _: here
+    )
     assert always_converges(level) == (level == "strong")
 
 

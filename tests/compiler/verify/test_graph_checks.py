@@ -6,7 +6,7 @@ import pytest
 
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.verify import verify
+from somac.verify.model_checker import verify
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from tests.compiler.verify.verify_programs import about, lines, machine, report_on

@@ -2,9 +2,9 @@
 
 import pytest
 
-from somac.explore import SearchBudget, explore
 from somac.load import load_text
 from somac.manifest import Manifest
+from somac.verify.search import SearchBudget, explore
 
 pytestmark = pytest.mark.slow
 

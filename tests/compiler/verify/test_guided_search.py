@@ -2,13 +2,13 @@
 
 import pytest
 
-from somac.explore import SearchBudget, explore
-from somac.explore.model.slicing import Slicer
-from somac.explore.searches.guided_search import GuidedSearch
 from somac.frontend import nodes as n
 from somac.frontend.program import sections
 from somac.load import load_text
 from somac.manifest import Manifest
+from somac.verify.search import SearchBudget, explore
+from somac.verify.search.model.slicing import Slicer
+from somac.verify.search.searches.guided_search import GuidedSearch
 
 CLINIC = """cell Clinic {
     memory {

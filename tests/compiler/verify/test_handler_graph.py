@@ -17,9 +17,9 @@ import pytest
 
 from somac.frontend import nodes as n
 from somac.frontend.program import Program, sections
-from somac.verify import verify
-from somac.verify.machines.state_graph import state_names
-from somac.verify.results.report import VerifyReport, status_of
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.machines.state_graph import state_names
+from somac.verify.model_checker.results.report import VerifyReport, status_of
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from somart.core.protocols.capabilities import delivers

@@ -7,8 +7,8 @@ import pytest
 from somac.frontend.diagnostics import Diagnostic
 from somac.load import load_text
 from somac.manifest import parse_manifest
-from somac.verify import verify
-from somac.verify.machines.properties import COMPARED_MAX
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.machines.properties import COMPARED_MAX
 from tests.compiler.verify.verify_programs import machine, manifest_of, report_on
 
 PROGRAM = machine("new -> paid paid -> settled")

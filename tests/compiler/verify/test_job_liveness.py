@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from somac.codegen.counterexample_tests import emitted_tests, skipped_counterexamples
 from somac.load import load_text
-from somac.schedule.liveness_verdicts import with_liveness
-from somac.verify import verify
-from somac.verify.results.report import VerifyReport, status_of, verdict_of
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.counterexample_tests import emitted_tests, skipped_counterexamples
+from somac.verify.model_checker.results.report import VerifyReport, status_of, verdict_of
+from somac.verify.scheduler.liveness_verdicts import with_liveness
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
 

@@ -11,9 +11,9 @@ from somac.frontend.base import limits
 from somac.frontend.program import Program
 from somac.frontend.source import Source
 from somac.manifest import Manifest
-from somac.verify import verify
-from somac.verify.checks.replica_safety import LARGEST
-from somac.verify.results.report import VerifyReport
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.checks.replica_safety import LARGEST
+from somac.verify.model_checker.results.report import VerifyReport
 from tests.support.commands import Done, run_soma
 
 

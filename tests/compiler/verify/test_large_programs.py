@@ -6,18 +6,18 @@ from pathlib import Path
 
 import pytest
 
-from somac.explore import SearchBudget
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove.goals import program_proofs
-from somac.prove.goals.program_model import ProgramModel
-from somac.prove.goals.prover import Prover
-from somac.prove.invariants.induction import Induction
-from somac.prove.invariants.loop_facts import loop_facts
-from somac.prove.smt import workers
-from somac.prove.smt.solver import Solver
 from somac.resolve.data_flow.rule_checks import CommitCheck
-from somac.schedule.rule_search import RuleSearch
+from somac.verify.prover.goals import program_proofs
+from somac.verify.prover.goals.program_model import ProgramModel
+from somac.verify.prover.goals.prover import Prover
+from somac.verify.prover.invariants.induction import Induction
+from somac.verify.prover.invariants.loop_facts import loop_facts
+from somac.verify.prover.smt import workers
+from somac.verify.prover.smt.solver import Solver
+from somac.verify.scheduler.rule_search import RuleSearch
+from somac.verify.search import SearchBudget
 from tests.support.commands import call_soma
 
 pytestmark = pytest.mark.slow
@@ -104,10 +104,12 @@ def project(tmp_path, monkeypatch):
 
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
-    monkeypatch.setattr("somac.explore.SearchBudget", small_budget)
+    monkeypatch.setattr("somac.verify.search.SearchBudget", small_budget)
     monkeypatch.setattr(workers, "WORKERS", 1)
     # A build then needs each proof that is marked, as it does for a rule that is costly to check.
-    monkeypatch.setattr("somac.verify.selection.commit_check", lambda *_: CommitCheck.BY_PROOF)
+    monkeypatch.setattr(
+        "somac.verify.model_checker.selection.commit_check", lambda *_: CommitCheck.BY_PROOF
+    )
     return Project()
 
 

@@ -7,10 +7,10 @@ from itertools import pairwise
 
 import pytest
 
-from somac.verify.checks import distribution
-from somac.verify.logic.state_space import unfold
-from somac.verify.replicas import cluster_model
-from somac.verify.replicas.cluster_model import (
+from somac.verify.model_checker.checks import distribution
+from somac.verify.model_checker.logic.state_space import unfold
+from somac.verify.model_checker.replicas import cluster_model
+from somac.verify.model_checker.replicas.cluster_model import (
     AVAILABLE,
     HEALS,
     IN_ORDER,
@@ -21,7 +21,7 @@ from somac.verify.replicas.cluster_model import (
     claims,
     describe_action,
 )
-from somac.verify.results.text_report import replica_lines
+from somac.verify.model_checker.results.text_report import replica_lines
 from somart.core.protocols import cluster_phase as rules
 from tests.compiler.verify.verify_programs import PARCEL, PARCEL_TOML, report_on
 

@@ -7,10 +7,15 @@ from typing import Any
 
 import pytest
 
-from somac.verify.logic.kripke import Kripke
-from somac.verify.logic.state_space import explore
-from somac.verify.replicas import replica_liveness_model, replica_model
-from somac.verify.replicas.replica_model import HistoryObserver, LogSystem, MergeSystem, ModelBounds
+from somac.verify.model_checker.logic.kripke import Kripke
+from somac.verify.model_checker.logic.state_space import explore
+from somac.verify.model_checker.replicas import replica_liveness_model, replica_model
+from somac.verify.model_checker.replicas.replica_model import (
+    HistoryObserver,
+    LogSystem,
+    MergeSystem,
+    ModelBounds,
+)
 from somart.core.protocols.conflict_resolution import (
     HlcTimestamp,
     LwwRegister,

@@ -13,9 +13,9 @@ import pytest
 import somac
 import somart
 from somac.load import load_text
-from somac.verify import precomputed_models, verify
-from somac.verify.logic.model_cache import ModelCache
-from somac.verify.results.json_report import json_report
+from somac.verify.model_checker import precomputed_models, verify
+from somac.verify.model_checker.logic.model_cache import ModelCache
+from somac.verify.model_checker.results.json_report import json_report
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
 from tests.support.commands import SOMA

@@ -6,11 +6,11 @@ import random
 
 import pytest
 
-from somac.verify.logic.ctl import Formula, any_of, atom, negation, parse
-from somac.verify.logic.fairness import FairnessConstraint
-from somac.verify.logic.kripke import Kripke, members
-from somac.verify.logic.model_checker import CtlChecker
-from somac.verify.logic.witness_paths import TraceFinder
+from somac.verify.model_checker.logic.ctl import Formula, any_of, atom, negation, parse
+from somac.verify.model_checker.logic.fairness import FairnessConstraint
+from somac.verify.model_checker.logic.kripke import Kripke, members
+from somac.verify.model_checker.logic.model_checker import CtlChecker
+from somac.verify.model_checker.logic.witness_paths import TraceFinder
 from tests.compiler.verify.verify_reference import (
     holds_in,
     is_maximal,

@@ -15,8 +15,8 @@ from somac.frontend import nodes as n
 from somac.frontend.program import Program
 from somac.load import load, load_text
 from somac.manifest import Manifest
-from somac.verify import verify
-from somac.verify.machines.state_graph import MachineGraph
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.machines.state_graph import MachineGraph
 from tests.compiler.verify.machine_mutants import EXAMPLES, NAMES, Arrows, mutants, original
 
 

@@ -16,11 +16,11 @@ import pytest
 
 from somac.frontend.program import Program
 from somac.manifest import Manifest
-from somac.verify import verify
-from somac.verify.logic.ctl import parse
-from somac.verify.logic.fairness import FairnessConstraint
-from somac.verify.logic.kripke import Kripke
-from somac.verify.machines.state_graph import MachineGraph
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.logic.ctl import parse
+from somac.verify.model_checker.logic.fairness import FairnessConstraint
+from somac.verify.model_checker.logic.kripke import Kripke
+from somac.verify.model_checker.machines.state_graph import MachineGraph
 from somart import App, SomaError
 from somart.core.backends.sqlite.engine import StandaloneEngine
 from tests.compiler.verify.machine_mutants import NAMES, Arrows, mutants, original

@@ -3,11 +3,11 @@
 import pytest
 
 from somac.check import check
-from somac.explore import SearchBudget
-from somac.explore.access_search import AccessResults
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
-from somac.schedule import policy_verification
+from somac.verify.scheduler import policy_verification
+from somac.verify.search import SearchBudget
+from somac.verify.search.access_search import AccessResults
 from tests.compiler.verify.verify_programs import manifest_of
 from tests.support.policy_verdicts import policy_verdicts
 

@@ -6,9 +6,9 @@ import pytest
 
 from somac.load import load
 from somac.manifest import load_manifest
-from somac.verify import verify
-from somac.verify.results.report import VerifyReport
-from somac.verify.results.text_report import summary_lines, text_report
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.results.report import VerifyReport
+from somac.verify.model_checker.results.text_report import summary_lines, text_report
 from somart.core.protocols.capabilities import delivers
 from tests.support.paths import TESTS
 

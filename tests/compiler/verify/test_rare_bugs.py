@@ -11,15 +11,15 @@ from pathlib import Path
 import pytest
 
 from somac.cli import run_command
-from somac.explore import SearchBudget, explore
-from somac.explore.explorer import ProgramExplorer
-from somac.explore.model.findings import TracedFinding
-from somac.explore.replay import broken_after
 from somac.load import load, load_text
 from somac.manifest import Manifest, load_manifest
-from somac.reports.verdicts import with_blocked_entities
-from somac.verify import verify
-from somac.verify.results.finding_messages import summarize_report
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.results.finding_messages import summarize_report
+from somac.verify.search import SearchBudget, explore
+from somac.verify.search.explorer import ProgramExplorer
+from somac.verify.search.model.findings import TracedFinding
+from somac.verify.search.replay import broken_after
+from somac.verify.verdicts.property_verdicts import with_blocked_entities
 from somart.core.protocols.capabilities import delivers
 
 CASES = Path(__file__).parent / "elusive"

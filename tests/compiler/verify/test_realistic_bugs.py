@@ -6,14 +6,14 @@ from contextlib import closing
 
 import pytest
 
-from somac.explore import PriorResults, SearchBudget, explore
-from somac.explore.explorer import ProgramExplorer
-from somac.explore.replay import broken_after
-from somac.explore.searches.search_schedule import ONE_NODE
 from somac.frontend.nodes import DataRule
 from somac.frontend.program import sections
 from somac.load import load
 from somac.manifest import load_manifest
+from somac.verify.search import PriorResults, SearchBudget, explore
+from somac.verify.search.explorer import ProgramExplorer
+from somac.verify.search.replay import broken_after
+from somac.verify.search.searches.search_schedule import ONE_NODE
 from tests.support.paths import ROOT
 
 MORE_RULES = {

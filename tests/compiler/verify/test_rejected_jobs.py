@@ -2,12 +2,12 @@
 
 import pytest
 
-from somac.explore.replay import broken_after
 from somac.load import load
 from somac.manifest import Manifest
-from somac.schedule.options import RunOptions
-from somac.schedule.order import with_verdicts
-from somac.verify.results.report import VerifyReport
+from somac.verify.model_checker.results.report import VerifyReport
+from somac.verify.scheduler.options import RunOptions
+from somac.verify.scheduler.order import with_verdicts
+from somac.verify.search.replay import broken_after
 
 PROGRAM = """cell Seats {
     memory { taken: Map<String, Int> }

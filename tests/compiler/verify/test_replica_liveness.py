@@ -9,16 +9,23 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.load import load_text
-from somac.verify import verify
-from somac.verify.logic.ctl import parse
-from somac.verify.logic.kripke import Kripke
-from somac.verify.logic.model_checker import CtlChecker
-from somac.verify.logic.path_queries import ProductGraph
-from somac.verify.logic.state_space import explore, unfold
-from somac.verify.replicas import replica_liveness_model
-from somac.verify.replicas.replica_liveness_model import UnboundedMergeModel, product_of
-from somac.verify.replicas.replica_model import HistoryObserver, MergeSystem, ModelBounds
-from somac.verify.results.text_report import replica_lines
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.logic.ctl import parse
+from somac.verify.model_checker.logic.kripke import Kripke
+from somac.verify.model_checker.logic.model_checker import CtlChecker
+from somac.verify.model_checker.logic.path_queries import ProductGraph
+from somac.verify.model_checker.logic.state_space import explore, unfold
+from somac.verify.model_checker.replicas import replica_liveness_model
+from somac.verify.model_checker.replicas.replica_liveness_model import (
+    UnboundedMergeModel,
+    product_of,
+)
+from somac.verify.model_checker.replicas.replica_model import (
+    HistoryObserver,
+    MergeSystem,
+    ModelBounds,
+)
+from somac.verify.model_checker.results.text_report import replica_lines
 from somart.core.protocols import conflict_resolution
 from tests.compiler.verify.verify_programs import manifest_of
 

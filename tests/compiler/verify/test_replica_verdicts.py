@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from somac.load import load_text
-from somac.verify import verify
-from somac.verify.results.json_report import json_report
-from somac.verify.results.report import VerifyReport
-from somac.verify.results.text_report import replica_lines, summary_lines, text_report
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.results.json_report import json_report
+from somac.verify.model_checker.results.report import VerifyReport
+from somac.verify.model_checker.results.text_report import replica_lines, summary_lines, text_report
 from tests.compiler.verify.verify_programs import lines, manifest_of, report_on
 
 TRADE = """\

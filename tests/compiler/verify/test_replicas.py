@@ -11,21 +11,21 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.load import load_text
-from somac.verify import verify
-from somac.verify.checks import replica_safety
-from somac.verify.checks.replica_liveness import CONVERGE
-from somac.verify.logic.kripke import Kripke
-from somac.verify.logic.state_space import explore
-from somac.verify.replicas import replica_instantiation, replica_model
-from somac.verify.replicas.replica_model import (
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.checks import replica_safety
+from somac.verify.model_checker.checks.replica_liveness import CONVERGE
+from somac.verify.model_checker.logic.kripke import Kripke
+from somac.verify.model_checker.logic.state_space import explore
+from somac.verify.model_checker.replicas import replica_instantiation, replica_model
+from somac.verify.model_checker.replicas.replica_model import (
     HistoryObserver,
     LogSystem,
     MergeSystem,
     ModelBounds,
     SafetyMonitor,
 )
-from somac.verify.results.report import VerifyReport
-from somac.verify.results.text_report import replica_lines, text_report
+from somac.verify.model_checker.results.report import VerifyReport
+from somac.verify.model_checker.results.text_report import replica_lines, text_report
 from somart.cluster.eventual import replica_state
 from somart.cluster.raft import proposal
 from somart.cluster.raft import replicated_state as state

@@ -12,17 +12,17 @@ from random import Random
 
 import pytest
 
-from somac.explore import SearchBudget
-from somac.explore.access_search import find_faults
-from somac.explore.explorer import ProgramExplorer
-from somac.prove.edits.recheck import EditedModel
-from somac.prove.goals import program_model
-from somac.prove.goals.prover import Prover
-from somac.prove.invariants.queries import Fact
-from somac.prove.results import Obstacle
-from somac.prove.smt import terms, workers
-from somac.prove.symbolic import steps
-from somac.schedule.stored_values import Outdated, Unpacker, pack
+from somac.verify.prover.edits.recheck import EditedModel
+from somac.verify.prover.goals import program_model
+from somac.verify.prover.goals.prover import Prover
+from somac.verify.prover.invariants.queries import Fact
+from somac.verify.prover.results import Obstacle
+from somac.verify.prover.smt import terms, workers
+from somac.verify.prover.symbolic import steps
+from somac.verify.scheduler.stored_values import Outdated, Unpacker, pack
+from somac.verify.search import SearchBudget
+from somac.verify.search.access_search import find_faults
+from somac.verify.search.explorer import ProgramExplorer
 from somart.core.executor.python import function_loader
 from tests.compiler.verify.edited_project import EDITS, Project
 
@@ -41,8 +41,10 @@ def short_searches_on_one_core():
         return find_faults(*args[:-1], replace(args[-1], seconds=0.1))
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("somac.explore.SearchBudget", lambda **_: SearchBudget(600, 600, states=60))
-        patch.setattr("somac.schedule.policy_verification.find_faults", of_policies)
+        patch.setattr(
+            "somac.verify.search.SearchBudget", lambda **_: SearchBudget(600, 600, states=60)
+        )
+        patch.setattr("somac.verify.scheduler.policy_verification.find_faults", of_policies)
         patch.setattr(workers, "WORKERS", 1)
         yield
 
@@ -139,7 +141,7 @@ def test_only_the_edited_handlers_are_translated(name, handlers, project, monkey
         translated.update(step.name for step in found[1:])
         return found
 
-    monkeypatch.setattr("somac.prove.edits.recheck.translate_some_steps", noted)
+    monkeypatch.setattr("somac.verify.prover.edits.recheck.translate_some_steps", noted)
     monkeypatch.delattr(program_model, "translate_steps")
     project.write(name)
     run = project.verify()

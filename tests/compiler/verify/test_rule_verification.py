@@ -5,17 +5,17 @@ import sys
 
 import pytest
 
-from somac.explore import SearchBudget, explore
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove.goals import program_proofs
-from somac.prove.goals.prover import Prover
-from somac.prove.smt.solver import Solver
-from somac.schedule.options import RunOptions
-from somac.schedule.order import with_verdicts
-from somac.schedule.suggested_rules import is_helpful
-from somac.verify.logic.model_cache import ModelCache
-from somac.verify.results.report import VerifyReport
+from somac.verify.model_checker.logic.model_cache import ModelCache
+from somac.verify.model_checker.results.report import VerifyReport
+from somac.verify.prover.goals import program_proofs
+from somac.verify.prover.goals.prover import Prover
+from somac.verify.prover.smt.solver import Solver
+from somac.verify.scheduler.options import RunOptions
+from somac.verify.scheduler.order import with_verdicts
+from somac.verify.scheduler.suggested_rules import is_helpful
+from somac.verify.search import SearchBudget, explore
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
@@ -38,8 +38,8 @@ def short_searches(monkeypatch):
     def budget(**_):
         return SearchBudget(600, 600, states=60)
 
-    monkeypatch.setattr("somac.explore.SearchBudget", budget)
-    monkeypatch.setattr("somac.schedule.suggested_rules.SearchBudget", budget)
+    monkeypatch.setattr("somac.verify.search.SearchBudget", budget)
+    monkeypatch.setattr("somac.verify.scheduler.suggested_rules.SearchBudget", budget)
 
 
 def program_of(body, mark=""):

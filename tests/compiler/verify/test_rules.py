@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from somac.explore import ExplorationResult, SearchBudget, explore
-from somac.explore.counterexamples.pytest_emitter import emitted_tests
 from somac.load import load
 from somac.manifest import load_manifest
+from somac.verify.search import ExplorationResult, SearchBudget, explore
+from somac.verify.search.counterexamples.pytest_emitter import emitted_tests
 
 CASES = Path(__file__).parent / "rules"
 NAMES = sorted(folder.name for folder in CASES.iterdir())

@@ -9,14 +9,14 @@ import pytest
 
 from somac.cli import run_command
 from somac.load import load_text
-from somac.prove.invariants.lemmas import Lemmas
-from somac.prove.smt import workers
-from somac.schedule import options
-from somac.schedule.options import RunOptions
-from somac.schedule.order import with_verdicts
-from somac.schedule.progress import Progress, Stage
-from somac.verify import verify
-from somac.verify.logic.model_cache import ModelCache
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.logic.model_cache import ModelCache
+from somac.verify.prover.invariants.lemmas import Lemmas
+from somac.verify.prover.smt import workers
+from somac.verify.scheduler import options
+from somac.verify.scheduler.options import RunOptions
+from somac.verify.scheduler.order import with_verdicts
+from somac.verify.scheduler.progress import Progress, Stage
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.prove.shop_rules import SEATS
 from tests.compiler.verify.verify_programs import manifest_of

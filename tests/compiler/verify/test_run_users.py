@@ -3,7 +3,7 @@
 import pytest
 
 from somac.cli.commands import invoke
-from somac.verify.results.report import verdict_of
+from somac.verify.model_checker.results.report import verdict_of
 from tests.compiler.verify.workflow_verdicts import termination
 
 __all__ = ["termination"]  # fixtures

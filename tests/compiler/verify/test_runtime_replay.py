@@ -2,11 +2,11 @@
 
 import pytest
 
-from somac.explore import SearchBudget, explore, liveness_search
-from somac.explore.model.access_model import AccessModel
-from somac.explore.searches import search
-from somac.schedule.liveness_verdicts import with_liveness
-from somac.verify import verify
+from somac.verify.model_checker import verify
+from somac.verify.scheduler.liveness_verdicts import with_liveness
+from somac.verify.search import SearchBudget, explore, liveness_search
+from somac.verify.search.model.access_model import AccessModel
+from somac.verify.search.searches import search
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
 from tests.support.policy_verdicts import policy_verdicts

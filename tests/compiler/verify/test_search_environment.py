@@ -2,12 +2,12 @@
 
 import pytest
 
-from somac.explore import PriorResults, SearchBudget, explore
-from somac.explore.model.trace_step import RESUMED, with_names
-from somac.explore.replay import broken_after
 from somac.load import load
 from somac.manifest import Manifest
-from somac.verify.data_rules import ClientCall
+from somac.properties.data_rules import ClientCall
+from somac.verify.search import PriorResults, SearchBudget, explore
+from somac.verify.search.model.trace_step import RESUMED, with_names
+from somac.verify.search.replay import broken_after
 
 SLOTS = "memory { n: Map<String, Int> [persistent]  s: Map<String, String> [persistent] }"
 AT_MOST_ONE = 'rule "r" (n.get(_id) ?? 0) <= 1'

@@ -2,12 +2,12 @@
 
 import pytest
 
-from somac.explore import PriorResults, SearchBudget, explore
-from somac.explore.searches.results import Lead
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove.goals.bounded_search import committing_calls
-from somac.prove.goals.program_model import ProgramModel
+from somac.verify.prover.goals.bounded_search import committing_calls
+from somac.verify.prover.goals.program_model import ProgramModel
+from somac.verify.search import PriorResults, SearchBudget, explore
+from somac.verify.search.searches.results import Lead
 
 pytestmark = pytest.mark.slow
 BANK = """cell type Transfer { from: String, to: String, amount: Int, fee: Int? }

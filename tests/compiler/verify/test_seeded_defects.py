@@ -14,10 +14,10 @@ import pytest
 
 from somac.frontend.program import Program
 from somac.load import load_text
-from somac.verify.checks.composition import composition_blocks
-from somac.verify.checks.distribution import distribution_block
-from somac.verify.checks.termination import TerminationChecker
-from somac.verify.results.report import CheckResult
+from somac.verify.model_checker.checks.composition import composition_blocks
+from somac.verify.model_checker.checks.distribution import distribution_block
+from somac.verify.model_checker.checks.termination import TerminationChecker
+from somac.verify.model_checker.results.report import CheckResult
 from tests.support.paths import TESTS
 
 EXAMPLES = TESTS / "programs"

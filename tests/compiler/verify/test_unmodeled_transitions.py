@@ -6,9 +6,9 @@ import json
 
 import pytest
 
-from somac.verify.results.json_report import json_report, summary
-from somac.verify.results.report import status_of
-from somac.verify.results.text_report import (
+from somac.verify.model_checker.results.json_report import json_report, summary
+from somac.verify.model_checker.results.report import status_of
+from somac.verify.model_checker.results.text_report import (
     headlines,
     note_lines,
     replica_lines,

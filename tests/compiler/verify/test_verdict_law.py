@@ -4,21 +4,21 @@ from itertools import count
 
 import pytest
 
-from somac.explore.counterexamples.confirmation import Confirmation
-from somac.explore.searches import search
 from somac.plan import costs
 from somac.plan.amounts import Amount, Amounts
 from somac.plan.verdicts import Cost
-from somac.prove.goals import liveness, policy_comparison
-from somac.prove.goals.access import AccessProver
-from somac.prove.goals.liveness import MachineLiveness
-from somac.prove.memory_model.tables import Tables
-from somac.prove.symbolic import conversions, keys, request_values, steps
-from somac.prove.symbolic.callers import job_caller
-from somac.prove.symbolic.execution import Execution
-from somac.prove.symbolic.interpreter import Interpreter
-from somac.reports import policy_verdicts
-from somac.schedule import policy_verification
+from somac.verify.prover.goals import liveness, policy_comparison
+from somac.verify.prover.goals.access import AccessProver
+from somac.verify.prover.goals.liveness import MachineLiveness
+from somac.verify.prover.memory_model.tables import Tables
+from somac.verify.prover.symbolic import conversions, keys, request_values, steps
+from somac.verify.prover.symbolic.callers import job_caller
+from somac.verify.prover.symbolic.execution import Execution
+from somac.verify.prover.symbolic.interpreter import Interpreter
+from somac.verify.scheduler import policy_verification
+from somac.verify.search.counterexamples.confirmation import Confirmation
+from somac.verify.search.searches import search
+from somac.verify.verdicts import policy_verdicts
 from somart.core.migrations import runner
 from somart.core.rules.registry import Rules
 from tests.compiler.verify import verdict_trial

@@ -15,19 +15,19 @@ from somac.cli.build_commands import build_verification
 from somac.cli.commands import invoke
 from somac.cli.verify_commands.verify import Wanted, verify_files
 from somac.cli.verify_commands.verify_summary import summary_from_report
-from somac.explore import SearchBudget
 from somac.load import load
 from somac.manifest import load_manifest
-from somac.prove.goals.program_proofs import ProgramProofs
-from somac.prove.results import Obstacle, Proof
-from somac.prove.smt import workers
-from somac.schedule import checked_hints
-from somac.schedule.options import RunOptions
-from somac.schedule.order import with_verdicts
-from somac.schedule.rule_search import RuleSearch
-from somac.verify.results.finding_messages import ReportSummary
-from somac.verify.results.findings import TIMED_OUT, Finding
-from somac.verify.results.report import VerifyReport
+from somac.verify.model_checker.results.finding_messages import ReportSummary
+from somac.verify.model_checker.results.findings import TIMED_OUT, Finding
+from somac.verify.model_checker.results.report import VerifyReport
+from somac.verify.prover.goals.program_proofs import ProgramProofs
+from somac.verify.prover.results import Obstacle, Proof
+from somac.verify.prover.smt import workers
+from somac.verify.scheduler import checked_hints
+from somac.verify.scheduler.options import RunOptions
+from somac.verify.scheduler.order import with_verdicts
+from somac.verify.scheduler.rule_search import RuleSearch
+from somac.verify.search import SearchBudget
 from somart.core.operations.dashboard.proof_panels import proofs_line
 from tests.support.commands import soma_exit_code
 from tests.support.paths import ROOT
@@ -54,7 +54,7 @@ def small_search(tmp_path, monkeypatch, capsys):
     """Runs a command on a program, with a small search. Returns the exit code and stdout."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
-    monkeypatch.setattr("somac.explore.SearchBudget", lambda **_: SMALL)
+    monkeypatch.setattr("somac.verify.search.SearchBudget", lambda **_: SMALL)
 
     def run(source, *arguments, settings=""):
         Path("app.cell").write_text(source)
@@ -140,7 +140,7 @@ def test_a_checked_rule_states_its_bounds_and_why_it_has_no_proof(small_search, 
 def test_a_search_that_times_out_says_so_and_is_not_cached(small_search, monkeypatch):
     pretend(monkeypatch, obstacle=Obstacle("induction", "", None))
     with monkeypatch.context() as patch:
-        patch.setattr("somac.explore.model.progress.GRACE", -1000)
+        patch.setattr("somac.verify.search.model.progress.GRACE", -1000)
         report = json.loads(small_search(till(), "verify", "--json")[1])
     assert report["rules"][0]["verdict"] == "checked"
     assert TIMED_OUT in report["notes"]

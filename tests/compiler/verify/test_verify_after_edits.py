@@ -12,24 +12,24 @@ import pytest
 
 from somac.check import check
 from somac.cli.pipeline import result_cache
-from somac.explore import SearchBudget, explorer
-from somac.explore.access_search import find_faults
-from somac.explore.searches.guided_search import GuidedSearch
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
-from somac.prove.goals import program_model
-from somac.prove.goals.access import AccessProver
-from somac.prove.goals.program_proofs import ProgramProofs
-from somac.prove.invariants import queries
-from somac.prove.invariants.induction import Induction
-from somac.prove.smt import workers
-from somac.prove.smt.solver import Solver
-from somac.schedule.options import RunOptions
-from somac.schedule.order import with_verdicts
-from somac.verify import verify
-from somac.verify.logic.model_cache import ModelCache
-from somac.verify.results.json_report import json_report
-from somac.verify.results.report import verdict_of
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.logic.model_cache import ModelCache
+from somac.verify.model_checker.results.json_report import json_report
+from somac.verify.model_checker.results.report import verdict_of
+from somac.verify.prover.goals import program_model
+from somac.verify.prover.goals.access import AccessProver
+from somac.verify.prover.goals.program_proofs import ProgramProofs
+from somac.verify.prover.invariants import queries
+from somac.verify.prover.invariants.induction import Induction
+from somac.verify.prover.smt import workers
+from somac.verify.prover.smt.solver import Solver
+from somac.verify.scheduler.options import RunOptions
+from somac.verify.scheduler.order import with_verdicts
+from somac.verify.search import SearchBudget, explorer
+from somac.verify.search.access_search import find_faults
+from somac.verify.search.searches.guided_search import GuidedSearch
 from somart.core.protocols.capabilities import delivers
 from somart.operator_commands.status_line import StatusLine
 from tests.compiler.verify.verify_programs import manifest_of
@@ -82,8 +82,10 @@ def short_searches_on_one_core():
         return find_faults(*args[:-1], replace(args[-1], seconds=0.1))
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("somac.explore.SearchBudget", lambda **_: SearchBudget(600, 600, states=60))
-        patch.setattr("somac.schedule.policy_verification.find_faults", of_policies)
+        patch.setattr(
+            "somac.verify.search.SearchBudget", lambda **_: SearchBudget(600, 600, states=60)
+        )
+        patch.setattr("somac.verify.scheduler.policy_verification.find_faults", of_policies)
         patch.setattr(workers, "WORKERS", 1)
         yield
 

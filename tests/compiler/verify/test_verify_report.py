@@ -6,9 +6,14 @@ import json
 
 import pytest
 
-from somac.verify.results.json_report import json_report, summary
-from somac.verify.results.report import VerifyReport
-from somac.verify.results.text_report import replica_lines, step_lines, summary_lines, text_report
+from somac.verify.model_checker.results.json_report import json_report, summary
+from somac.verify.model_checker.results.report import VerifyReport
+from somac.verify.model_checker.results.text_report import (
+    replica_lines,
+    step_lines,
+    summary_lines,
+    text_report,
+)
 from tests.compiler.verify.verify_programs import PARCEL, PARCEL_TOML, machine, report_on
 
 WORKED_EXAMPLE = """\

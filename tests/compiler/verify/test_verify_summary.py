@@ -19,9 +19,9 @@ from somac.cli.verify_commands.verify_summary import (
 from somac.frontend.source import Source, Span
 from somac.load import load_text
 from somac.manifest import load_manifest
-from somac.verify import verify
-from somac.verify.results.finding_messages import entity_noun, summarize_report
-from somac.verify.results.findings import Finding
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.results.finding_messages import entity_noun, summarize_report
+from somac.verify.model_checker.results.findings import Finding
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import machine, report_on
 from tests.support.paths import TESTS

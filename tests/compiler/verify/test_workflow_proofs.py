@@ -3,10 +3,10 @@
 import pytest
 
 from somac.cli.commands import invoke
-from somac.prove.goals.program_model import ProgramModel
-from somac.prove.goals.verdicts import Effort, Verdicts
-from somac.prove.invariants.induction import Induction, OutOfResources
-from somac.verify.results.report import verdict_of
+from somac.verify.model_checker.results.report import verdict_of
+from somac.verify.prover.goals.program_model import ProgramModel
+from somac.verify.prover.goals.verdicts import Effort, Verdicts
+from somac.verify.prover.invariants.induction import Induction, OutOfResources
 from tests.compiler.verify.verify_programs import manifest_of
 from tests.compiler.verify.workflow_verdicts import program_of, termination
 

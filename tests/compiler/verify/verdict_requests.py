@@ -12,7 +12,7 @@ from io import StringIO
 from random import Random
 from urllib.parse import quote
 
-from somac.verify.results.report import verdict_of
+from somac.verify.model_checker.results.report import verdict_of
 from somart.core.http.messages.limits import DEFAULT_LIMITS
 from somart.core.http.messages.request_parser import RequestParser
 from somart.core.http.servers.application import SiteOptions

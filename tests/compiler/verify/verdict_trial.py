@@ -13,14 +13,14 @@ import trio
 import trio.testing
 
 from somac.check import check
-from somac.explore import SearchBudget
 from somac.frontend.diagnostics import Severity
 from somac.plan.verdicts import Growth
-from somac.schedule.liveness_verdicts import with_liveness
-from somac.schedule.options import RunOptions
-from somac.schedule.order import with_verdicts
-from somac.verify import verify
-from somac.verify.results.report import verdict_of
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.results.report import verdict_of
+from somac.verify.scheduler.liveness_verdicts import with_liveness
+from somac.verify.scheduler.options import RunOptions
+from somac.verify.scheduler.order import with_verdicts
+from somac.verify.search import SearchBudget
 from somart import App, SomaError
 from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
 from somart.core.jobs.dispatcher import JobDispatcher

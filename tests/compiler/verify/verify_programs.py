@@ -6,8 +6,8 @@ from pathlib import Path
 
 from somac.load import load_text
 from somac.manifest import Manifest, parse_manifest
-from somac.verify import verify
-from somac.verify.results.report import VerifyReport
+from somac.verify.model_checker import verify
+from somac.verify.model_checker.results.report import VerifyReport
 from somart.core.protocols.capabilities import delivers
 
 PARCEL = """\

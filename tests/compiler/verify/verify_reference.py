@@ -6,10 +6,10 @@ import random
 from collections.abc import Sequence
 from itertools import combinations
 
-from somac.verify.logic.ctl import UNARY, Formula, atom
-from somac.verify.logic.fairness import FairnessConstraint
-from somac.verify.logic.kripke import Kripke
-from somac.verify.logic.witness_paths import Trace
+from somac.verify.model_checker.logic.ctl import UNARY, Formula, atom
+from somac.verify.model_checker.logic.fairness import FairnessConstraint
+from somac.verify.model_checker.logic.kripke import Kripke
+from somac.verify.model_checker.logic.witness_paths import Trace
 
 LETTERS = "abcdefgh"
 

@@ -5,8 +5,8 @@ import pytest
 from somac.check import check
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
-from somac.schedule import liveness_verdicts
-from somac.verify import verify
+from somac.verify.model_checker import verify
+from somac.verify.scheduler import liveness_verdicts
 from somart.core.protocols.capabilities import delivers
 from tests.compiler.verify.verify_programs import manifest_of
 

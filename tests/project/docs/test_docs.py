@@ -31,9 +31,8 @@ PAGES = [
 
 TUTORIAL = ROOT / "docs" / "handbook" / "getting-started.md"
 INSTALLING = (ROOT / "README.md", TUTORIAL)  # test_installing.py runs them in a new environment
-UPGRADE = ROOT / "docs" / "recipes" / "starter-upgrade.md"  # test_starter_upgrade.py has its data
 CONSOLE_PAGES = [
-    p for p in PAGES if p not in (*INSTALLING, UPGRADE) and any(f.kind in SHELLS for f in fences(p))
+    p for p in PAGES if p not in INSTALLING and any(f.kind in SHELLS for f in fences(p))
 ]
 
 

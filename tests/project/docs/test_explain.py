@@ -13,7 +13,7 @@ from somac.frontend.catalogue.annotations import ANNOTATIONS
 from somac.frontend.catalogue.builtins import BUILTINS, IN_TESTS, NATIVE
 from somac.frontend.syntax.lexer import CONTEXTUAL_KEYWORDS, HARD_KEYWORDS
 from somac.lsp.completion import SECTIONS, STATEMENTS, TYPES
-from somac.reference.annotations_page import annotations_page
+from somac.reference.__main__ import FOLDER, GENERATORS
 from somac.reference.entries import entries
 from somac.reference.lookup import find_sections, keyword_addresses
 from somac.reference.manual import pages, section_at, with_commands
@@ -178,9 +178,10 @@ def test_a_narrow_terminal_gets_wrapped_tables_that_omit_nothing(explain, monkey
     assert "…" not in output
 
 
-def test_the_list_of_annotations_is_current():
+@pytest.mark.parametrize("name", GENERATORS)
+def test_a_generated_page_is_current(name):
     """`python -m somac.reference` rewrites it."""
-    assert pages()["annotations"].file.read_text("utf-8") == annotations_page()
+    assert (ROOT / FOLDER / name).read_text("utf-8") == GENERATORS[name]()
 
 
 @pytest.mark.parametrize(

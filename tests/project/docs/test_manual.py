@@ -99,7 +99,7 @@ def test_programs_have_no_errors_or_deprecated_spellings(tmp_path: Path) -> None
         f"{page.name}:{block.line}": complete_program(block.body)
         for page in (ROOT / "README.md", *DOCS.rglob("*.md"))
         # The examples of builtins are fragments, which are checked below in their program.
-        if page.name not in ("diagnostics.md", "builtins.md")
+        if page.name != "builtins.md"
         for block in fences(page)
         # A test file or a migration is no program. The commands of its page check it with one.
         if block.kind == "soma" and not block.title.startswith(("tests/", "migrations/"))
@@ -175,9 +175,9 @@ def test_quotations_are_the_code_of_the_starter() -> None:
         assert " ".join(block.body.split()) in " ".join(source.split())
 
 
-def test_a_reference_page_has_at_most_five_traps() -> None:
+def test_a_reference_page_has_at_most_five_inherent_limits() -> None:
     counts = {
-        page.name: page.read_text("utf-8").partition("\n## Traps\n")[2].count("\n* ")
+        page.name: page.read_text("utf-8").partition("\n## Inherent limits\n")[2].count("\n* ")
         for page in DOCS.glob("reference/*.md")
     }
     assert 0 < max(counts.values()) <= 5, counts
@@ -188,7 +188,7 @@ WITHOUT_OPENING_EXAMPLE = {
     "benchmarks.md": "its commands take many minutes, and their results vary",
     "builtins.md": "it is generated, and test_builtins.py runs the example of each entry",
     "cheat-sheet.md": "the whole page is one project, which its last commands test",
-    "diagnostics.md": "each entry has its own wrong and right program",
+    "diagnostics.md": "it is a generated list of codes",
     "editors.md": "its commands need an editor, and tests/compiler/editors runs them",
     "glossary.md": "it defines words",
     "limitations.md": "it lists what is absent",

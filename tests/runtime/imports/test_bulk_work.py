@@ -6,9 +6,9 @@ import json
 
 import pytest
 
-from somac.explore import SearchBudget, explore
 from somac.load import load_text
 from somac.manifest import Manifest
+from somac.verify.search import SearchBudget, explore
 from tests.support.nodes import ServedNode
 from tests.support.waiting import wait_until
 

@@ -6,10 +6,10 @@ from pathlib import Path
 
 from somac.check import check
 from somac.cli.pipeline.compile_pipeline import read
-from somac.explore import SearchBudget
 from somac.frontend.diagnostics import Severity
 from somac.frontend.program import Program
 from somac.manifest import Manifest
+from somac.verify.search import SearchBudget
 from tests.support.policy_verdicts import policy_verdicts
 
 BUDGET = SearchBudget(0.15)

@@ -6,7 +6,7 @@ import pytest
 
 from somac.check import check
 from somac.cli.commands import invoke
-from somac.explore import SearchBudget
+from somac.verify.search import SearchBudget
 from tests.runtime.policies.policy_findings import findings, loaded
 from tests.support.policy_verdicts import policy_verdicts
 

@@ -10,7 +10,7 @@ import pytest
 
 from somac.check import check
 from somac.cli.commands import invoke
-from somac.explore import SearchBudget, access_search
+from somac.verify.search import SearchBudget, access_search
 from tests.runtime.policies.policy_findings import findings, loaded
 from tests.support.paths import ROOT
 

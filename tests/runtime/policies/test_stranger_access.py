@@ -4,10 +4,10 @@ import pickle
 
 import pytest
 
-from somac.explore import SearchBudget
-from somac.schedule.policy_verification import _with_own_nodes
-from somac.verify.results.json_report import summary
-from somac.verify.results.report import VerifyReport
+from somac.verify.model_checker.results.json_report import summary
+from somac.verify.model_checker.results.report import VerifyReport
+from somac.verify.scheduler.policy_verification import _with_own_nodes
+from somac.verify.search import SearchBudget
 from tests.runtime.policies.policy_findings import loaded
 from tests.support.policy_verdicts import policy_verdicts
 

@@ -15,14 +15,14 @@ import pytest
 
 from somac.check import check
 from somac.cli.commands import invoke
-from somac.explore import SearchBudget, explore
-from somac.explore.access_search import AccessResults, find_faults
-from somac.prove import prove
-from somac.prove.goals.prover import Prover
 from somac.resolve.access.absence_checks import AbsenceCheck, HiddenRead
 from somac.resolve.access.policies import policies_of
 from somac.resolve.access.policy_gaps import PolicyGaps
 from somac.resolve.access.rights import rights_of
+from somac.verify.prover import prove
+from somac.verify.prover.goals.prover import Prover
+from somac.verify.search import SearchBudget, explore
+from somac.verify.search.access_search import AccessResults, find_faults
 from tests.runtime.policies.policy_findings import findings, loaded
 from tests.runtime.policies.policy_programs import CONDUIT, ROOM_CHECKS, ROOMS
 from tests.support.policy_verdicts import policy_verdicts
@@ -198,9 +198,9 @@ def test_a_proof_does_not_rest_on_finding_no_check(tmp_path, monkeypatch, body):
     act = 'on _act(x: Note?) [bypass_policies] { require x == () else 403 "no"  totals.set("", 1) }'
     program, manifest = loaded(write(tmp_path, {"it": body}, act))
     assert "W129" in [x.code for x in check(program, manifest)]
-    monkeypatch.setattr("somac.schedule.policy_verification.absence_checks", lambda _: [])
+    monkeypatch.setattr("somac.verify.scheduler.policy_verification.absence_checks", lambda _: [])
     monkeypatch.setattr(
-        "somac.schedule.policy_verification.find_faults", lambda *_: AccessResults([], [])
+        "somac.verify.scheduler.policy_verification.find_faults", lambda *_: AccessResults([], [])
     )
     results = policy_verdicts(program, manifest).results
     assert [bool(finding.proved) for finding, _ in results] == [False, True, True]
@@ -253,7 +253,7 @@ def test_only_a_required_policy_proof_has_unlimited_effort(tmp_path, monkeypatch
 
     monkeypatch.setattr(Prover, "begin", recording)
     monkeypatch.setattr(
-        "somac.schedule.policy_verification.find_faults", lambda *_: AccessResults([], [])
+        "somac.verify.scheduler.policy_verification.find_faults", lambda *_: AccessResults([], [])
     )
     path = write(tmp_path, {"it": DEFEATED["absent"]}, 'rule "unrelated" for n in plans { n > 0 }')
     path.write_text(path.read_text().replace('"own notes"', f'"own notes" {mark}'))
@@ -368,7 +368,7 @@ def test_removing_a_repeated_check_is_no_violation(tmp_path, case):
 def verify(tmp_path, monkeypatch, capsys, policy_faults_run):
     """Verifies the notes with more code, and returns the exit code and the JSON report."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("somac.explore.SearchBudget", lambda **_: SearchBudget(0.2))
+    monkeypatch.setattr("somac.verify.search.SearchBudget", lambda **_: SearchBudget(0.2))
 
     def run(body, more=""):
         write(tmp_path, {"it": body}, more)

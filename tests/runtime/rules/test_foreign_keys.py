@@ -7,9 +7,9 @@ from somac.check import check
 from somac.formatter import format_text
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove import prove
-from somac.prove.goals.program_model import ProgramModel
-from somac.prove.smt.solver import Solver
+from somac.verify.prover import prove
+from somac.verify.prover.goals.program_model import ProgramModel
+from somac.verify.prover.smt.solver import Solver
 from somart import App
 from tests.compiler.prove.soundness_trial import RandomRun
 from tests.runtime.rules.read_counts import rows_read

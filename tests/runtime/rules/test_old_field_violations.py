@@ -9,7 +9,7 @@ import trio
 from somac.cli.commands import invoke
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove import prove
+from somac.verify.prover import prove
 from somart import SomaError
 from somart.core.errors import error_status
 from somart.core.jobs.dispatcher import JobDispatcher

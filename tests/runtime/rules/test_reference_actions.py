@@ -5,7 +5,7 @@ import trio
 
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove import prove
+from somac.verify.prover import prove
 from somart import App, SomaError
 from somart.core.context.call_context import SYSTEM, Identity
 from tests.runtime.rules.read_counts import rows_read

@@ -10,7 +10,7 @@ import trio
 from somac.cli.commands import invoke
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.prove import prove
+from somac.verify.prover import prove
 from somart import SomaError
 from somart.core.jobs.transactions import transact
 from somart.core.operations.status.node_overview import state_of

@@ -194,7 +194,7 @@ def test_a_wrong_key_file_is_named_and_left_alone(tmp_path, migrate, content):
 @pytest.mark.parametrize(("notes", "runs"), [("[proved]", 0), ("[proved, unchecked]", 1)])
 def test_a_dry_run_proves_once_if_a_guarantee_needs_it(data, migrate, monkeypatch, notes, runs):
     calls = []
-    proofs_of = "somac.schedule.rule_verification.proofs_of"
+    proofs_of = "somac.verify.scheduler.rule_verification.proofs_of"
     monkeypatch.setattr(proofs_of, lambda *args: calls.append(args) or {})
     rule = f'rule "age" {notes} (users.get(_id)?.age ?? 0) >= 0'
     for read, deleted, proved in ((1, 1, 1), (1, 1, 1), (2, 1, 1), (2, 2, 2)):

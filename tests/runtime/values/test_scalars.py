@@ -8,9 +8,9 @@ import jsonschema
 import pytest
 
 from somac.check import check
-from somac.explore.model.trace_step import nth_uuid
 from somac.load import load_text
 from somac.manifest import Manifest
+from somac.verify.search.model.trace_step import nth_uuid
 from somart import App, StandaloneEngine, ops
 from somart.core.model.python_objects import PythonObjects
 from somart.core.storage.index_keys import encode_value

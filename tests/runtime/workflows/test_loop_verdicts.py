@@ -4,7 +4,7 @@ import pytest
 
 from somac.cli import run_command
 from somac.load import load
-from somac.verify.checks.termination import TerminationChecker
+from somac.verify.model_checker.checks.termination import TerminationChecker
 from somart.core.model.step_labels import labelled
 
 A, B = "step a: sleep 1d", "step b: sleep 1d"

@@ -37,7 +37,7 @@ def upgraded(tmp_path):
         (project / ".soma_data").mkdir()
         for file in archive:
             (project / ".soma_data" / file.name).write_bytes(archive.extractfile(file).read())
-    type_pages([ROOT / "docs" / "recipes" / "starter-upgrade.md"], project)
+    type_pages([ROOT / "changelog" / "0.7.0.md"], project)
     return project
 
 

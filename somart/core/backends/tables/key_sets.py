@@ -1,4 +1,4 @@
-"""Reads sets of keys from a local index, and the entries of such a set (design/text-search.md)."""
+"""Reads sets of keys from a local index, and the entries of such a set (design/storage.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lets a form with a `_key` take effect once (design/typed-forms.md).
+"""Lets a form with a `_key` take effect once (design/web-pages.md).
 
 Its record is stored like that of an `Idempotency-Key`. But a person cannot choose a new key, so
 only a success with effects is stored, and a misuse is a rejection that a page can show.

@@ -1,4 +1,4 @@
-"""Runs a program's `[authenticate]` handlers (design/identity.md)."""
+"""Runs a program's `[authenticate]` handlers (design/access-control.md)."""
 
 from __future__ import annotations
 

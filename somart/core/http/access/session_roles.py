@@ -1,4 +1,4 @@
-"""Runs a program's `[session_roles]` handler (design/identity.md)."""
+"""Runs a program's `[session_roles]` handler (design/access-control.md)."""
 
 from __future__ import annotations
 

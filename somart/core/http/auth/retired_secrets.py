@@ -1,4 +1,4 @@
-"""Generated session secrets that a shared one has replaced (design/identity.md).
+"""Generated session secrets that a shared one has replaced (design/access-control.md).
 
 They verify the sessions from before the change, and sign no more. They are stored and sent only
 encrypted by their successor, so a copy forges nothing, and rotating the successor voids them.

@@ -1,4 +1,4 @@
-"""Keeps an error value from being sent as a successful page (design/front-ends.md)."""
+"""Keeps an error value from being sent as a successful page (design/web-pages.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Serves the directory of `[serve] frontend` at `/` (design/front-ends.md)."""
+"""Serves the directory of `[serve] frontend` at `/` (design/web-pages.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The key with which a form takes effect once (design/typed-forms.md)."""
+"""The key with which a form takes effect once (design/web-pages.md)."""
 
 from __future__ import annotations
 

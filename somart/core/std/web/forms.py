@@ -1,4 +1,4 @@
-"""The builtins for forms (design/typed-forms.md)."""
+"""The builtins for forms (design/web-pages.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The errors that builtins such as `read_file` return as Maps (design/front-ends.md)."""
+"""The errors that builtins such as `read_file` return as Maps (design/web-pages.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`form?`, and the form that a rejected request shows again (design/typed-forms.md)."""
+"""`form?`, and the form that a rejected request shows again (design/web-pages.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The previous values of a `versioned` slot, keyed by their rows (design/support.md).
+"""The previous values of a `versioned` slot, keyed by their rows (design/serving.md).
 
 In history format 2, replacing the value 5 of row 7 at time 1000 adds this record:
 

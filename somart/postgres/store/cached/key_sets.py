@@ -1,4 +1,4 @@
-"""The SQL for the keys of the rows that have some items, such as words (design/text-search.md).
+"""The SQL for the keys of the rows that have some items, such as words (design/storage.md).
 
 `soma.query` runs it like any other range, so it shares their snapshot and their validation. It
 contains only numbers and hexadecimal digits besides its own words.

@@ -1,4 +1,4 @@
-"""The facts that let a statement serve a search: its keys, and their order (design/text-search.md).
+"""The facts that let a statement serve a search: its keys, and their order (design/storage.md).
 
 `cached/key_sets.py` has the same reads as separate steps, for a known number of words.
 """

@@ -1,0 +1,661 @@
+"""The explorer's entry point, which turns a program and its manifest into findings.
+
+An exploration is a series of *rounds* (`search_schedule.py`), each one search with a share of the
+budget. A property stays *undecided* until a round finds a decisive counterexample or, for a goal, a
+witness. Later rounds search only for the undecided properties.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from ...codegen import generate
+from ...codegen.descriptions.row_bounds import is_declared_bounded
+from ...codegen.in_memory import modules_of
+from ...frontend import nodes as n
+from ...frontend.declarations.foreign_keys import REFERENCES
+from ...frontend.program import Program
+from ...manifest import Manifest
+from ...plan.pipelines import pipelines_of
+from ...properties.data_rules import (
+    ClientCall,
+    as_handlers,
+    as_verified,
+    final_states_of,
+    has_properties,
+)
+from ...properties.per_manifest import per_manifest
+from ...resolve.access.policies import policies_of
+from ...resolve.code.callgraph import call_graph
+from ...resolve.stored.stored_names import without_former_names
+from .counterexamples.confirmation import Confirmation
+from .counterexamples.counterexample_report import FindingFormatter
+from .inputs.response_values import assumed_functions, invented_results, response_shape
+from .inputs.scenario_traces import traces_of_tests, traces_with_test_data, with_assertions_as_tests
+from .model.actions import ActionGenerator
+from .model.drawn_settings import compared_words
+from .model.external_stubs import sandboxed
+from .model.findings import ExplorationResult
+from .model.guard_log import GuardLog
+from .model.input_values import ValueGenerator, has_limits, hints_of
+from .model.program_state import ModelWorld
+from .model.properties import StateProperties, StateProperty, with_compared_values
+from .model.search_budget import SearchBudget
+from .model.slicing import Slice, Slicer
+from .model.timer_actions import keeps_job_keys
+from .model.trace_runner import NodeModel
+from .model.trace_step import RESTART, TraceEvent, starts_from_test
+from .searches.fault_injection import FaultInjector, has_each_loop, volatile_tables
+from .searches.guided_search import GuidedSearch, minimal_violation
+from .searches.lost_updates import LostUpdate, LostUpdateSearch
+from .searches.replicas import ReplicaModel, merged_tables, nodes_differ, search_replicas
+from .searches.results import Candidates, CombinedResults, PriorResults, combine_results
+from .searches.search import SearchResult, StateSearch, Violation
+from .searches.search_schedule import (
+    BEFORE_LEMMAS,
+    BEFORE_PROOFS,
+    EXHAUSTIVE,
+    FAULTS,
+    FOR_FAILURES,
+    FOR_INVARIANTS,
+    GUIDED,
+    ONE_NODE,
+    REPETITION,
+    SHORT,
+    TWO_NODES,
+    SearchRound,
+    growth,
+    plan_rounds,
+)
+from .searches.seen_states import seen_states
+from .searches.symmetry import interchangeable, words_of
+
+if TYPE_CHECKING:
+    from somart.core.txn.machines.entity_state_machine import Machine
+    from somart.core.txn.program import ProgramSpec
+
+    from ..prover.results import SeenState
+
+    Compiled = tuple[ProgramSpec, dict[str, n.DataRule], GuardLog]
+
+BEFORE_REPEATING = 3
+"""Maximum number of setup steps before a call is repeated."""
+LOST_UPDATES = 0.1
+"""The share of the budget that is added for the search for lost updates."""
+WITH_EXAMPLES = 0.25
+"""The share that is added for a search from the arguments that the solver proposes."""
+RoundResults = list[tuple[SearchRound, SearchResult]]
+"""The rounds that have run, each with its result."""
+
+
+def explore(
+    program: Program,
+    manifest: Manifest,
+    budget: SearchBudget | None = None,
+    prior: PriorResults | None = None,
+) -> ExplorationResult:
+    """Explore the program's state space and check its properties."""
+    program, diagnostics = as_verified(program, manifest)
+    if diagnostics:
+        return ExplorationResult(diagnostics=tuple(diagnostics))
+    with closing(ProgramExplorer(program, manifest)) as explorer:
+        return explorer.findings(budget or SearchBudget(), prior)
+
+
+class ProgramExplorer:
+    """A compiled program and its properties, ready for exploration."""
+
+    def __init__(self, program: Program, manifest: Manifest) -> None:
+        self.program = program
+        self._manifest = manifest
+        self._spec, self._rules, self._guard_log = compiled_program(program, manifest)
+        self.hints = hints_of(program, inside=has_properties(program, manifest))
+        self._shape = response_shape(program)
+        self._worlds: dict[bool, tuple[ModelWorld, StateProperties]] = {}
+        self.world, self.props = self._world_for(ONE_NODE)
+        self._source_words = words_of(program) if interchangeable(program, self.hints.ids) else None
+        """The words of the source, or None if symmetry reduction would be unsound."""
+        self._skipped_handlers: list[str] = []
+        self._public: set[tuple[str, str]] = set()
+        self._guided: dict[str, GuidedSearch] = {}
+        self._prior = PriorResults()
+        self._unproved: set[str] = set()
+        """The safety properties for which the prover has failed, once it has finished."""
+        self._early: RoundResults = []
+        """The rounds that have run before `search`."""
+
+    def _world_for(self, environment: str) -> tuple[ModelWorld, StateProperties]:
+        """Return the running program and its properties. Two nodes need a world of their own."""
+        merges = environment == TWO_NODES
+        if merges not in self._worlds:
+            meter = self.world.meter if merges else None
+            merged = merged_tables(self._spec) if merges else ()
+            world = ModelWorld(self._spec, merged, meter, self._guard_log)
+            if self._rules and keeps_job_keys(self.program):
+                world.never_reuse_job_keys()
+            world.stubs.numbers = self.hints.compared
+            world.stubs.bodies = self._shape.bodies
+            world.stubs.words = compared_words(self.program)
+            world.stubs.results = invented_results(self.program, world, self.hints, self._shape)
+            self._worlds[merges] = (
+                world,
+                StateProperties(
+                    world, self._rules, self._manifest, lambda rule: self._slicer.unread_slots(rule)
+                ),
+            )
+        return self._worlds[merges]
+
+    def close(self) -> None:
+        """Shut down the program."""
+        for world, _ in self._worlds.values():
+            world.close()
+
+    @cached_property
+    def _slicer(self) -> Slicer:
+        return Slicer(self.program)
+
+    @cached_property
+    def _slices(self) -> dict[str, Slice]:
+        return {prop.name: self._slicer.slice(prop.rule) for prop in self.props.all}
+
+    def search_before_proofs(
+        self,
+        budget: SearchBudget,
+        on_violation: Callable[[str], None],
+        skipped: Collection[str] = (),
+    ) -> set[str]:
+        """Search briefly for the other properties, and return the names of the violated ones."""
+        self._prior = PriorResults(skipped, on_violation=on_violation)
+        props = self._searchable(self._prior)
+        self._early += self._first_rounds(BEFORE_PROOFS, _normal(budget), props)
+        return _violated(props, self._early)
+
+    def search_before_lemmas(self, budget: SearchBudget, skipped: Collection[str]) -> None:
+        """Continue `search_before_proofs` for the properties that are still open."""
+        props = _undecided(self._searchable(PriorResults(skipped)), self._early)
+        self._early += self._first_rounds(BEFORE_LEMMAS, _normal(budget), props)
+
+    def seen_states(self) -> list[SeenState]:
+        """Return some of the states that the guided search has reached on one node."""
+        search = self._guided.get(ONE_NODE)
+        return seen_states(self.world, search.states) if search else []
+
+    def findings(self, budget: SearchBudget, prior: PriorResults | None) -> ExplorationResult:
+        """Run the search, and return a finding for each property and each failing call."""
+        results = self.search(budget, prior)
+        reporter = FindingFormatter(
+            self.program, self.world.app.spec.source_map, self.volatile_dependencies
+        )
+        findings = tuple(reporter.all(results, self.props.all))
+        if results.one_node.is_frontier_empty:
+            findings += tuple(reporter.stuck(*entity) for entity in self.stuck())
+        return ExplorationResult(findings, (), tuple(self.notes()), self.world.meter.timed_out)
+
+    def search(self, budget: SearchBudget, prior: PriorResults | None = None) -> CombinedResults:
+        """Run the search rounds and combine their results.
+
+        A deep exploration starts with a normal one, so that it finds at least as much even if
+        interrupted. It continues only if a property is undecided or none is declared.
+        """
+        prior = self._prior = prior or PriorResults()
+        props = self._searchable(prior)
+        self._unproved = {prop.name for prop in props if not prop.is_goal} - {*prior.distrusted}
+        if budget.is_short:
+            budget = replace(budget, seconds=budget.seconds * SHORT)
+        normal_budget = _normal(budget)
+        self._guided.clear()  # The later searches have other properties, and the prover's leads.
+        done = [*self._early, *self._replay_candidates(prior.candidates, props)]
+        done += self._rounds(
+            normal_budget if budget.is_deep else budget, _undecided(props, done), prior
+        )
+        self._consult_solver(done, normal_budget, props)
+        if not budget.is_short:
+            self._extend(done, normal_budget, props, prior)
+        undecided = _undecided(props, done)
+        if budget.is_deep and (undecided or not props) and not budget.monitor.stopped:
+            # A guided search never ends by itself, but a program with few states must.
+            is_finite = any(
+                round_.kind == EXHAUSTIVE and round_.edges and result.is_complete
+                for round_, result in done
+            )
+            done += self._rounds(budget, undecided, prior, guided=not is_finite)
+        return replace(
+            combine_results(done, self._stubbed()),
+            unmodeled={
+                prop.name: functions
+                for prop in props
+                if (functions := self._slices[prop.name].python)
+            },
+            lost_updates=self._lost_updates(normal_budget),
+            timed_out=self.world.meter.timed_out,
+        )
+
+    def _searchable(self, prior: PriorResults) -> list[StateProperty]:
+        """Return the properties that are well-formed and not proved."""
+        return [
+            prop
+            for prop in self.props.all
+            if not (prop.definition_error or prop.name in prior.proved)
+        ]
+
+    def _first_rounds(
+        self, rounds: Sequence[SearchRound], budget: SearchBudget, props: list[StateProperty]
+    ) -> RoundResults:
+        """Search for as long as a proof would take, which grows with the program."""
+        done: RoundResults = []
+        size = max((len(self._slices[prop.name].handlers) for prop in props), default=0)
+        for round_ in rounds:
+            if undecided := _undecided(props, done):
+                seconds = budget.seconds * round_.share * min(growth(size), 1)
+                done.append(
+                    (round_, self._run_round(round_, replace(budget, seconds=seconds), undecided))
+                )
+        return done
+
+    def _consult_solver(
+        self, done: RoundResults, budget: SearchBudget, props: list[StateProperty]
+    ) -> None:
+        """Replay the solver's calls for the open properties, then search on from its arguments."""
+        undecided = _undecided(props, done)
+        solve = self._prior.solve
+        if solve is None or not undecided:
+            return
+        needed = {name for prop in undecided for name in self._slices[prop.name].handlers}
+        shown = {violation.prop.name for _, result in done for violation in result.violations}
+        with self.world.meter.paused():
+            idle = sorted(needed & self._public - self.world.committed)
+            candidates = solve({prop.name for prop in undecided} - shown, idle)
+        done += self._replay_candidates(candidates, undecided)
+        undecided = _applicable(_undecided(props, done), ONE_NODE, self._prior)
+        if candidates and undecided and (search := self._guided.get(ONE_NODE)):
+            search.add_examples(event for _, calls in candidates for event in _events(calls))
+            round_ = SearchRound(GUIDED, 0)
+            seconds = budget.seconds * WITH_EXAMPLES
+            extra_budget = replace(budget, seconds=seconds, states=2 * budget.states)
+            done.append((round_, self._run_round(round_, extra_budget, undecided)))
+
+    def _replay_candidates(
+        self, candidates: Candidates, props: list[StateProperty]
+    ) -> Iterator[tuple[SearchRound, SearchResult]]:
+        """Yield the violations that the real handlers show for the prover's calls."""
+        environments = self._environments() if candidates else []
+        for name, calls in candidates:
+            wanted = [prop for prop in props if prop.name == name]
+            events = _events(calls)
+            if not wanted:
+                continue
+            for environment in environments:
+                with self.model(environment, wanted) as model:
+                    trace = model.complete(model.props[0], events) if model.props else None
+                    violation = minimal_violation(model, model.props[0], trace) if trace else None
+                if violation:
+                    result = self._confirmed(SearchResult([violation]), environment)
+                    yield SearchRound(GUIDED, 0, environment=environment), result
+                    break
+
+    def _rounds(
+        self,
+        budget: SearchBudget,
+        undecided: list[StateProperty],
+        prior: PriorResults,
+        guided: bool = True,
+    ) -> Iterator[tuple[SearchRound, SearchResult]]:
+        """Run the rounds for the `undecided` properties, and yield each with its result.
+
+        A round gets its share of the time plus what earlier ones have left over. Without `guided`,
+        the guided rounds are skipped.
+        """
+        # Without a property to decide on one node, its rounds only look for failing calls.
+        is_full_search = budget.is_deep or bool(_applicable(undecided, ONE_NODE, prior))
+        limited = has_limits(self.program)
+        if is_full_search:
+            rounds = plan_rounds(self._environments())
+        else:
+            rounds = list(FOR_INVARIANTS if limited else FOR_FAILURES)
+            rounds += plan_rounds({TWO_NODES} if undecided and nodes_differ(self._spec) else ())
+        meter = self.world.meter
+        seconds_left = 0.0
+        was_complete = True
+        for round_ in rounds:
+            if round_.kind == GUIDED and not guided:
+                continue
+            has_share = is_full_search or round_.environment == TWO_NODES
+            if has_share:
+                seconds_left += budget.seconds * round_.share
+            props = _applicable(undecided, round_.environment, prior)
+            seeks_failures = (
+                budget.is_deep
+                or round_.kind == EXHAUSTIVE
+                or (round_.kind == REPETITION and limited)
+            )
+            if not (props or (seeks_failures and round_.environment == ONE_NODE)):
+                continue
+            # More entities are tried only if the previous round has exhausted its state space.
+            is_wider = round_.kind == EXHAUSTIVE and round_.entities > 2
+            if is_wider and not (was_complete and (props or budget.is_deep)):
+                continue
+            begin = meter.seconds()
+            allowed = seconds_left if has_share else budget.seconds
+            result = self._run_round(round_, replace(budget, seconds=allowed), props)
+            seconds_left -= meter.seconds() - begin
+            yield round_, result
+            undecided = _undecided(undecided, [(round_, result)])
+            was_complete = result.is_complete
+            if budget.monitor.stopped:
+                break
+
+    def _extend(
+        self,
+        done: RoundResults,
+        budget: SearchBudget,
+        props: list[StateProperty],
+        prior: PriorResults,
+    ) -> None:
+        """Continue the guided searches of a large program until they find a violation.
+
+        The user then has something to fix, and should not wait for the other properties.
+        """
+        props = [prop for prop in props if not (prop.rule and REFERENCES in prop.rule.annotations)]
+        searches = {
+            environment: search
+            for environment, search in self._guided.items()
+            if environment != FAULTS
+        }
+        for environment, search in searches.items():
+            wanted = _applicable(_undecided(props, done), environment, prior)
+            seconds_left = budget.seconds * growth(search.size(wanted)) / len(searches)
+            round_ = SearchRound(GUIDED, 0, environment=environment)
+            while seconds_left > 0 and wanted:
+                part = replace(budget, seconds=min(seconds_left, budget.seconds))
+                done.append((round_, self._run_round(round_, part, wanted)))
+                undecided = _undecided(props, done)
+                wanted = _applicable(undecided, environment, prior)
+                if any(not (prop.is_goal or prop in undecided) for prop in props):
+                    break  # A property is violated.
+                seconds_left -= part.seconds
+
+    def _environments(self) -> list[str]:
+        """Return the environments in which this program can behave differently."""
+        # Losing ephemeral memory matters only if stored data outlasts it.
+        loses_a_part = self.world.app.persistent and bool(volatile_tables(self.world))
+        faults = loses_a_part or has_each_loop(self.program)
+        environments = [ONE_NODE]
+        if nodes_differ(self._spec):
+            environments.append(TWO_NODES)
+        if faults:
+            environments.append(FAULTS)
+        return environments
+
+    def _run_round(
+        self, round_: SearchRound, budget: SearchBudget, props: list[StateProperty]
+    ) -> SearchResult:
+        """Run one round for `props`, and confirm its violations on ordinary nodes."""
+        values = ValueGenerator(self.hints, round_.edges, round_.entities)
+        if round_.kind == GUIDED:
+            result = self._guided_search(round_.environment, budget, props)
+        elif round_.kind == REPETITION:
+            result = self._repetition(values, budget, props)
+        elif round_.environment == TWO_NODES:
+            with self.model(TWO_NODES, props, values) as model:
+                assert isinstance(model, ReplicaModel)
+                result = search_replicas(model, budget)
+        elif round_.environment == FAULTS:
+            with self._isolated(self.world, props):
+                actions = FaultInjector(self.world, self.program, values)
+                result = replace(self._search(actions, props, budget).run(), failing=[])
+        else:
+            result = self.search_exhaustively(budget, round_.edges, round_.entities, props)
+        return self._confirmed(result, round_.environment)
+
+    def search_exhaustively(
+        self,
+        budget: SearchBudget,
+        edges: bool = True,
+        count: int = 2,
+        props: list[StateProperty] | None = None,
+        use_symmetry: bool = True,
+    ) -> SearchResult:
+        """Run one breadth-first search with `count` ids, for `props` or else for all properties.
+
+        `edges` adds edge cases to the arguments, and `use_symmetry` enables symmetry reduction.
+        """
+        values = ValueGenerator(self.hints, edges, count)
+        actions = FaultInjector(self.world, self.program, values, faulty=False)
+        self._skipped_handlers = actions.skipped_handlers
+        self._public = {entry.name for entry in actions.entry_points}
+        wanted = self.props.all if props is None else props
+        with self._isolated(self.world, wanted):
+            return self._search(actions, wanted, budget, use_symmetry).run()
+
+    def _repetition(
+        self, values: ValueGenerator, budget: SearchBudget, props: list[StateProperty]
+    ) -> SearchResult:
+        """Search a few steps deep, and then repeat each call from each state that was reached."""
+        end = self.world.meter.seconds() + (budget.seconds if props else budget.query_share)
+        budget = replace(budget, seconds=budget.seconds / 2, depth=BEFORE_REPEATING)
+        with self._isolated(self.world, props):
+            actions = ActionGenerator(self.world, self.program, values)
+            search = self._search(actions, props, budget, quick=True)
+            result = search.run()
+            search.repeat(self.hints.limit, end)
+        return result
+
+    def _search(
+        self,
+        actions: ActionGenerator,
+        props: list[StateProperty],
+        budget: SearchBudget,
+        use_symmetry: bool = True,
+        quick: bool = False,
+    ) -> StateSearch:
+        """Set up a breadth-first search. With `quick`, it expands only one state of each shape."""
+        return StateSearch(
+            self.world, actions, props, budget, self._source_words if use_symmetry else None, quick
+        )
+
+    def _guided_search(
+        self, environment: str, budget: SearchBudget, props: list[StateProperty]
+    ) -> SearchResult:
+        """Continue the guided search of an environment, or start it from the program's tests."""
+        if environment in self._guided:
+            world, _ = self._world_for(environment)
+            with self._isolated(world, props):
+                return self._guided[environment].run(budget, props)
+        with self.model(environment, props) as model:
+            search = self._guided[environment] = GuidedSearch(
+                model, self._slices, dict(self._prior.leads), self._unproved
+            )
+            seeds = list(traces_of_tests(model))
+            # A test's data may lack a fact that all handlers maintain, and on which a proof rests.
+            if self._unproved and environment == ONE_NODE:
+                seeds += filter(starts_from_test, traces_with_test_data(model, self.props.all))
+            return search.run(budget, props, seeds)
+
+    @contextmanager
+    def _isolated(self, world: ModelWorld, props: Sequence[StateProperty]) -> Iterator[None]:
+        """Run a search for `props` with stubs and a time limit on calls."""
+        world.searched_rules = {prop.name for prop in props if _has_stated_rule(prop)}
+        with sandboxed(world.stubs), world.watchdog.watching():
+            yield
+
+    @contextmanager
+    def model(
+        self,
+        environment: str,
+        props: Sequence[StateProperty],
+        values: ValueGenerator | None = None,
+    ) -> Iterator[NodeModel]:
+        """Set up a model that checks `props`. Without `values`, it samples from all values."""
+        world, properties = self._world_for(environment)
+        locations = {(prop.kind, prop.name, prop.location) for prop in props}
+        wanted = [
+            prop for prop in properties.all if (prop.kind, prop.name, prop.location) in locations
+        ]
+        sampling = values is None
+        values = values or ValueGenerator(self.hints, wide=True)
+        with self._isolated(world, props):
+            actions = FaultInjector(world, self.program, values, sampling, environment == FAULTS)
+            yield (ReplicaModel if environment == TWO_NODES else NodeModel)(actions, wanted)
+
+    def _confirmed(self, result: SearchResult, environment: str) -> SearchResult:
+        """Note what each violation assumes, and replay the decisive ones on ordinary nodes."""
+        for index, violation in enumerate(result.violations):
+            assumed = set(self._slicer.of_rule(violation.prop.rule).python)
+            if self.world.stubs.results:
+                with self.model(environment, [violation.prop]) as model:
+                    assumed |= assumed_functions(model, violation.steps)
+            violation = replace(violation, assumes=tuple(sorted(assumed)))
+            if violation.is_decisive and not violation.prop.is_goal:
+                with self.model(environment, [violation.prop]) as model:
+                    runtime = Confirmation(self.program, self._manifest, model)
+                    difference = runtime.of_violation(model.props[0], violation.steps)
+                violation = replace(violation, difference=difference)
+                if violation.is_decisive and self._prior.on_violation:
+                    self._prior.on_violation(violation.prop.name)
+            result.violations[index] = violation
+        return result
+
+    def _stubbed(self) -> tuple[str, ...]:
+        """Return the kinds of things that the searches have replaced by stubs."""
+        kinds = {kind for world, _ in self._worlds.values() for kind in world.stubs.simulated}
+        return tuple(sorted(kinds))
+
+    def _lost_updates(self, budget: SearchBudget) -> tuple[LostUpdate, ...]:
+        """Search two nodes for lost updates, if the program has tables that replicas merge."""
+        if not merged_tables(self._spec) or budget.monitor.stopped:
+            return ()
+        with self.model(TWO_NODES, (), ValueGenerator(self.hints, False, 1)) as model:
+            assert isinstance(model, ReplicaModel)
+            return tuple(LostUpdateSearch(model).run(budget.seconds * LOST_UPDATES))
+
+    def volatile_dependencies(self, violation: Violation) -> list[str]:
+        """Return the names of the volatile memory that a counterexample depends on.
+
+        If there are any, separate `soma run` commands cannot reproduce the trace.
+        """
+        names = sorted(set(filter(None, volatile_tables(self.world).values())))
+        if not names or violation.needs_fault or any(step.node for step in violation.steps):
+            return []
+        with self.model(FAULTS, [violation.prop]) as model:
+            state = model.start
+            # Replay the trace with a restart before each step, as separate commands would run it.
+            for event in violation.steps:
+                for next_event in (TraceEvent(RESTART, kind="restart"), event):
+                    step = model.repeat(state, next_event)
+                    state = state if step is None else step.state
+            return [] if model.decided(state) else names
+
+    def stuck(self) -> Iterator[tuple[str, str, tuple[TraceEvent, ...]]]:
+        """Yield (machine, state, trace) for each state in which data blocks an entity's progress.
+
+        Only machines with a liveness property are checked, and only if the earlier searches suggest
+        that an entity may be stuck.
+        """
+        world = self.world
+        wanted = self._manifest.verify
+        machines = [machine for cell in world.app.cells.values() for machine in cell.soma_bound]
+        final_states = {
+            machine: finals
+            for machine in machines
+            if (finals := final_states_of(wanted, machine.decl.name)) is not None
+        }
+        timers = (info for cell in world.app.top_level for info in cell.soma_timers)
+        has_one_shot_timer = any(info.kind == "after" and not info.state for info in timers)
+        if not any(
+            has_one_shot_timer or self._never_left(machine) - finals
+            for machine, finals in final_states.items()
+        ):
+            return
+        from .searches.stuck_entities import StateGraph
+
+        values = ValueGenerator(hints_of(self.program, inside=True), wide=True)
+        with self._isolated(world, ()):
+            graph = StateGraph(world, ActionGenerator(world, self.program, values))
+        if not graph.is_complete:  # A way out may lie in the part that is missing.
+            return
+        for machine, finals in final_states.items():
+            for state, trace in graph.stuck(machine, values.ids[0], finals | machine.decl.final):
+                yield machine.decl.name, state, trace
+
+    def _never_left(self, machine: Machine) -> set[str]:
+        """Return the non-final states that some entity has entered and none has left."""
+        facts = [
+            (number, fact)
+            for number, fact in enumerate(self.world.facts)
+            if fact.table is machine.table
+        ]
+        left = {fact.entry.value for number, fact in facts if number in self.world.overwritten}
+        return {fact.entry.value for _, fact in facts} - left - machine.decl.final
+
+    def notes(self) -> list[str]:
+        """Return notes about the handlers that were not explored."""
+        if not self._skipped_handlers:
+            return []
+        names = ", ".join(self._skipped_handlers)
+        return [f"not explored, because no arguments could be generated: {names}"]
+
+
+@per_manifest
+def compiled_program(program: Program, manifest: Manifest) -> Compiled:
+    """Compile a program once for the searches about liveness, rules and policies."""
+    is_checked = has_properties(program, manifest)
+    rules: dict[str, n.DataRule] = {}
+    runnable = program  # Reusing the object keeps the cached result of `resolve`.
+    if is_checked:
+        runnable, rules = as_handlers(with_compared_values(with_assertions_as_tests(program)))
+    runnable = without_former_names(runnable)
+    if is_checked:  # A state has a few rows, which a scan reads faster than a planned query.
+        graph = call_graph(runnable)
+        # A `[bounded]` handler keeps its plans, because its reads are compared with its bound.
+        bounded = graph.reachable(filter(is_declared_bounded, graph.bodies))
+        pipelines_of(runnable).listing &= {id(body.root) for body in bounded}
+    guard_log = GuardLog()
+    modules = modules_of(generate(runnable, manifest, runtime="somart"))
+    spec = modules.load(guard_log.instrumented if is_checked or policies_of(program) else None)
+    without_history = replace(spec.manifest, history={"keep": 0})  # History is not state.
+    return replace(spec, manifest=without_history), rules, guard_log
+
+
+def _normal(budget: SearchBudget) -> SearchBudget:
+    """Return the budget of the rounds with which even a deep search begins."""
+    return replace(budget, seconds=min(budget.seconds, SearchBudget.seconds), is_deep=False)
+
+
+def _has_stated_rule(prop: StateProperty) -> bool:
+    """Return whether a property is a rule, and no foreign key, on which a job too may rely."""
+    return prop.rule is not None and REFERENCES not in prop.rule.annotations
+
+
+def _events(calls: Sequence[ClientCall]) -> list[TraceEvent]:
+    return [TraceEvent("", call.cell, call.handler, call.args, user=call.user) for call in calls]
+
+
+def _undecided(props: list[StateProperty], done: RoundResults) -> list[StateProperty]:
+    """Return the properties without a decisive violation.
+
+    One that is violated only after a fault may still be violated without one.
+    """
+    violations = (violation for _, result in done for violation in result.violations)
+    settled = {violation.prop.name for violation in violations if violation.is_decisive}
+    return [prop for prop in props if prop.name not in settled]
+
+
+def _violated(props: list[StateProperty], done: RoundResults) -> set[str]:
+    """Return the names of the properties that a round has decided."""
+    return {prop.name for prop in props if not _undecided([prop], done)}
+
+
+def _applicable(
+    props: list[StateProperty], environment: str, prior: PriorResults
+) -> list[StateProperty]:
+    """Return the properties that a search in `environment` can decide."""
+    proved = () if environment == TWO_NODES else prior.proved_alone
+    return [
+        prop
+        for prop in props
+        if prop.name not in proved and (environment == ONE_NODE or not prop.is_goal)
+    ]

@@ -1,0 +1,308 @@
+"""The traces of a program's own tests, which the searches take as starting points.
+
+    accounts.set("ann", …)              start with the data of the test "t" after 2 direct writes
+    accounts.set("bob", …)      →
+    create_org("Acme")                  create_org("Acme")
+
+A *direct write* is a change that no client's call makes, like that of a slot method or a fixture.
+It begins a new trace, whose first step loads the whole state. Searches remove and reorder steps, so
+a step for each write would let them build states that no test has had.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import cached_property, partial
+from inspect import isawaitable
+from typing import TYPE_CHECKING, Any
+
+from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
+from somart.core.errors import FAILURES
+from somart.core.model.program_spec import HandlerInfo, TestBlock
+from somart.core.node.doubles import is_call_of
+from somart.core.txn.outcomes.error_responses import with_error_rollback
+from somart.core.txn.transaction import CURRENT, SESSION, drive
+from somart.core.validation.claims import stated_request
+from somart.core.validation.codecs import TESTED_CODECS
+from somart.core.validation.request_type import request_value
+from somart.core.values.each_steps import Steps
+
+from ....frontend import nodes as n
+from ....frontend.program import Program, sections
+from ....resolve.code.scenario_helpers import with_most_scenario_helpers
+from ..model.actions import VIA, request_from
+from ..model.external_stubs import RecordedTest
+from ..model.input_values import MANY_IDS
+from ..model.program_state import Action, State
+from ..model.progress import HandlerTimeout
+from ..model.properties import StateProperty
+from ..model.trace_runner import NodeModel, Trace
+from ..model.trace_step import TEST_DATA, TraceEvent, starts_from_test
+
+if TYPE_CHECKING:
+    from somart.core.txn.cell import Cell
+
+    from .scenario_requests import ModelServer
+
+STEPS_MAX = 200
+"""Maximum number of steps of one test."""
+TESTS_MAX = 200
+
+
+def with_assertions_as_tests(program: Program) -> Program:
+    """Return the program with one more test block for the single assertions of each test cell.
+
+    Helpers run as part of their tests wherever they can, so that their calls are recorded too.
+    """
+
+    def with_test(cell: n.Cell) -> n.Cell:
+        rules = [rule for block in sections(cell, n.Rules) for rule in block.rules]
+        values = [rule.value for rule in rules if isinstance(rule, n.Assert)]
+        if cell.kind != "test" or not values:
+            return cell
+        statements = tuple(
+            n.ExprStmt(n.Try(value, span=value.span), span=value.span) for value in values
+        )
+        others = tuple(part for part in cell.sections if not isinstance(part, n.Rules))
+        test = n.Test("assertions", n.Block(statements, span=cell.span), span=cell.span)
+        return replace(cell, sections=(*others, test))
+
+    return with_most_scenario_helpers(program.with_cells(tuple(map(with_test, program.cells))))
+
+
+def traces_of_tests(model: NodeModel) -> Iterator[Trace]:
+    """Yield the steps of each test without its direct writes, so that each state is reachable."""
+    return _traces(model, keeps_writes=False)
+
+
+def traces_with_test_data(model: NodeModel, props: Sequence[StateProperty]) -> Iterator[Trace]:
+    """Yield the traces of the tests on one node, except those whose data violates a property."""
+    safety = [prop for prop in props if not (prop.is_goal or prop.definition_error)]
+    judge = NodeModel(model.actions, safety)
+    for trace in _traces(model, keeps_writes=True):
+        if starts_from_test(trace) and judge.decided(model.world.test_states[trace[0].description]):
+            continue
+        yield trace
+
+
+def _traces(model: NodeModel, keeps_writes: bool) -> Iterator[Trace]:
+    """Run each test block on `model`, and yield its traces."""
+    cells = model.world.app.cells.values()
+    tests = [
+        (cell, test) for cell in cells for test in cell.soma_checks if isinstance(test, TestBlock)
+    ]
+    namesakes = Counter[str]()
+    for cell, test in tests[:TESTS_MAX]:
+        namesakes[test.name] += 1
+        title = f'the test "{test.name}"'
+        if namesakes[test.name] > 1:
+            title += f" no. {namesakes[test.name]}"
+        model.world.stubs.test = RecordedTest({}, [])
+        recorder = _Recorder(model, model.world.stubs.test, title, keeps_writes)
+        model.world.watchdog.busy = True
+        token = TESTED_CODECS.set(model.world.app.codecs)
+        try:
+            with suppress(_TooLong, *FAILURES):
+                getattr(cell, test.method)(recorder)
+        except HandlerTimeout:
+            model.world.meter.timed_out = True
+        model.world.watchdog.busy = False
+        model.world.stubs.test = None
+        TESTED_CODECS.reset(token)
+        yield from (tuple(trace) for trace in recorder.traces if trace)
+
+
+class _TooLong(BaseException):
+    """A test has taken `STEPS_MAX` steps. No `try` in the test can catch this."""
+
+
+class _Recorder:
+    """What the generated code of a test calls, in place of the runtime's `Scenario`."""
+
+    def __init__(
+        self, model: NodeModel, test: RecordedTest, title: str, keeps_writes: bool
+    ) -> None:
+        self._model = model
+        self._title = title
+        self._keeps_writes = keeps_writes
+        self._state = model.start
+        self._caller = Identity()
+        self._signed_in: str | None = None
+        self._test = test
+        self._steps = 0
+        self._direct_writes = 0
+        self._is_setting_up = False
+        """Whether the test has called no handler since its latest direct write."""
+        self.traces: list[list[TraceEvent]] = [[]]
+
+    def check(self, *_: object) -> None:
+        """Ignore an assertion. The states of a failing test are as reachable as any other."""
+
+    compare = stub = passthrough = failure = check  # the search chooses external results itself
+
+    def send_request(self, method: object, path: object, options: object = None, *_: object) -> Any:
+        return self._server.send(self._caller.user or self._signed_in, method, path, options or {})
+
+    @cached_property
+    def _server(self) -> ModelServer:
+        world = self._model.world
+        world.watchdog.busy = False  # Loading the server can take longer than a call may.
+        with world.meter.paused():
+            from .scenario_requests import ModelServer
+
+            server = ModelServer(world.app, self._call_as, self.run)
+        world.watchdog.busy = True
+        return server
+
+    def calls(self, target: object, *_: object) -> list[object]:
+        """Return the requests to `target`, in which a test may find a mailed token."""
+        return [
+            request
+            for request in self._test.requests
+            if is_call_of(str(target), f"{request['method']} {request['url']}")
+        ]
+
+    def as_user(self, user: Any, roles: object = None, claims: object = None, *_: object) -> None:
+        world = self._model.world
+        request = stated_request(world.app.spec, world.app.codecs, user, roles, claims)
+        self._caller = Identity.of(request)
+        self._signed_in = None
+        # The search's own users must stay the same, or its earlier traces would not replay.
+        if user and user not in (*MANY_IDS, *world.tested_roles):
+            world.test_users.setdefault(user, self._caller)
+
+    def test_request(self) -> object:
+        return request_value(VIA, fields_of(self._caller))
+
+    def advance_clock(self, milliseconds: int, *_: object) -> None:
+        """Run the jobs and timers that are due, and wait for at least `milliseconds`."""
+        while events := self._model.events(self._state, 0):
+            events = [action for action in events if not action.event.is_restart]
+            waits = [action for action in events if action.event.wait]
+            due = [action for action in events if not action.event.wait]
+            if due and self._take_due(due[0]):
+                continue
+            if milliseconds <= 0 or not waits:
+                return
+            wait = min(waits, key=lambda action: abs(action.event.wait - milliseconds))
+            milliseconds -= wait.event.wait
+            self._take(wait)
+
+    def _take_due(self, action: Action) -> bool:
+        """Take a job or timer, and note the requests that it sends with the test's settings."""
+        self._model.step(self._state, 0, action)
+        return self._take(action)
+
+    def call(self, cell: Cell, name: str, args: Sequence[object]) -> Any:
+        typed = self._model.world.app.codecs.arguments(cell.soma_handlers[name], args)
+        return self._call_as(self._caller.user, cell, name, typed)
+
+    def _call_as(self, user: str | None, cell: Cell, name: str, args: Sequence[object]) -> Any:
+        """Return the result of a handler. Unless a client can repeat it, it is a direct write."""
+        info = cell.soma_handlers[name]
+        pairs = zip(info.params, args, strict=False)
+        given = tuple(arg for param, arg in pairs if param not in info.requests)
+        named = (user or "") if info.requests or info.runs_as == "caller" else ""
+        action = self._model.actions.call_of(
+            TraceEvent("", cell.soma_path, name, given, user=named)
+        )
+        if not info.private and type(cell) in self._model.world.app.spec.live:
+            self._is_setting_up = False
+        with call_scope(cell.soma_path, name, caller=self._identity(user, info)):
+            method = with_error_rollback(info, getattr(cell, info.method))
+            result, after = self._try(partial(method, *args))
+        if not (action and self._take(action)):
+            self._write_directly(after)
+        return result
+
+    def _identity(self, user: str | None, info: HandlerInfo) -> Identity:
+        """Return the caller whose policies apply to a call by `user`."""
+        if not self._keeps_writes:  # The rows that entitle the user may be missing.
+            return SYSTEM
+        if user is None or user == self._caller.user:
+            return self._caller
+        request: Any = request_from(self._model.world, info, user)
+        return Identity.of(request)
+
+    def remote(self, target: Any) -> _Remote:
+        return _Remote(self, target)
+
+    def run(self, function: Callable[..., Any], /, *args: Any, **named: Any) -> Any:
+        """Return the result of a slot method or builtin, whose changes are a direct write."""
+        result, after = self._try(partial(function, *args, **named))
+        self._write_directly(after)
+        return result
+
+    def _try(self, function: Callable[[], Any]) -> tuple[Any, State]:
+        """Return the result of `function` in the current state, and the state that it leads to."""
+        world = self._model.world
+        results = []
+
+        def body() -> Steps | None:
+            result = function()
+            results.append(drive(result, "a test") if isawaitable(result) else result)
+            if (session := CURRENT.get().session) is not None and SESSION in session.data:
+                entry = session.data[SESSION]
+                self._signed_in = entry.value.user if entry else None
+            return results[0] if type(results[0]) is Steps else None
+
+        self._count_step()
+        world.load_state(self._model.facts(self._state, 0))
+        world.stubs.begin()
+        outcome = world.run(body)
+        if outcome.error:
+            raise outcome.error
+        world.watchdog.busy = True
+        return results[0], outcome.state
+
+    def _write_directly(self, state: State) -> None:
+        """Begin a new trace in `state`, unless direct writes are discarded."""
+        if not self._keeps_writes or state == self._state:
+            return
+        if self._is_setting_up:  # The state between two writes of a fixture is incomplete.
+            self.traces.pop()
+        self._is_setting_up = True
+        self._state = state
+        self._direct_writes += 1
+        writes = "direct write" if self._direct_writes == 1 else "direct writes"
+        description = f"{TEST_DATA} {self._title} after {self._direct_writes} {writes}"
+        self._model.world.test_states[description] = state
+        self.traces.append([TraceEvent(description, kind="test data")])
+
+    def _take(self, action: Action) -> bool:
+        """Take an action, and record it if it changes the state. Return whether it does."""
+        self._count_step()
+        stubs = self._model.world.stubs
+        stubs.test = None  # The search must be able to repeat the step without the test's settings.
+        step = self._model.step(self._state, 0, action)
+        stubs.test = self._test
+        changed = bool(step.state != self._state)
+        self._state = step.state
+        if changed:
+            self.traces[-1].append(step.event)
+            self._is_setting_up = False
+        self._model.world.watchdog.busy = True
+        return changed
+
+    def _count_step(self) -> None:
+        """Count a step, and end the test if it has taken too many."""
+        self._steps += 1
+        if self._steps > STEPS_MAX:
+            raise _TooLong
+
+
+class _Remote:
+    """A cell, slot or builtin, as a test sees it."""
+
+    def __init__(self, recorder: _Recorder, target: Any) -> None:
+        self.__recorder = recorder  # Mangled, so that they hide no slot of the target.
+        self.__target = target
+
+    def __getattr__(self, name: str) -> _Remote:
+        return _Remote(self.__recorder, getattr(self.__target, name))
+
+    def __call__(self, *args: Any, **named: Any) -> Any:
+        return self.__recorder.run(self.__target, *args, **named)

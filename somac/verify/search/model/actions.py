@@ -1,0 +1,399 @@
+"""The actions enabled in a state: client calls and the time-driven events of `timer_actions`."""
+
+from __future__ import annotations
+
+import itertools
+import math
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import nullcontext
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from somart.core.context.call_context import call_scope
+from somart.core.model.program_spec import HandlerInfo
+from somart.core.txn.outcomes.error_responses import with_error_rollback
+from somart.core.txn.program import served_cell
+from somart.core.validation.declared_types import StringType, Type
+from somart.core.validation.handler_signature import start_hook
+from somart.core.validation.mismatch import TypeMismatch
+from somart.core.validation.request_type import request_value
+
+from ....frontend import nodes as n
+from ....frontend.program import Program, handlers_of, slots_of
+from ....resolve import resolve
+from .input_values import TEXTS, ValueGenerator, combinations_simplest_first
+from .program_state import Action, ActionResult, CallMemo, Inspector, ModelWorld, State
+from .timer_actions import TimeActions
+from .trace_step import TraceEvent
+
+if TYPE_CHECKING:
+    from somart.core.txn.cell import Cell
+
+VIA = "http"
+IDS_MAX = 3
+"""Maximum number of program-generated ids that clients pass as arguments."""
+CALLS_MAX = 120
+"""Maximum number of argument combinations per handler."""
+_CALLER = "the caller"
+_WORDS = re.compile(r"\w+")
+
+
+class EntryPoint:
+    """A handler that clients call.
+
+    `domains` has the candidate values of each parameter, or None for one that takes the known ids.
+    Only the `CALLS_MAX` simplest combinations are tried.
+    """
+
+    def __init__(
+        self,
+        cell: Cell,
+        info: HandlerInfo,
+        body: Callable[..., Any],
+        domains: list[list[object] | None],
+        param_types: list[Type],
+    ) -> None:
+        self.cell = cell
+        self.info = info
+        self.body = body
+        self.name = cell.soma_name, info.name
+        self.domains = domains
+        self.param_types = param_types
+        self._known: dict[tuple[str, ...], list[Action]] = {}
+        self.is_truncated = False
+        """Whether some argument combinations were skipped because of the limit."""
+
+    @property
+    def needs_user(self) -> bool:
+        """Whether only authenticated callers reach the handler."""
+        access = self.info.access
+        return access is not None and bool(access.user or access.roles)
+
+    def actions(self, world: ModelWorld, ids: tuple[str, ...]) -> list[Action]:
+        """Return the calls to try when `ids` are the known ids."""
+        actions = self._known.get(ids)
+        if actions is None:
+            domains = [ids if values is None else values for values in self.domains]
+            calls: Iterable[tuple[object, ...]] = itertools.product(*domains)
+            if math.prod(map(len, domains)) > CALLS_MAX:
+                self.is_truncated = True
+                calls = itertools.islice(combinations_simplest_first(domains), CALLS_MAX)
+            actions = self._known[ids] = [self.make_action(world, args) for args in calls]
+        return actions
+
+    def called(self, world: ModelWorld, given: Sequence[object], user: str) -> Action:
+        """Return the call with the client's arguments `given`, made as `user`.
+
+        Raises TypeMismatch if validation would reject them.
+        """
+        info = self.info
+        others = iter(given)
+        args = [
+            (
+                request_from(world, info, user)
+                if name in info.requests
+                else param_type.accept(next(others))
+            )
+            for name, param_type in zip(info.params, self.param_types, strict=True)
+        ]
+        return self.make_action(world, tuple(args))
+
+    def ids_among(self, given: Sequence[object]) -> list[object]:
+        """Return those of a client's arguments that are passed as ids."""
+        domains = dict(zip(self.info.params, self.domains, strict=True))
+        pairs = zip(self.info.given.params, given, strict=True)
+        return [arg for name, arg in pairs if domains[name] is None]
+
+    def accepts(self, index: int, value: object) -> bool:
+        """Return whether the parameter at `index` accepts `value` without converting it."""
+        try:
+            return bool(self.param_types[index].accept(value) == value)
+        except TypeMismatch:
+            return False
+
+    def make_action(self, world: ModelWorld, args: tuple[object, ...]) -> Action:
+        """Return the call with `args`, which include the requests."""
+        memo: CallMemo | None = None if self.cell.soma_stores else {}
+        policies = world.app.policies if self.info.runs_as == "caller" else None
+        caller = policies.caller_in(self.info, args) if policies else None
+
+        def do(inspect: Inspector | None) -> ActionResult:
+            with call_scope(*self.name, caller=caller) if caller else nullcontext():
+                result = world.run(self.body, args, inspect, memo)
+            if result.state is not world.state:
+                world.committed.add(self.name)
+            return result
+
+        info = self.info
+        given = tuple(
+            arg for name, arg in zip(info.params, args, strict=True) if name not in info.requests
+        )
+        request = next((arg for arg in args if isinstance(arg, dict) and arg.get("via") == VIA), {})
+        event = TraceEvent(
+            cell=self.cell.soma_path,
+            handler=info.name,
+            args=given,
+            user=str(request.get("user") or ""),
+            roles=tuple(request.get("roles", ())),
+            claims=request.get("claims"),
+            to_wire=world.app.codecs.to_wire,
+        )
+        return Action(event, do, memo)
+
+
+def request_from(world: ModelWorld, info: HandlerInfo, user: str) -> object:
+    """Return a request from `user` that has the roles the handler requires.
+
+    A user who is named after a role has that one too, and a user of a test has the roles from
+    there, so the name suffices to replay the call.
+    """
+    roles = list(info.access.roles) if info.access else []
+    if user in world.tested_roles and user not in roles:
+        roles.append(user)
+    if user in world.test_users:
+        roles += [role for role in world.test_users[user].roles if role not in roles]
+    claims = world.claims_of(user)
+    return request_value(VIA, {"method": "POST", "user": user, "roles": roles, "claims": claims})
+
+
+class ActionGenerator:
+    """Generator of the actions that are enabled in a state."""
+
+    def __init__(
+        self, world: ModelWorld, program: Program, values: ValueGenerator, sampling: bool = False
+    ) -> None:
+        """`sampling` adds the waits that would make an exhaustive search too wide."""
+        self.world = world
+        self.values = values
+        world.untyped_claims = sorted(set(claim_names(program))) if world.app.policies else ()
+        world.tested_roles = sorted(set(tested_roles(program)))
+        self.start_hook = _start_hook(world)
+        """The handler that runs when a node starts. Clients cannot call it."""
+        self.default_ids = values.ids
+        self.skipped_handlers: list[str] = []
+        """Handlers that are skipped because a parameter has no candidate values."""
+        self._has_skipped_ids = False
+        self._codecs = world.app.codecs
+        entry_points = list(self._find_entry_points(program, values))
+        self.entry_points = [entry for entry in entry_points if entry.info.changes]
+        self._queries = [entry for entry in entry_points if not entry.info.changes]
+        self.times = TimeActions(world, program, sampling)
+
+    def _find_entry_points(self, program: Program, values: ValueGenerator) -> Iterator[EntryPoint]:
+        """Yield the handlers that can be called from outside and that change or read memory.
+
+        Those that change memory but lack candidate values are added to `skipped_handlers`.
+        """
+        app = self.world.app
+        live = set(app.spec.live)
+        readers = set(_readers(program))
+        logins = app.spec.exposure.login, app.spec.exposure.first_login
+        for cell in app.top_level:
+            if type(cell) not in live:
+                continue
+            for info in cell.soma_handlers.values():
+                # A request also runs the login handlers, and an `[authenticate, effects]` handler,
+                # so these change memory on behalf of clients although they are private.
+                is_hook = info.effects or (cell.soma_name, info.name) in logins
+                is_button = info.route is not None and info.route.page == "post"
+                is_closed = is_button or (info.private and not is_hook)
+                if is_closed or not (info.changes or (cell.soma_name, info.name) in readers):
+                    continue
+                _, body = cell.soma_find(info.name) or (None, None)
+                if body is not None and body == self.start_hook:
+                    continue
+                body = body and with_error_rollback(info, body)
+                if body is not None and _lacks_caller(info):
+                    info, body = _with_request(info, body)
+                type_names = info.types or [""] * len(info.params)
+                param_types = [self._codecs.of(name) for name in type_names]
+                domains = list(self._domains(info, param_types))
+                if body is not None and all(domain != [] for domain in domains):
+                    yield EntryPoint(cell, info, body, domains, param_types)
+                elif info.changes:
+                    self.skipped_handlers.append(info.name)
+
+    def _domains(self, info: HandlerInfo, param_types: list[Type]) -> Iterator[list[object] | None]:
+        """Yield the candidate values of each parameter, or None for one that takes ids."""
+        for name, param_type in zip(info.params, param_types, strict=True):
+            if name in info.requests:
+                yield [request_from(self.world, info, user) for user in self.default_ids[:2]]
+            elif self.values.is_id(name, param_type):
+                yield None
+            else:
+                documents = self.values.documents(name, param_type, self._codecs)
+                yield documents + self.values.of(name, param_type)
+
+    def start(self, state: State = frozenset()) -> State:
+        """Load and return the state of a node that has started from `state`."""
+        world = self.world
+        world.load_state(state)
+        world.stubs.begin()
+        if self.start_hook is not None:
+            world.load_state(world.run(self.start_hook).state)
+        return world.state
+
+    def ids(self, state: State) -> tuple[str, ...]:
+        """Return the ids that properties range over: the default ids, then all other keys."""
+        return (
+            *self.default_ids,
+            *(key for key in self.world.keys(state) if key not in self.default_ids),
+        )
+
+    def _client_ids(self, state: State) -> tuple[str, ...]:
+        """Return the ids that clients send. Composite keys such as `a/b` are not ids."""
+        stored_ids = [
+            key
+            for key in self.ids(state)[len(self.default_ids) :]
+            if not self.is_composite_key(key)
+        ]
+        self._has_skipped_ids |= len(stored_ids) > IDS_MAX
+        return (*self.default_ids, *stored_ids[:IDS_MAX])
+
+    def is_composite_key(self, key: str) -> bool:
+        """Return whether `key` is a tuple or is built from an id and other parts."""
+        words = _WORDS.findall(key)
+        return key.startswith("(") or (
+            len(words) > 1 and not set(self.default_ids).isdisjoint(words)
+        )
+
+    @property
+    def complete(self) -> bool:
+        """Whether no action has been skipped so far, which a proof requires."""
+        if self.skipped_handlers or self._has_skipped_ids:
+            return False
+        if any(entry.is_truncated for entry in self.entry_points):
+            return False
+        # A user has only one set of claims, and only the roles that a guard requires.
+        app = self.world.app
+        return not app.spec.exposure.claims and app.policies is None
+
+    @property
+    def sampled(self) -> bool:
+        """Whether some parameter has more possible values than are tried."""
+        domains = (values for entry_point in self.entry_points for values in entry_point.domains)
+        return any(values not in (None, [True, False]) for values in domains)
+
+    def calls(self, state: State) -> Iterator[Action]:
+        """Yield the client calls that can change the state."""
+        ids = self._client_ids(state)
+        for entry_point in self.entry_points:
+            yield from entry_point.actions(self.world, ids)
+
+    def read_actions(self, state: State) -> Iterator[Action]:
+        """Yield the read-only calls. They lead to no new state, but may fail."""
+        ids = self._client_ids(state)
+        for entry_point in self._queries:
+            yield from entry_point.actions(self.world, ids)
+
+    def all(self, state: State) -> Iterator[Action]:
+        """Yield all enabled actions, client calls first."""
+        yield from self.calls(state)
+        yield from self.events(state)
+
+    def events(self, state: State) -> Iterator[Action]:
+        """Yield the enabled actions other than complete client calls. `state` must be loaded."""
+        return self.times.all()
+
+    # --- Calls with arguments outside the generated values ----------------------------------------
+
+    def entry_point_of(self, call: TraceEvent, or_query: bool = False) -> EntryPoint | None:
+        """Return the public handler that `call` names, or None if there is none with its arity.
+
+        Read-only handlers count only with `or_query`.
+        """
+        candidates = self.entry_points + self._queries if or_query else self.entry_points
+        for entry_point in candidates:
+            info = entry_point.info
+            if info.name == call.handler and entry_point.cell.soma_path == call.cell:
+                return (
+                    entry_point if len(info.params) - len(info.requests) == len(call.args) else None
+                )
+        return None
+
+    def call_of(self, call: TraceEvent, or_query: bool = False) -> Action | None:
+        """Return the action for a call, with any arguments, or None if clients cannot make it."""
+        entry_point = self.entry_point_of(call, or_query)
+        if entry_point is None:
+            return None
+        try:
+            return entry_point.called(self.world, call.args, call.user)
+        except TypeMismatch:
+            return None
+
+    def series(self, action: Action) -> Iterator[Iterator[Action]]:
+        """Yield infinite repetitions of a call: unchanged, then with one string argument varied."""
+        yield itertools.repeat(action)
+        call = action.event
+        entry_point = self.entry_point_of(call)
+        if entry_point is None:
+            return
+        for index, declared in enumerate(entry_point.info.given.types):
+            plain = isinstance(self._codecs.of(declared), StringType)
+            if plain and call.args[index] in (self.default_ids[0], TEXTS[0]):
+                yield self._with_fresh_names(entry_point, call, index)
+
+    def _with_fresh_names(
+        self, entry_point: EntryPoint, call: TraceEvent, index: int
+    ) -> Iterator[Action]:
+        """Yield a call again and again, with the argument at `index` numbered: "a1", "a2", …."""
+        for number in itertools.count(1):
+            args = (*call.args[:index], f"{call.args[index]}{number}", *call.args[index + 1 :])
+            yield entry_point.called(self.world, args, call.user)
+
+
+def _lacks_caller(info: HandlerInfo) -> bool:
+    """Return whether policies apply to a published handler that takes no request."""
+    is_published = info.route is not None or info.access is not None
+    return info.runs_as == "caller" and is_published and not info.requests
+
+
+def _with_request(
+    info: HandlerInfo, body: Callable[..., Any]
+) -> tuple[HandlerInfo, Callable[..., Any]]:
+    """Return a handler with a first parameter that only names its caller."""
+    types = "Request", *(info.types or [""] * len(info.params))
+    wider = replace(info, params=(_CALLER, *info.params), types=types, requests=(_CALLER,))
+    return wider, lambda _, *args: body(*args)
+
+
+def tested_roles(program: Program) -> Iterator[str]:
+    """Yield the roles that policies and handlers look for among those of their caller."""
+    for node in (node for cell in program.live for node in resolve(program).written(cell)):
+        match node:
+            case n.Call(_, (n.Field(_, "roles"), n.Str(role))):
+                yield role
+
+
+def claim_names(program: Program) -> Iterator[str]:
+    """Yield the claims that policies and handlers read from their caller."""
+    for node in (node for cell in program.live for node in resolve(program).written(cell)):
+        match node:
+            case n.Field(n.Field(_, "claims"), name):
+                yield name
+            case n.Method(n.Field(_, "claims"), _, (n.Str(name), *_)):
+                yield name
+
+
+def _start_hook(world: ModelWorld) -> Callable[..., Any] | None:
+    """Return the served cell's start hook as a bound method, or None if it has none."""
+    served = served_cell(world.app.spec)
+    cell = next((cell for cell in world.app.top_level if type(cell) is served), None)
+    name = None if cell is None else start_hook(cell.soma_handlers)
+    return None if cell is None or name is None else getattr(cell, cell.soma_handlers[name].method)
+
+
+def _readers(program: Program) -> Iterator[tuple[str, str]]:
+    """Yield (cell, handler) for each handler that mentions a slot or calls a private handler."""
+    for cell in program.live:
+        slots = slots_of(cell)
+        if not slots:
+            continue
+        for name, handler in handlers_of(cell).items():
+            for node in resolve(program).written(handler.body):
+                if (type(node) is n.Name and node.name in slots) or (
+                    type(node) is n.Call and node.name.startswith("_")
+                ):
+                    yield cell.name, name
+                    break

@@ -1,0 +1,29 @@
+"""What an exploration returns. A run that reuses it does not import the searches."""
+
+from __future__ import annotations
+
+from somart.core.base.lazy_dataclass import Frozen
+
+from ....frontend.diagnostics import Diagnostic
+from ...model_checker.results.findings import Finding
+from .trace_step import TraceEvent
+
+
+class TracedFinding(Finding):
+    """A finding that carries its trace, so that a test can replay it. It has no verdict yet."""
+
+    trace: tuple[TraceEvent, ...] = ()
+    is_malformed: bool = False
+
+
+class ExplorationResult(Frozen):
+    """The result of an exploration.
+
+    `diagnostics` report malformed properties, in which case nothing was explored. `notes` say what
+    was skipped. `timed_out` is as in `WorkMeter`.
+    """
+
+    findings: tuple[TracedFinding, ...] = ()
+    diagnostics: tuple[Diagnostic, ...] = ()
+    notes: tuple[str, ...] = ()
+    timed_out: bool = False
