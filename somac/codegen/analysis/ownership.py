@@ -22,6 +22,7 @@ from ...frontend.catalogue.builtins import BUILTINS, HIGHER_ORDER, has_trait
 from ...frontend.syntax.shorthands import spread_binding
 from ...plan.pipelines import Instance, pipelines_of
 from ...resolve.code.call_syntax import literal_string
+from ...resolve.code.effects import effects_of
 from ...resolve.code.jobs import is_outside
 from ...resolve.code.name_resolution import HandlerCall
 from ...resolve.code.scopes import Var
@@ -52,6 +53,7 @@ _MAX_CALL_DEPTH = 4
 _SCALARS = (BOOL, FLOAT, INT, STRING)
 _DECLARATIONS = (n.Let, n.For, n.Binding, n.PrefixPattern, n.Lambda)
 _KEY_PARTS = (n.Name, n.Field, n.Str, n.Hole, n.Int, n.Binary)
+_STATIC_ANNOTATIONS = frozenset({"bounded", "deterministic", "scan", "single_shard"})
 _PATH_PRESERVING = (Action.CHECK, Action.COMPLETE, Action.WIDEN)
 
 
@@ -115,7 +117,8 @@ class OwnershipAnalysis:
             tracer.statement(region.body if isinstance(region, n.For) else region)
             tracers.append(tracer)
         traced = (tracer.ownership for tracer in tracers)
-        return [x for x in traced if x.is_exclusive and (x.updates or x.checks)]
+        owned = (x for x in traced if x.is_exclusive and (x.updates or x.checks))
+        return [x for x in owned if not self._shows_partial_update(x, region)]
 
     def _outer_variables(self, region: n.Node) -> list[Var]:
         """Return the variables from outside a region that it may update or check."""
@@ -129,13 +132,44 @@ class OwnershipAnalysis:
             return []
         declared = _declared_in(self.routine, region)
         used = dict.fromkeys(map(scopes.var, users))
-        outer = [var for var in used if var is not None and var not in declared]
-        for attempt in self._attempts:
-            if any(node is region for node in walk(attempt)):
-                # After a failure, the code that follows the `try` would see a partial update.
-                local = _declared_in(self.routine, attempt)
-                outer = [var for var in outer if var in local]
-        return outer
+        return [var for var in used if var is not None and var not in declared]
+
+    def outlives_failure(self, var: Var, inner: n.Node) -> bool:
+        """Return whether the code after a `try` can read a variable, if `inner` fails."""
+        around = (x for x in self._attempts if any(node is inner for node in walk(x)))
+        return any(var not in _declared_in(self.routine, attempt) for attempt in around)
+
+    def needs_old_value(self, node: n.Assign) -> bool:
+        """Return whether a variable must keep its value if the new one fails its type check."""
+        var, is_checked = self.routine.scopes.var(node), self.types.conversion(node) is not None
+        return is_checked and var is not None and self.outlives_failure(var, node)
+
+    def _shows_partial_update(self, ownership: Ownership, region: n.Node) -> bool:
+        """Return whether the code after a `try` could see an update whose statement has failed."""
+        if not self.outlives_failure(ownership.var, region):
+            return False
+        assignments = (x for x in walk(region) if isinstance(x, n.Assign))
+        own = (x for x in assignments if self.routine.scopes.var(x) is ownership.var)
+        last = {id(step) for assignment in own for step in self._last_steps(assignment)}
+        # A helper may fail between two updates of its own.
+        return not all(key in last and type(how) is str for key, how in ownership.updates.items())
+
+    def _last_steps(self, node: n.Node) -> Iterator[n.Node]:
+        """Yield the parts of an assignment after which nothing can fail."""
+        if self.types.conversion(node) is not None:
+            return
+        yield node
+        match node:
+            case n.Assign(op="=", value=last) | n.ExprStmt(value=last):
+                yield from self._last_steps(last)
+            case n.Block(statements=(*_, last_statement)):
+                yield from self._last_steps(last_statement)
+            case n.If():
+                for branch in filter(None, (node.then, node.otherwise)):
+                    yield from self._last_steps(branch)
+            case n.Match():
+                for arm in node.arms:
+                    yield from self._last_steps(arm.body)
 
     def _may_be_collection(self, value: n.Expr) -> bool:
         return self.types.of(value).kind not in _SCALARS
@@ -180,6 +214,16 @@ class OwnershipAnalysis:
             tracer.statement(helper.body, is_result=True)
             self._helpers[key] = tracer.ownership
         return self._helpers[key]
+
+    def can_copy(self, helper: Routine) -> bool:
+        """Return whether a helper can be a plain method of this routine's cell."""
+        if helper.handler is None or not _STATIC_ANNOTATIONS.issuperset(helper.handler.annotations):
+            return False  # the runtime would not wrap the copy
+        if helper.cell is self.routine.cell:
+            return True
+        # Slots, signals and jobs belong to the cell of the code that uses them.
+        is_pure = not effects_of(self.routines.program).summary(helper.source)
+        return is_pure and self.routine.cell.kind != "test"
 
     def is_query(self, node: n.Node) -> bool:
         """Return whether a node is part of a query, which may use its operands later."""
@@ -388,11 +432,7 @@ class _Tracer:
         helper = self._analysis.of_helper(call, position, is_stored=True)
         if helper is None or not helper.updates or not helper.is_exclusive:
             return None
-        # The copy is a plain method of this cell, which the runtime does not wrap.
-        callee = helper.routine
-        is_plain = callee.handler is not None and not callee.handler.annotations
-        is_local = callee.cell is self._analysis.routine.cell
-        return helper if is_plain and is_local else None
+        return helper if self._analysis.can_copy(helper.routine) else None
 
     def _flow_through_helper(
         self, call: n.Call, passed: n.Expr, helper: Ownership, path: Path

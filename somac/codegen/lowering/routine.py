@@ -63,11 +63,14 @@ class RoutineLowering(Lowering):
         position = helper.scopes.function.variables.index(ownership.var)
         original = self.routines.names.of(helper.cell).handlers[helper.name]
         name = f"soma_in_place_{ownership.depth}_{position}_{original}"
-        methods = module.in_place_helpers.setdefault(id(helper.cell), {})
+        if helper.cell is not self.home:
+            name = f"soma_{self.routines.names.of(helper.cell).class_name}_{name}"
+        methods = module.in_place_helpers.setdefault(id(self.home), {})
         if name not in methods:
             methods[name] = helper.handler.span, Method(name, (), ())  # it may call itself
             free_temporaries = helper.names.checkpoint()
             inner = RoutineLowering(module, helper, CodeWriter(helper.handler.span))
+            inner.home = self.home
             inner.has_typed_result = False
             inner.statics = dict.fromkeys(inner.statics, self.use("Value"))
             inner.writers[ownership] = writer = inner.temp("writer")

@@ -86,6 +86,7 @@ class Lowering(ABC):
         self.writers: dict[Ownership, str] = {}  # the names of the `CopyOnWrite`s in use
         self.deferred = instance.deferred
         self.host: Lowering = self  # the lowering of the method that gets the code; see `inlining`
+        self.home = routine.cell  # the cell whose class gets the method
         self.annotated: set[Var] = set()
         self.aliases: dict[Var, str] = {}  # the code that stands for the variable of a shorthand
         # comprehensions that only filter, for loop fusion
@@ -276,7 +277,7 @@ class Lowering(ABC):
 
     def cell_path(self, cell: n.Cell) -> str:
         """Return the Python expression for a cell's instance."""
-        if cell is self.host.routine.cell and cell.kind != "test":
+        if cell is self.host.home and cell.kind != "test":
             return "self"
         return f"self.app.{self.routines.names.of(cell).class_name}"
 

@@ -111,8 +111,16 @@ def _annotation(lowering: Lowering, var: Var, ex: PyExpr) -> str:
 
 def assign(lowering: Lowering, node: n.Assign, dest: Dest) -> bool:
     var = lowering.routine.scopes.var(node)
+    if var is None or not var.reads or not lowering.ownership.needs_old_value(node):
+        ends = _assignment(lowering, node, var)
+        _convert_variable(lowering, var, node)
+        return ends
+    # The variable gets its old value back until the new one has passed the check.
+    name, other = lowering.py(var), lowering.temp("other")
+    lowering.out.add(f"{other} = {name}")
     ends = _assignment(lowering, node, var)
-    _convert_variable(lowering, var, node)
+    lowering.out.add(f"{name}, {other} = {other}, {name}")
+    _convert_variable(lowering, var, node, source=other)
     return ends
 
 
@@ -212,6 +220,7 @@ def _update(
     # A `CopyOnWrite` must know of each change to its variable.
     has_writer = any(ownership.var is var for ownership in lowering.writers)
     in_place = lowering.fresh.allows(node) and not has_writer
+    in_place = in_place and not lowering.ownership.needs_old_value(node)
     if name == "with":
         _update_map(lowering, var, args, in_place)
         return
@@ -238,11 +247,13 @@ def _update_map(lowering: Lowering, var: Var, args: tuple[n.Expr, ...], in_place
         lowering.out.add(f"{name} = {lowering.use('std')}.with_({name}, {key.text}, {value.text})")
 
 
-def _convert_variable(lowering: Lowering, var: Var | None, node: n.Param | n.Assign) -> None:
+def _convert_variable(
+    lowering: Lowering, var: Var | None, node: n.Param | n.Assign, source: str = ""
+) -> None:
     how = lowering.types.conversion(node)
     if how is not None and var is not None and var.reads:
         writer = owned_values.checking_writer(lowering, node)
-        value = PyExpr(lowering.py(var))
+        value = PyExpr(source or lowering.py(var))
         value = converted(value, how, lowering.routine.name, lowering.use, writer)
         lowering.out.add(f"{lowering.py(var)} = {value.text}")
 

@@ -33,6 +33,9 @@ LOOPS = {
     "a helper": ("[]", "acc = _add(acc, i)"),
     "a helper of a helper": ("[]", "acc = _add_new(acc, i)"),
     "a helper with a loop": ("[]", "acc = _add_all(acc, [i, i])"),
+    "a helper with an annotation": ("[]", "acc = _add_bounded(acc, i)"),
+    "a helper of another cell": ("[]", "acc = Lists.appended(acc, i)"),
+    "a helper of a helper of another cell": ("[]", "acc = Lists.appended_next(acc, i)"),
     "a field": ("{ items: [], total: 0 }", "acc = { items: push(acc.items, i), total: acc.total }"),
     "a field after a spread": ("{ items: [] }", "acc = { ...acc, items: [...acc.items, i] }"),
     "a field of a record": ("Bag { items: [] }", "acc = Bag { ...acc, items: _add(acc.items, i) }"),
@@ -54,6 +57,14 @@ WHOLE_BODIES = {
     "reduce to a Map": 'reduce(range(0, n), {}, (acc, i) => { ...acc, "{i}": i })',
     "reduce to a record": "reduce(range(0, n), { xs: [] }, (acc, i) => { xs: push(acc.xs, i) })",
     "while": "let acc = [] while len(acc) < n { acc = [...acc, 0] } acc",
+    "try": """let acc = []
+        try { if n > 0 { for i in range(0, n) { acc = [...acc, idiv(n, n - i)] } } else { () } }?
+        acc""",
+    "try with a Map": """let acc = {}
+        try { if n > 0 { for i in range(0, n) {
+            acc = if i >= 0 { { ...acc, "{i}": i } } else { acc }
+        } } else { () } }?
+        acc""",
     "a later lambda": "let acc = [] for i in range(0, n) { acc = push(acc, i) } map([0], x => acc)",
     "a declared Map": """let acc: Map<String, Int [ge(0)]> = {}
         for i in range(0, n) { acc = { ...acc, "{i}": i } } acc""",
@@ -68,11 +79,21 @@ HELPERS = """
     on _add(xs: List<Int>, x: Int) -> List<Int> { push(xs, x) }
     on _add_new(xs: List<Int>, x: Int) { if contains(xs, x) { return xs } _add(xs, x) }
     on _add_all(xs: List<Int>, ys: List<Int>) { for y in ys { xs = [...xs, y] } xs }
+    on _add_bounded(xs: List<Int>, x: Int) -> List<Int> [bounded] { push(xs, x) }
+    on _add_small(xs: List<Int>, x: Int) -> List<Int [le(1)]> { push(xs, x) }
     on _collect(bag: Bag, x: Int) -> Bag { { ...bag, items: push(bag.items, x) } }
     on _put(m: Map<String, Int>, k: String, x: Int) -> Map<String, Int> { { ...m, "{k}": x } }
     on _lookup(m: Map<String, Int [ge(0)]>, k: String) -> Int { m[k] ?? 0 }
     on _size(m: Map<String, Int> [max_length(3)]) -> Int { len(m) }
 """
+OTHER_CELL = """cell Lists {
+    memory { added: Map<String, Int> }
+    on appended(xs: List<Int>, x: Int) -> List<Int> { push(xs, x) }
+    on appended_next(xs: List<Int>, x: Int) -> List<Int> { appended(xs, _next(x)) }
+    on recorded(xs: List<Int>, x: Int) -> List<Int> { added.set("{x}", x)  push(xs, x) }
+    on count() -> Int { added.size() }
+    on _next(x: Int) -> Int { x + 1 }
+}"""
 
 
 def loop(start, step):
@@ -85,7 +106,9 @@ def app_of(start, step, piece_type="String"):
 
 def app_with(body, piece_type="String"):
     text = f"""cell type Bag {{ items: List<Int> }}
+    {OTHER_CELL}
     cell A {{ {HELPERS}
+        on _next(x: Int) -> Int {{ -1 }}
         on run(n: Int, piece: {piece_type}) {{ {body} }}
     }}"""
     generated = generate(load_text(text).program, Manifest(), runtime="somart")
@@ -211,6 +234,44 @@ def test_a_failed_assignment_changes_nothing():
     acc.items"""
     with app_with(body) as app:
         assert app.A.run(5, "") == [0, 1]
+
+
+@pytest.mark.parametrize(
+    ("declared", "step"),
+    [
+        ("", "acc = push(acc, i + 0 * idiv(1, 2 - i))"),
+        ("", "acc = acc |> push(i) |> push(idiv(1, 2 - i)) |> take(i + 1)"),
+        ("", "acc = acc + [i] + (if idiv(2, 2 - i) > 9 { [0] } else { [] })"),
+        (": List<Int [le(1)]>", "acc = push(acc, i)"),
+        (": List<Int [le(1)]>", "acc += [i]"),
+        (": List<Int [le(1)]>", "acc = if i >= 0 { [...acc, i] } else { acc }"),
+        ("", "acc = _add_small(acc, i)"),
+    ],
+)
+def test_a_failed_update_is_not_seen_after_its_try(declared, step):
+    body = f"""let acc{declared} = []
+    let outcome = try {{ if n > 0 {{ for i in range(0, n) {{ {step} }} }} else {{ () }} }}
+    acc"""
+    with app_with(body) as app:
+        assert app.A.run(5, "") == [0, 1]
+
+
+@pytest.mark.parametrize("declared", ["Int", "List<Int>", "Map<String, Int>", "Bag"])
+def test_a_value_of_the_wrong_type_is_not_assigned_in_a_try(declared):
+    start = {"I": "0", "L": "[0]", "M": "{ k: 0 }", "B": "Bag { items: [] }"}[declared[0]]
+    body = f"""let x: {declared} = {start}
+    let outcome = try {{ if n > 0 {{ x = piece }} else {{ () }} }}
+    [x == {start}, outcome.error != ()]"""
+    with app_with(body, "Any") as app:
+        assert app.A.run(1, "text") == [True, True]
+
+
+def test_a_helper_of_another_cell_uses_the_handlers_and_slots_of_its_own():
+    with app_of("[]", "acc = Lists.appended_next(acc, i)") as app:
+        assert app.A.run(3, "") == [1, 2, 3]
+    with app_of("[]", "acc = Lists.recorded(acc, i)") as app:
+        assert app.call("A", "run", [3, ""]) == [0, 1, 2]
+        assert app.call("Lists", "count", []) == 3
 
 
 def test_an_earlier_operand_keeps_its_value():
