@@ -22,6 +22,7 @@ from ...frontend.expansion.typed_literals import is_inline_list
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.stored.runtime_types import runtime_type
+from ...typecheck.model import SCALARS
 from ...typecheck.rules.orders import KEYED
 from ..analysis import type_inference as k
 from ..python.literals import string, tuple_of
@@ -96,7 +97,7 @@ def builtin_call(
     values = lowering.operands(args)
     if name == "len" and values[0].kind in (k.STRING, k.LIST, k.MAP):
         return PyExpr(f"len({values[0].text})", k.NAT, form=Form.LENGTH)
-    if name == "to_string" and len(values) == 1:
+    if name == "to_string" and len(values) == 1 and _is_scalar(lowering, args[0], values[0]):
         return lowering.string_of(values[0])
     kind = lowering.kinds.builtin(lowering.routine, target, name, args)
     listed = ", ".join(v.text for v in values)
@@ -108,6 +109,10 @@ def builtin_call(
     callee = lowering.std_function(std_name(target.builtin), args)
     callee = with_own_values(lowering.routines.program, lowering.routine.source, callee, name, args)
     return lowering.awaited(f"{callee}({listed})", target.builtin.convention == "async", kind)
+
+
+def _is_scalar(lowering: Lowering, node: n.Expr, value: PyExpr) -> bool:
+    return value.kind in (k.STRING, *k.INTS) or lowering.types.of(node).kind in SCALARS
 
 
 def _displayed_type(lowering: Lowering, node: n.Expr) -> str:

@@ -25,6 +25,8 @@ from ...resolve.code.name_resolution import FoundSlot, Target, resolve
 from ...resolve.code.scopes import Scopes
 from ...resolve.data_flow.rule_checks import checked_rules
 from ...resolve.stored.backfills import backfills_of
+from ...typecheck import infer
+from ...typecheck.model import SCALARS
 from .names import ProgramNames
 from .variable_names import VariableNames
 
@@ -191,9 +193,18 @@ class Routines:
         return self.first_recursion(routine) is not None or any(
             isinstance(node, n.For | n.While | n.Lambda)
             or (isinstance(node, n.Call) and node.name in HIGHER_ORDER and node.name != "map")
-            or (isinstance(node, n.Call) and has_trait(node.name, "polls"))
+            or (isinstance(node, n.Call) and self.polls(node))
             for node in routine.nodes
         )
+
+    def polls(self, call: n.Call) -> bool:
+        """Return whether a call of a builtin may let other requests run."""
+        if not (has_trait(call.name, "polls-on-items") and call.args):
+            return has_trait(call.name, "polls")
+        operand = call.args[0]
+        if isinstance(operand, n.ListLit) and all(isinstance(x, n.Str) for x in operand.items):
+            return False  # as in `contains(["draft", "sent"], status)`
+        return infer(self.program).of(operand).kind not in SCALARS
 
     # --- calls ---
 

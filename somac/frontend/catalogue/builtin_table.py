@@ -44,13 +44,13 @@ otherwise follow from the signatures:
 ROWS = """
 [core]
 to_string(value: Any) -> String
-    -     EIC-- --K native borrows prints
+    -     EIC-- --K native borrows polls-on-items prints
 to_int(value: Any) -> Int?
     -     EIC-S --- native escapes pathless
 to_float(value: Any) -> Float?
     -     EIC-- --- native escapes
 to_json(value: Any) -> String
-    -     --C-- --- borrows orders sends serializes
+    -     --C-- --- borrows orders polls-on-items sends serializes
 from_json(text: as String) -> Any
 from_json(text: maybe PlainString | Bytes, type: Type) -> Any
 also from_json(parsed: maybe Number | Bool | List | Map | Variant | Lambda | (), type: Type)
@@ -138,11 +138,11 @@ concat(a: as Text, b: as Text) -> String
 also concat(a: Any)
     -     EICR- --- min_args=0 returns=Any copies-fields joins leads prints
 split(text: String, separator: String) -> List
-    -     EIC-- --- min_args=0 searches splits
+    -     EIC-- --- min_args=0 polls searches splits
 replace(text: String, old: String, new: String) -> String
     -     -IC-- --- min_args=0 joins leads searches
 contains(where: List | Map | String | Bytes, what: as Data) -> Bool
-    -     EIC-- T-- min_args=0 affix borrows searches
+    -     EIC-- T-- min_args=0 affix borrows polls-on-items searches
 starts_with(text: String, start: String) -> Bool
     -     EICR- T-- min_args=0 affix searches
 ends_with(text: String, end: String) -> Bool

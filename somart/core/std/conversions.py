@@ -8,6 +8,7 @@ import sys
 from decimal import Decimal
 
 from ..errors import invalid_value, type_error
+from ..txn.preempt import paced
 from ..txn.transaction import CURRENT
 from ..validation.codecs import current_codecs
 from ..values.decimals import checked, parse_decimal, rounded
@@ -38,7 +39,7 @@ def print_(*values: Value) -> Value:
 
 
 def to_string(v: Value, *_: Value) -> str:
-    return text(v)
+    return text(v, paced)
 
 
 def to_int(v: Value, *_: Value) -> Value:
@@ -98,7 +99,7 @@ def decimal(v: Value, places: Value = None, rounding: Value = None, *_: Value) -
 
 
 def to_json(v: Value, *_: Value) -> str:
-    return _to_json(current_codecs().to_wire(v))
+    return _to_json(current_codecs().to_wire(v), paced)
 
 
 def from_json(v: Value, *_: Value) -> Value:

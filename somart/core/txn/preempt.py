@@ -64,6 +64,8 @@ def paced(items: Iterable[Value]) -> Iterable[Value]:
     """Return `items` for a loop without statements, such as a comprehension, polling on the way."""
     if due:
         poll()
+    if type(items) is dict and len(items) <= _ITEMS_PER_POLL:
+        return items
     if type(items) is not list:
         return _polling(items)
     if len(items) <= _ITEMS_PER_POLL:

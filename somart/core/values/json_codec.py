@@ -17,7 +17,7 @@ from ..base.lazy_pattern import lazy_pattern
 from ..errors import invalid_value
 from .markup import plain
 from .numbers import MAX_DIGITS, TOO_MANY_DIGITS
-from .string_format import float_text, int_text, quote, text
+from .string_format import Pace, float_text, int_text, quote, text
 from .value_types import Value
 
 MAX_DEPTH = 127
@@ -57,7 +57,7 @@ class JSONLimitExceeded(InvalidJSON):
     """The string may be valid JSON, but parsing it would take too long."""
 
 
-def to_json(v: Value) -> str:
+def to_json(v: Value, paced: Pace = iter) -> str:
     """Return valid JSON, spaced like the printed form. NaN and infinities become null.
 
     Decimals, variants and lambdas become strings of their printed form.
@@ -70,9 +70,10 @@ def to_json(v: Value) -> str:
     if kind is float:
         return float_text(v) if math.isfinite(v) else "null"
     if kind is list:
-        return f"[{', '.join([to_json(item) for item in v])}]"
+        return f"[{', '.join([to_json(item, paced) for item in paced(v)])}]"
     if kind is dict:
-        return f"{{{', '.join([f'{quote(k)}: {to_json(x)}' for k, x in v.items()])}}}"
+        members = [f"{quote(key)}: {to_json(v[key], paced)}" for key in paced(v)]
+        return f"{{{', '.join(members)}}}"
     if v is None or kind is bool:
         return text(v)
     return quote(text(v))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from abc import abstractmethod
+from collections.abc import Callable, Iterable
 from decimal import Decimal
 from json.encoder import encode_basestring
 from typing import Any
@@ -11,6 +12,9 @@ from ..base.secret_text import without_settings
 from .byte_strings import base64_of
 
 _EXCERPT_CHARS = 80
+
+Pace = Callable[[Iterable[Any]], Iterable[Any]]
+"""Returns the items of a List or Map, and may let other work run between them."""
 
 
 class Printable:
@@ -26,7 +30,7 @@ class Printable:
         return self.printed()
 
 
-def text(v: Any) -> str:
+def text(v: Any, paced: Pace = iter) -> str:
     """Return the printed form, as used by `print`, `to_string`, interpolation, keys and results."""
     kind = type(v)
     if kind is str:
@@ -36,10 +40,10 @@ def text(v: Any) -> str:
             return str(v)
         except ValueError:
             return int_text(v)
-    return _composite(v, kind)
+    return _composite(v, kind, paced)
 
 
-def _composite(v: Any, kind: type) -> str:
+def _composite(v: Any, kind: type, paced: Pace) -> str:
     if kind is float:
         return float_text(v)
     if v is None:
@@ -47,9 +51,10 @@ def _composite(v: Any, kind: type) -> str:
     if kind is bool:
         return "true" if v else "false"
     if kind is list:
-        return f"[{', '.join([_nested(item) for item in v])}]"
+        return f"[{', '.join([_nested(item, paced) for item in paced(v)])}]"
     if kind is dict:
-        return f"{{{', '.join([f'{quote(k)}: {_nested(item)}' for k, item in v.items()])}}}"
+        entries = [f"{quote(key)}: {_nested(v[key], paced)}" for key in paced(v)]
+        return f"{{{', '.join(entries)}}}"
     if kind is bytes:
         return base64_of(v)
     if kind is Decimal:
@@ -57,8 +62,8 @@ def _composite(v: Any, kind: type) -> str:
     return v.printed() if issubclass(kind, Printable) else str(v)
 
 
-def _nested(v: Any) -> str:
-    return quote(text(v)) if type(v) in (str, bytes) else text(v)
+def _nested(v: Any, paced: Pace) -> str:
+    return quote(text(v)) if type(v) in (str, bytes) else text(v, paced)
 
 
 def quote(s: str) -> str:

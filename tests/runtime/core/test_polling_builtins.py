@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from functools import cache
+from random import Random
 from urllib.parse import quote
 
 import pytest
@@ -12,6 +13,7 @@ import trio
 from somac.frontend.catalogue.builtins import builtins_marked
 from somart import App, SomaError, StandaloneEngine, std
 from somart.core.base import limits
+from somart.core.std.texts import strings
 from somart.core.storage.index_expressions import FUNCTIONS
 from somart.core.txn import preempt
 from tests.runtime.http.serve_cells import run, serving
@@ -47,6 +49,10 @@ CALLS = {
     "agg": ('agg(x, "name", "id:sum")', MANY_ROWS),
     **{name: (f'{name}(x, "id")', ROWS) for name in ("group_by", "pluck")},
     **{f"{x}_by": (f'{x}_by(x, "id")', MANY_ROWS) for x in ("sort", "sum", "avg", "min", "max")},
+    "to_json": ("to_json({ rows: x })", ROWS),
+    "to_string": ("to_string({ rows: x })", ROWS),
+    "contains": ("contains(x, 0)", ROWS),
+    "split": ('split(x, ",")', SHEET * 200),
     "url_encode": ("url_encode(x)", "é" * 200_000),
     "url_decode": ("url_decode(x)", "%41" * 200_000),
 }
@@ -55,6 +61,7 @@ SOURCE = f"""cell type Row {{ id: Int [gt(0)], name: String, note: String = "" }
 cell A {{
     on many(rows: List<Row>) [POST "/many"] {{ len(rows) }}
     on ping() [GET "/ping"] {{ 1 }}
+    on brief(n: Int, s: String) {{ [to_string(n), to_json(s), contains(["a", "b"], s)] }}
     {HANDLERS}
 }}"""
 
@@ -74,7 +81,8 @@ def polls(monkeypatch):
 
 
 def test_every_marked_builtin_is_tried():
-    assert builtins_marked("polls") == {*CALLS, "read_csv", "write_csv"}  # these share the code
+    marked = builtins_marked("polls") | builtins_marked("polls-on-items")
+    assert marked == {*CALLS, "read_csv", "write_csv"}  # these share the code
 
 
 @pytest.mark.parametrize("name", CALLS)
@@ -83,6 +91,19 @@ def test_a_builtin_polls_on_its_way_and_its_handler_is_sliced(polls, name):
     with App(program(), StandaloneEngine(None)) as app:
         app.call("A", f"call_{name}", [CALLS[name][1]])
     assert len(polls) > 20
+
+
+def test_a_handler_that_prints_only_scalars_is_not_sliced():
+    assert "brief" not in program().cells[0].soma_loops
+
+
+@pytest.mark.parametrize("separator", ["", "a", "aa", "ab", "aba", "c"])
+def test_a_long_string_is_split_like_a_short_one(monkeypatch, separator):
+    rng = Random(1)
+    texts = ["".join(rng.choices("aab", k=length)) for length in range(60)]
+    whole = [std.split(text, separator) for text in texts]
+    monkeypatch.setattr(strings, "_SPLIT_CHARS", 2)
+    assert [std.split(text, separator) for text in texts] == whole
 
 
 def test_a_builtin_does_not_poll_in_an_index(polls):

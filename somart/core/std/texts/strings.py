@@ -6,6 +6,7 @@ from functools import lru_cache
 
 from ...base import limits
 from ...errors import invalid_value, type_error
+from ...txn import preempt
 from ...values.argument_checks import require_args
 from ...values.compare import equal
 from ...values.field_access import split as split_text
@@ -13,6 +14,8 @@ from ...values.markup import escaped, plain
 from ...values.number_coercion import as_int
 from ...values.string_format import excerpt, text
 from ...values.value_types import Value
+
+_SPLIT_CHARS = 65_536
 
 WHITE_SPACE = "\t\n\x0b\x0c\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(
     map(chr, range(0x2000, 0x200B))
@@ -42,7 +45,25 @@ def split(*args: Value) -> list[Value]:
     require_args(args, 2, "split expects 2 arguments")
     if not _all_strings(*args[:2]):
         raise type_error("split expects (string, delimiter)")
-    return split_text(args[0], args[1])
+    whole, separator = args[:2]
+    if len(whole) <= _SPLIT_CHARS:
+        return split_text(whole, separator)
+    if not separator:
+        return ["", *preempt.paced(whole), ""]
+    return _split_in_parts(whole, separator)
+
+
+def _split_in_parts(whole: str, separator: str) -> list[Value]:
+    """Split a long String, and let other requests run on the way."""
+    parts, end = [""], 0
+    while end < len(whole):
+        if preempt.due:
+            preempt.poll()
+        # The last part may go on. Reading at least as much again keeps the time linear.
+        last = parts.pop()
+        start, end = end, end + max(_SPLIT_CHARS, len(last))
+        parts += (last + whole[start:end]).split(separator)
+    return parts
 
 
 def split_limited(whole: Value, separator: Value, limit: Value) -> list[Value]:
@@ -93,7 +114,7 @@ def contains(*args: Value) -> bool:
     require_args(args, 2, "contains(string, substring)")
     whole, part = plain(args[0]), plain(args[1])
     if type(whole) is list:
-        return any(equal(item, part) for item in whole)
+        return any(equal(item, part) for item in preempt.paced(whole))
     if type(whole) is dict:
         return text(part) in whole
     return type(whole) is str and type(part) is str and part in whole
