@@ -1,4 +1,4 @@
-"""Delays the readiness of a serving node until redundancy is restored (design/serving.md).
+"""Delays the readiness of a serving node until redundancy is restored.
 
 Rolling restarts and replacements stop the next node as soon as this one is ready. So it must first
 be a full replica again, and so must the members whose share its arrival has changed. Unreachable

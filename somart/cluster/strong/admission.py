@@ -23,7 +23,7 @@ from typing import cast
 from ...core.backends.tables.table import Table
 from ...core.base import limits
 from ...core.protocols.wire.clocks import Clock
-from ...core.storage.interface import AdmissionControl, Busy, RunPlan
+from ...core.storage.interface import AdmissionControl, Busy, Mode, RunPlan
 from ...core.storage.table_writes import TableWrites
 from ..eventual.remote_reads import Waiter
 from ..raft.errors import ConsensusFailure
@@ -237,7 +237,7 @@ class Admission(AdmissionControl):
 
     def speculates(self, plan: RunPlan) -> bool:
         """Return whether a run reads pending writes. It then cannot pass them on to anyone."""
-        return plan.atomic and not plan.read_only
+        return plan.mode is Mode.ATOMIC and not plan.read_only
 
     def admits(self, plan: RunPlan) -> bool:
         """See `AdmissionControl.admits`."""

@@ -143,6 +143,9 @@ class StrongCommitQueue:
 
     def _send(self, group: Group) -> None:
         """Commit a group locally, after a read index if it read strong memory, or by a proposal."""
+        assert not any(one.outcome.done for one in group), "a decided transaction is never sent"
+        awaited = {earlier for one in group for earlier in one.after if not earlier.outcome.done}
+        assert awaited.issubset(group), "a transaction never overtakes one that it depends on"
         sequencer = self._sequencer
         proposes = any(transaction.proposes for transaction in group)
         if not (proposes or any(transaction.needs_quorum for transaction in group)):
@@ -229,6 +232,7 @@ class StrongCommitQueue:
     def _succeed(self, group: Group, mixed: bool = False) -> None:
         """Commit the local writes of a successful group, and report its outcome."""
         for transaction in group:
+            assert not transaction.outcome.done, "a failed transaction never commits"
             self.pending.remove(transaction)
         ticket = 0
         error = None

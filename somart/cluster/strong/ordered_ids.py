@@ -17,7 +17,7 @@ from functools import partial
 from typing import NamedTuple, Protocol
 
 from ...core.errors import SomaError
-from ...core.storage.interface import NotFetched, RunPlan
+from ...core.storage.interface import Mode, NotFetched, RunPlan
 from ...core.txn.unplanned_reads import Unplanned
 from ..eventual.remote_reads import Waiter
 from .tickets import Outcome
@@ -117,7 +117,7 @@ class OrderedIds:
             call.drawn[counter] = position + 1
             return ids[position]
         count = max(1, _GROWTH * len(ids))
-        if not plan.atomic:
+        if plan.mode is not Mode.ATOMIC:
             raise NotFetched(partial(self._reserve, call, counter, count))
         call.wanted[counter] = count
         raise Unplanned

@@ -19,7 +19,7 @@ from ...core.backends.tables.table import Table
 from ...core.base.timer_ticks import TICK
 from ...core.errors import NO_QUORUM, UNAVAILABLE, UNKNOWN, SomaError
 from ...core.protocols.wire.clocks import Clock
-from ...core.storage.interface import DURABLE, Busy, Commit, Conflict, RunPlan
+from ...core.storage.interface import DURABLE, Busy, Commit, Conflict, Mode, RunPlan
 from ...core.storage.rows import Key
 from ...core.storage.table_writes import TableWrites
 from ...core.storage.value_codec import check_key
@@ -88,12 +88,12 @@ class StrongCommitter:
         """See `Store.begin`."""
         # The bypass cannot close before an atomic run ends. A member whose peers have left still
         # takes its ids from the log, for which a run needs its plan.
-        if plan.atomic and self._is_direct() and not self._ids.is_in_use:
+        if plan.mode is Mode.ATOMIC and self._is_direct() and not self._ids.is_in_use:
             return self._shared.reader()
         root = self._shared.reader(ReadSet())
         grant = plan.admission
         # The rerun of a read-only handler reads a snapshot, which later writes do not invalidate.
-        if grant is not None and plan.read_only and plan.runs and not plan.atomic:
+        if grant is not None and plan.read_only and plan.runs and plan.mode is not Mode.ATOMIC:
             grant.snapshot = SnapshotReader(root, self._local.tables, plan)
             reader: NodeReader = grant.snapshot
         else:
@@ -148,7 +148,7 @@ class StrongCommitter:
             self.admission.note_tables(reader.plan, chain(writes, reader.reads.tables()))
         # An atomic run never suspended, so no row on this node has changed under it. Commits that
         # this node has not applied yet are caught when the proposal is validated in log order.
-        if not reader.plan.atomic:
+        if reader.plan.mode is not Mode.ATOMIC:
             self._validate(reader)
         self.admission.check_reservations(reader.plan, writes)
         # A run that has read pending writes commits after them, or fails with them. One that could
@@ -181,7 +181,7 @@ class StrongCommitter:
         if reader.lacks_ids:
             raise Unplanned
         snapshot = isinstance(reader, SnapshotReader) and not reader.broken
-        if not (snapshot or reader.plan.atomic):
+        if not (snapshot or reader.plan.mode is Mode.ATOMIC):
             self._validate_read_only(reader)
         try:
             sources = self._sources(reader)

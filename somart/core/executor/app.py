@@ -32,6 +32,7 @@ from ..storage.interface import (
     DURABLE,
     AnyStore,
     Conflict,
+    Mode,
     RowKey,
     RunPlan,
     Store,
@@ -440,7 +441,7 @@ class App:
             at_once = inline and not (info.is_async and self.engine.has_remote_tables)
             if inline and not at_once:
                 self.loop.local_runs[method] = 0
-            plan = RunPlan((owner.soma_path, info.name), atomic=True, read_only=not info.changes)
+            plan = RunPlan((owner.soma_path, info.name), Mode.ATOMIC, read_only=not info.changes)
             plan.keys = self.loop.keys.get(plan.name)
             found = self._resolved[cell, handler] = BoundHandler(owner, info, method, at_once, plan)
         return found
@@ -488,7 +489,7 @@ class App:
 
     def run_sync(self, body: Body, args: Sequence[Value] = ()) -> Value:
         """Run any method of a cell as one transaction, with an event loop only if it needs one."""
-        is_async, plan = iscoroutinefunction(body), RunPlan("", atomic=True)
+        is_async, plan = iscoroutinefunction(body), RunPlan("", Mode.ATOMIC)
         ended = None if is_async else self.loop.inline(plan, body, args, None)
         if ended is not None and type(ended[1]) is not Steps:
             return self._end_durably(ended)

@@ -7,7 +7,7 @@ from hashlib import sha256
 
 from ..base import limits
 from ..model.workflow_spec import RUNTIME
-from ..storage.interface import RunPlan, TableHandle
+from ..storage.interface import QUICK_MODES, RunPlan, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.loop_extension import Execution, LoopExtension, Stage
 from ..txn.outbox.job_outbox import OUTBOX
@@ -33,7 +33,7 @@ class FileLayout(LoopExtension):
         self._may_wait: set[Transaction] = set()
 
     def wrap(self, transaction: Transaction, plan: RunPlan, execution: Execution) -> Execution:
-        if plan.memory_only or not self._store.is_replicated:
+        if plan.mode in QUICK_MODES or not self._store.is_replicated:
             return execution
         return self._run_with_waits(transaction, execution)
 

@@ -38,7 +38,7 @@ from ..base.event_loop import let_others_run
 from ..context.call_context import CAUSE
 from ..context.job_context import ATTEMPT
 from ..errors import SomaError
-from ..storage.interface import RunPlan
+from ..storage.interface import QUICK_MODES, RunPlan
 from ..txn import preempt
 from ..txn.loop_extension import Execution, LoopExtension, Stage
 from ..txn.transaction import Preempted, Transaction
@@ -170,7 +170,7 @@ class TimeSlicer(LoopExtension):
 
     def wrap(self, transaction: Transaction, plan: RunPlan, execution: Execution) -> Execution:
         """Run a call in time slices, unless it can be restarted instead or has no loop."""
-        if plan.memory_only:
+        if plan.mode in QUICK_MODES:
             transaction.preemptible = CAUSE.get() is not None
         elif CAUSE.get() is not None and (self.may_loop(plan.name) or plan.name in self.long):
             transaction.printed = -self._take_printed(plan.name, plan.args)

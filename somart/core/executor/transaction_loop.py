@@ -26,8 +26,10 @@ from ..errors import CONFLICT, NO_QUORUM, SomaError, as_soma_error
 from ..storage.fetching import RunAbandoned
 from ..storage.interface import (
     DURABLE,
+    QUICK_MODES,
     Busy,
     Conflict,
+    Mode,
     NotFetched,
     Prefetching,
     RowKey,
@@ -222,6 +224,7 @@ class TransactionLoop:
 
     def _commit(self, transaction: Transaction, result: Value) -> Ended:
         """Commit a run whose body has returned. Raises Conflict."""
+        assert CURRENT.get() is transaction, "only the running transaction commits"
         try:
             # `Store.commit` never suspends, so this node's commits reach the store in one order.
             # Events and the response wait for the ticket, because the commit can still fail.
@@ -291,7 +294,7 @@ class TransactionLoop:
     @contextmanager
     def block(self, ended: list[Ended]) -> Iterator[Transaction]:
         """Run the body of a `with` as a transaction, and append its end to `ended`."""
-        transaction = self._begin(RunPlan("", atomic=True))
+        transaction = self._begin(RunPlan("", Mode.ATOMIC))
         token = CURRENT.set(transaction)
         try:
             yield transaction
@@ -371,19 +374,23 @@ class TransactionLoop:
         name = (owner.soma_path, "") if cause is None else (cause.cell, cause.handler)
         if info is not None and info.outside:
             return await self._run_outside(name, body, args)
-        is_long = any(extension.is_long(name) for extension in self._length_tests)
-        is_contained = awaits_only_memory(body, is_async)
-        quick = is_contained and not is_long
         plan = RunPlan(
             name,
-            atomic=quick and not self._store.has_remote_tables,
+            self._mode_of(name, body, is_async),
             read_only=info is not None and not info.changes,
             nested=self._calls.caller() is not None or is_lock_free(body),
         )
-        plan.args, plan.memory_only, plan.sliced = args, quick, is_contained and is_long
+        plan.args = args
         plan.keys = self.keys.get(name) if info or args else None  # else it is not the handler
         plan.control = control
         return await self._run_planned(owner, body, args, plan)
+
+    def _mode_of(self, name: Hashable, body: Body, is_async: bool) -> Mode:
+        if not awaits_only_memory(body, is_async):
+            return Mode.WAITING
+        if any(extension.is_long(name) for extension in self._length_tests):
+            return Mode.SLICED
+        return Mode.MEMORY_ONLY if self._store.has_remote_tables else Mode.ATOMIC
 
     async def _run_planned(
         self, owner: Cell, body: Body, args: Sequence[Value], plan: RunPlan
@@ -393,7 +400,7 @@ class TransactionLoop:
         try:
             while plan.conflicts < (limits.NESTED_RUNS if plan.nested else limits.COMMIT_RUNS):
                 # Holding the whole node is the last resort, and never while a read waits.
-                may_lock = not plan.nested and (plan.atomic or not plan.memory_only)
+                may_lock = not plan.nested and plan.mode is not Mode.MEMORY_ONLY
                 plan.exclusive = may_lock and interleavings >= limits.OPTIMISTIC_RUNS
                 was_read_only = plan.read_only
                 try:
@@ -406,9 +413,10 @@ class TransactionLoop:
                     if ended[2] != DURABLE:
                         await self._store.wait_durable(ended[2])
                     return ended
-                except Preempted:  # from now on it is a handler that waits
-                    plan.atomic = plan.memory_only = False
-                    plan.sliced, plan.read_only, interleavings = True, was_read_only, 0
+                except Preempted:
+                    plan.mode = Mode.SLICED
+                    plan.read_only = was_read_only
+                    interleavings = 0
                     turn.release()
                 except RunAbandoned as abandoned:
                     raise abandoned.error from None
@@ -454,13 +462,15 @@ class TransactionLoop:
             if not plan.exclusive:
                 await self._admit(plan, turn)
             # The caller of a nested call may hold the lock while it waits for the call.
-            free = plan.nested or (plan.atomic and self.locks.free(owner) and not plan.exclusive)
+            is_alone = plan.mode is Mode.ATOMIC and self.locks.free(owner) and not plan.exclusive
+            free = plan.nested or is_alone
             # A rerun that keeps the lock while it waits must not go first: calls that have started
             # would wait behind it, and they can no longer be rejected.
-            goes_first = conflict is not None and (retryable or plan.memory_only)
+            goes_first = conflict is not None and (retryable or plan.mode in QUICK_MODES)
             locks = self.locks.hold(None if free else owner, plan.exclusive, goes_first)
             control: RunControl | None = plan.control
-            if control and (plan.runs or not plan.sliced):  # a preempted call has started
+            # A preempted call has started, so it can no longer be withdrawn.
+            if control and (plan.runs or plan.mode is not Mode.SLICED):
                 control.check()
             async with control.waiting_for(locks) if control and not locks.is_free else locks:
                 if plan.exclusive:
@@ -487,8 +497,8 @@ class TransactionLoop:
 
     async def _run_outside(self, name: Hashable, body: Body, args: Sequence[Value]) -> Ended:
         """Run an `[outside]` handler beside everything else: it holds no lock and never commits."""
-        transaction, plan = ReadOnlyTransaction(self._app), RunPlan(name, atomic=False)
-        plan.args, plan.memory_only = args, False
+        transaction, plan = ReadOnlyTransaction(self._app), RunPlan(name, Mode.WAITING)
+        plan.args = args
         self._configure_reads(transaction)
         token = CURRENT.set(transaction)
         result = failure = None

@@ -170,6 +170,9 @@ class AttemptLedger:
 
     def put_attempt(self, ref: JobRef, record: AttemptRecord) -> None:
         """Store an attempt, and occupy its slot."""
+        if record.runner:  # otherwise an existing attempt is being abandoned
+            assert self.attempt(ref) is None, "a job has one attempt at a time"
+            assert not record.slot or self.is_free(record.slot), "a slot has one attempt"
         self._write(self.key_of(ATTEMPT, ref), list(record))
         if record.slot:
             self._write(record.slot, True)

@@ -440,6 +440,8 @@ class JobDispatcher:
         import trio
 
         ref, on_idle = claim.ref, partial(self._on_idle, claim.ref)
+        assert claim.record.runner == outbox.maintenance.lease.id, "a runner runs its own attempts"
+        assert ref not in self._running, "a job has one attempt at a time"
         running = RunningJob(self._app, outbox, claim, self._rng, on_idle, self._pacer)
         self._running[ref] = running
         if ref in self._cancelled:

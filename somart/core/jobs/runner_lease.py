@@ -68,6 +68,7 @@ class RunnerLease:
 
     def confirm(self, written: float) -> None:
         """Note that a renewal has committed."""
+        assert written <= monotonic(), "a lease counts from before its renewal has committed"
         self._renewed = max(self._renewed, written)
 
     async def renew(self) -> None:
@@ -159,6 +160,7 @@ class RunnerMonitor:
         An attempt is blamed if it was the runner's only suspect, or its only attempt. The latter
         does not apply to a transaction, which a crash leaves without any effect.
         """
+        assert runner != self._me, "a runner never evicts itself"
         ledger = self._ledger
         if ledger.runner(runner) != row:
             return

@@ -15,6 +15,7 @@ the end of this module, in which a table is only a `TableHandle`.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
+from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, runtime_checkable
 
 from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN
@@ -94,15 +95,30 @@ class Commit(Protocol[T, R_co]):
 RowKey = tuple[TableHandle, Key]
 
 
+class Mode(Enum):
+    """What else may run on this node between the start of a run and its commit."""
+
+    ATOMIC = auto()
+    """Nothing: it awaits nothing but memory, and all of that is on this node."""
+    MEMORY_ONLY = auto()
+    """Others run while it fetches rows. It passes nothing on before its commit."""
+    SLICED = auto()
+    """It awaits nothing but memory, but computes for so long that others run meanwhile."""
+    WAITING = auto()
+    """It may wait for anything, such as another system."""
+
+
+QUICK_MODES = (Mode.ATOMIC, Mode.MEMORY_ONLY)
+"""The modes of a run that neither computes for long nor waits for anything but memory."""
+
+
 class RunPlan:
     """What is known about a transaction before it runs. It is kept across the runs of one call.
 
     * `name`: identifies the handler, so that a store can learn which ones contend.
     * `args`: the call's arguments. `keys` returns the rows that it will look up, given those.
     * `prefetches`: the round trips that the store has made before its current run.
-    * `atomic`: nothing else runs on this node between its start and its commit.
-    * `memory_only`: it awaits nothing but memory, so it passes nothing on before its commit.
-    * `sliced`: it would be `memory_only`, but computes for so long that others run meanwhile.
+    * `mode`: what else may run meanwhile. It changes only if the run is preempted.
     * `read_only`: it is declared to write nothing, or its last run wrote nothing.
     * `nested`: another transaction waits for it, so it must not queue behind any.
     * `exclusive`: no other transaction of this node begins until it has committed.
@@ -115,30 +131,28 @@ class RunPlan:
     __slots__ = (
         "admission",
         "args",
-        "atomic",
         "conflict",
         "conflicts",
         "control",
         "exclusive",
         "keys",
-        "memory_only",
+        "mode",
         "name",
         "nested",
         "prefetches",
         "read_only",
         "runs",
-        "sliced",
     )
 
     def __init__(
-        self, name: Hashable, atomic: bool, read_only: bool = False, nested: bool = False
+        self, name: Hashable, mode: Mode, read_only: bool = False, nested: bool = False
     ) -> None:
         self.name = name
         self.args: Sequence[Any] = ()
-        self.atomic = self.memory_only = atomic
+        self.mode = mode
         self.read_only = read_only
         self.nested = nested
-        self.exclusive = self.sliced = False
+        self.exclusive = False
         self.keys: Callable[[Sequence[Any]], list[RowKey]] | None = None
         self.runs = self.conflicts = self.prefetches = 0
         self.conflict: Conflict | None = None

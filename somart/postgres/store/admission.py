@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from ...core.base import limits
 from ...core.context.call_context import CAUSE, CallerIdentity
 from ...core.errors import SomaError
-from ...core.storage.interface import Busy, Conflict, Prefetching, RunPlan
+from ...core.storage.interface import QUICK_MODES, Busy, Conflict, Mode, Prefetching, RunPlan
 from .batches.local_writes import LocalBusy
 from .batches.locks import turn_lock
 from .batches.member import Member, Outcome, Overtaken, Rivalry
@@ -199,16 +199,16 @@ class Admission(Prefetching):
         if grant.lost and not (plan.read_only or plan.nested):
             await self._take_turn(plan, grant)
         at_once = isinstance(plan.conflict, Overtaken) and grant.turn is None
-        at_once = at_once and plan.memory_only and snapshot is None
+        at_once = at_once and plan.mode in QUICK_MODES and snapshot is None
         last = grant.reader
         fetcher = self._fetcher if snapshot is None else snapshot.fetchers[self._snapshot_pool]
         reader = PostgresReader(fetcher, local_commits, () if snapshot is None else self._guards)
         if last is not None and at_once:
             if plan not in self._reruns.values():  # else rivals have consumed what it has fetched
                 reader.inherit(last)
-        elif last is not None and (plan.memory_only or plan.sliced or snapshot is not None):
+        elif last is not None and (plan.mode is not Mode.WAITING or snapshot is not None):
             await reader.prefetch(last)
-        elif plan.memory_only and (rows := self._to_fetch(plan, plan.args)):
+        elif plan.mode in QUICK_MODES and (rows := self._to_fetch(plan, plan.args)):
             await reader.fetch(rows)
         plan.prefetches += bool(reader.sources) and not at_once
         grant.reader = reader
@@ -290,7 +290,7 @@ class Admission(Prefetching):
             await self._committer.turns.wait(conflict)
             grant.since = self._cache.tick()
         elif isinstance(conflict, Busy):
-            if isinstance(conflict.row, Rivalry) and plan.memory_only and not plan.nested:
+            if isinstance(conflict.row, Rivalry) and plan.mode in QUICK_MODES and not plan.nested:
                 self._reruns[conflict.row] = plan
             if not isinstance(conflict, Overtaken):
                 await self._committer.wait_for_writes(conflict.table)
@@ -308,7 +308,7 @@ class Admission(Prefetching):
         reader.plan = plan
         is_exact = reader.fetcher is not self._fetcher or (plan.read_only and plan.conflicts)
         # Other handlers could pass an outdated value on, and a reader must not lose again.
-        if (plan.memory_only or plan.sliced) and not is_exact:
+        if plan.mode is not Mode.WAITING and not is_exact:
             reader.cache = self._cache
             reader.since = self._cache.tick() if grant is None else grant.since
             if self._prefetched is not None:
@@ -320,7 +320,7 @@ class Admission(Prefetching):
             reader.risk = 0.0 if has_turn or plan.conflicts >= _LOSSES_WITH_CACHE else RISK
             reader.assumes = not has_turn
             is_queued = not plan.read_only or monotonic() < self._queued.get(plan.name, 0)
-            if is_queued and not (plan.sliced or has_turn):
+            if is_queued and not (plan.mode is Mode.SLICED or has_turn):
                 reader.pending = self._committer.pending
                 # The holder of a row could be waiting for a nested or an exclusive run.
                 if not (plan.read_only or plan.nested or plan.exclusive):

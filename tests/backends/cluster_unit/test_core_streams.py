@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from somart.core.protocols.wire.messages import Batch, Message
-from somart.core.storage.interface import RunPlan
+from somart.core.storage.interface import Mode, RunPlan
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import Transaction
 from tests.backends.cluster_unit.core_network import CoreNetwork, cluster
@@ -89,7 +89,7 @@ def test_batches_and_acks_are_sent_only_when_durable() -> None:
     one._flush = lambda life: None  # type: ignore[method-assign]  # the disk of n1 stands still
     said: list[str] = []
     net.watch = lambda a, b, message: said.append(type(message).__name__) is None
-    transaction = Transaction(one.app, one.engine.begin(RunPlan("", atomic=True)))
+    transaction = Transaction(one.app, one.engine.begin(RunPlan("", Mode.ATOMIC)))
     found = one.engine.shared.replicated("Shop.notes")
     assert found is not None
     transaction.write(found[0], "k", TableEntry("v"))

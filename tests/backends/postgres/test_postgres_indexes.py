@@ -10,7 +10,7 @@ from somart.core.storage.cursor import Cursor, count
 from somart.core.storage.fetching import gather
 from somart.core.storage.index_ranges import select
 from somart.core.storage.indexes import index_of
-from somart.core.storage.interface import ALL, Conflict, RunPlan
+from somart.core.storage.interface import ALL, Conflict, Mode, RunPlan
 from somart.core.txn.transaction import CURRENT, Transaction, fetched
 from somart.postgres.store.administration.index_maintenance import IndexMaintenance
 from somart.postgres.store.reads.fetcher import Fetcher
@@ -36,7 +36,7 @@ async def build(one):
 
 
 def begin(one):
-    transaction = Transaction(one.app, one.store.begin(RunPlan("test", atomic=False)))
+    transaction = Transaction(one.app, one.store.begin(RunPlan("test", Mode.WAITING)))
     return transaction, one.store.tables["Shop.rows"]
 
 

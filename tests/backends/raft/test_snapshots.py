@@ -156,7 +156,8 @@ def test_a_follower_behind_the_compacted_log_is_sent_no_entries_first() -> None:
     raft = service.raft
     for _ in range(5):
         raft.propose(b"large", raft.now)
-    raft.log.compact(raft.log.last - 2)
+    raft.commit = raft.applied = raft.log.last - 2
+    raft.compact(raft.applied)
     raft.take()
     progress = raft.progress["c"]
     progress.probe()

@@ -18,7 +18,7 @@ from somart.core.storage.cursor import Cursor, count, groups
 from somart.core.storage.index_keys import encode_value
 from somart.core.storage.index_ranges import IndexUnusable, intersected, select
 from somart.core.storage.indexes import index_of
-from somart.core.storage.interface import RunPlan
+from somart.core.storage.interface import Mode, RunPlan
 from somart.core.storage.overlay import Overlay
 from somart.core.storage.rows import TableEntry
 from somart.core.values import Variant
@@ -62,7 +62,7 @@ class Rows:
         self.engine.open()
 
     def begin(self, rows=()):
-        reader = Overlay(self.engine.begin(RunPlan("", atomic=False)), {})
+        reader = Overlay(self.engine.begin(RunPlan("", Mode.WAITING)), {})
         for key, row in dict(rows).items():
             reader.write(self.table, key, row and TableEntry(row))
         return reader

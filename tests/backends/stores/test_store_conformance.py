@@ -18,7 +18,7 @@ from somart.core.jobs.history_upkeep import upkeeps_of
 from somart.core.storage.cursor import Cursor, count, exists, groups
 from somart.core.storage.index_ranges import select
 from somart.core.storage.indexes import index_of
-from somart.core.storage.interface import ALL, Conflict, KeyRange, RunPlan
+from somart.core.storage.interface import ALL, Conflict, KeyRange, Mode, RunPlan
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.slots.slot import Slot
 from somart.core.txn.transaction import CURRENT, Transaction, fetched
@@ -178,7 +178,7 @@ async def ranges_counts_and_queries_see_own_writes(backend):
     for _ in range(25):
         wanted = KeyRange(rng.choice(bounds), rng.choice(bounds), rng.choice([None, 0, 1, 4]))
         wanted = rng.choice([wanted, wanted, wanted._replace(limit=3, last=True)])
-        transaction = Transaction(node.app, node.store.begin(RunPlan("test", atomic=False)))
+        transaction = Transaction(node.app, node.store.begin(RunPlan("test", Mode.WAITING)))
         write(transaction, node.rows, own := some_rows(rng.randrange(4)))
         rows = sorted((key, row) for key, row in (stored | own).items() if row is not None)
         await fetched(check_indexes, transaction, node.rows, rows, rng.randrange(3))
@@ -222,7 +222,7 @@ async def commits_after(backend, read, change):
     # A sharded scan also asks other nodes, so it may see a row before this replica has it.
     while not await node.run(lambda t: all(t.get(node.rows, key) for key in ROWS)):
         await trio.lowlevel.checkpoint()
-    transaction = Transaction(node.app, node.store.begin(RunPlan("test", atomic=False)))
+    transaction = Transaction(node.app, node.store.begin(RunPlan("test", Mode.WAITING)))
     await fetched(read, transaction, node.rows)
     await (backend.first if backend.strong else node).put(change)
     write(transaction, node.rows, {"z": {"g": 7, "n": 7}})
@@ -253,7 +253,7 @@ async def a_delete_invalidates_the_readers_on_its_node(backend):
     for key in rows:
         while not await node.run(lambda t, key=key: t.get(node.rows, key)):
             await trio.lowlevel.checkpoint()
-        transaction = Transaction(node.app, node.store.begin(RunPlan("test", atomic=False)))
+        transaction = Transaction(node.app, node.store.begin(RunPlan("test", Mode.WAITING)))
         await fetched(transaction.get, node.rows, key)
         await node.put({key: None})
         write(transaction, node.rows, {"z": NEW})
@@ -327,7 +327,7 @@ async def records_are_in_the_order_of_their_commits(backend):
     if not backend.strong:
         return
     node = backend.first
-    slow = Transaction(node.app, node.store.begin(RunPlan("test", atomic=False)))
+    slow = Transaction(node.app, node.store.begin(RunPlan("test", Mode.WAITING)))
     write(slow, node.log, {node.store.record_key(node.log): "began first"})
     await node.run(lambda t: write(t, node.log, {node.store.record_key(node.log): "began last"}))
     await node.store.wait_durable(node.store.commit(slow))

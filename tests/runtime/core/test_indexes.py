@@ -19,7 +19,7 @@ from somart import App, SomaError, StandaloneEngine
 from somart.core.backends.tables.reader import TableReader
 from somart.core.base import limits
 from somart.core.jobs.maintenance import sweep
-from somart.core.storage.interface import RunPlan
+from somart.core.storage.interface import Mode, RunPlan
 from somart.core.txn.transaction import CURRENT, Transaction, drive
 from somart.core.txn.value_sources import ValueSource
 from tests.runtime.core.index_scenarios import (
@@ -388,7 +388,7 @@ def test_indexes_do_not_change_the_clock_reads_of_a_sequential_source() -> None:
 
 def read_alone(app: App, name: str, args: tuple[Any, ...]) -> Transaction:
     """A transaction that has asked something, while others may commit."""
-    transaction = Transaction(app, app.engine.begin(RunPlan("", atomic=False)))
+    transaction = Transaction(app, app.engine.begin(RunPlan("", Mode.WAITING)))
     token = CURRENT.set(transaction)
     try:
         drive(getattr(app.cells["Shop"], name)(*args))

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from somart import App, SomaError, StandaloneEngine
 from somart.core.base import limits
-from somart.core.storage.interface import RunPlan
+from somart.core.storage.interface import Mode, RunPlan
 from somart.core.txn.transaction import CURRENT, Transaction, drive
 from tests.runtime.core.index_scenarios import disturbed
 from tests.support.programs import compile_text
@@ -91,7 +91,7 @@ def outcome(call: Callable[..., Any], *args: Any) -> str:
 @contextmanager
 def under_way(app: App, own: list[Change]) -> Iterator[Transaction]:
     """A transaction that has written something, and is not committed."""
-    transaction = Transaction(app, app.engine.begin(RunPlan("", atomic=False)))
+    transaction = Transaction(app, app.engine.begin(RunPlan("", Mode.WAITING)))
     token = CURRENT.set(transaction)
     try:
         for name, *args in own:

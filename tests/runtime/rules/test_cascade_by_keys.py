@@ -9,7 +9,7 @@ from somart.core.base import limits
 from somart.core.rules.condition import Condition
 from somart.core.rules.references import Referrers
 from somart.core.storage.indexes import Index
-from somart.core.storage.interface import Conflict, RunPlan
+from somart.core.storage.interface import Conflict, Mode, RunPlan
 from somart.core.txn.transaction import CURRENT, Transaction, fetched
 from somart.postgres.store.layout.table import PostgresTable
 from tests.runtime.rules.rule_backends import BACKENDS
@@ -169,7 +169,7 @@ def test_both_paths_have_the_same_effects(backend, monkeypatch):
 def test_a_concurrent_child_conflicts(backend):
     async def unfinished(shop, operation, *args):
         """Run and check a slot's operation, and return its transaction."""
-        transaction = Transaction(shop.app, shop.app.engine.begin(RunPlan("test", atomic=False)))
+        transaction = Transaction(shop.app, shop.app.engine.begin(RunPlan("test", Mode.WAITING)))
         token = CURRENT.set(transaction)
         try:
             await fetched(operation, *args)

@@ -18,7 +18,7 @@ from ...errors import SomaError
 from ...model.slot_properties import SlotRules
 from ...storage.entities import MachineLayout
 from ...storage.indexes import Index
-from ...storage.interface import DURABLE, Commit, RunPlan, StoreOf
+from ...storage.interface import DURABLE, Commit, Mode, RunPlan, StoreOf
 from ...storage.rows import Event, Key, TableEntry, TransitionEntry
 from ...storage.table_writes import TableWrites
 from ...storage.value_codec import check_key
@@ -388,7 +388,8 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
 
     def begin(self, plan: RunPlan) -> TableReader:
         """Return a reader that records its reads only if others can run before its commit."""
-        return TableReader(self.clock, None if plan.atomic or plan.exclusive else ReadSet())
+        is_alone = plan.mode is Mode.ATOMIC or plan.exclusive
+        return TableReader(self.clock, None if is_alone else ReadSet())
 
     def commit(self, transaction: Commit[Table, TableReader]) -> int:
         """Apply a transaction in memory, and queue it for the disk. See `Store.commit`."""

@@ -16,7 +16,7 @@ import trio
 
 from ....core.base import limits
 from ....core.storage.fetching import RunAbandoned
-from ....core.storage.interface import Busy, RunPlan
+from ....core.storage.interface import Busy, Mode, RunPlan
 from ....core.txn.transaction import CURRENT
 from ..layout.table import RowId
 from .member import Member
@@ -36,7 +36,7 @@ class RowHolds:
 
     def holder(self, plan: RunPlan) -> Holder:
         """Return the holder for a call's current run."""
-        if plan.atomic:  # inline calls share their plan, and never wait
+        if plan.mode is Mode.ATOMIC:  # inline calls share their plan, and never wait
             return Holder(self, plan)
         if plan not in self._holders:
             self._holders[plan] = Holder(self, plan)

@@ -19,7 +19,7 @@ from ....core.errors import UNAVAILABLE, SomaError
 from ....core.model.slot_properties import VERSION_LOG
 from ....core.storage.fetching import Missing
 from ....core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable, is_sortable
-from ....core.storage.interface import ALL, KeyRange, NotFetched, RunPlan
+from ....core.storage.interface import ALL, KeyRange, Mode, NotFetched, RunPlan
 from ....core.storage.rows import HeaderKey, Item, Key, RowHeader, TableEntry
 from ....core.storage.table_writes import TableWrites
 from ....core.txn.transaction import CURRENT, ReadOnlyTransaction
@@ -174,7 +174,8 @@ class PostgresReader:
         if (draw := self.draws.get(counter)) is None:
             draw = self.draws[counter] = Draw()
         # A long run would lose its guess, and a rerun must not lose again.
-        may_guess = self.assumes and plan is not None and not (plan.sliced or plan.conflicts)
+        may_lose = plan is not None and plan.mode is not Mode.SLICED and not plan.conflicts
+        may_guess = self.assumes and may_lose
         if self.holder is not None and self.holder.expects_to_wait:
             may_guess = False
         number = counter.after(draw, last, may_guess)

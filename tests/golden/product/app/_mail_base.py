@@ -14,6 +14,7 @@ class _MailBase(Cell):
     """The specifications and helper methods of cell Mail."""
 
     soma_name = "Mail"
+    soma_loops = ("check_settings", "send", "from_address")
     soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
     soma_handler_facts = {
         "check_settings": {"responses": ("500",), "inner": True, "changes": False},

@@ -35,7 +35,7 @@ class _NotesBase(Cell):
 
     soma_name = "Notes"
     soma_stores = True
-    soma_loops = ("list_notes", "export_org", "delete_org", "erase_org")
+    soma_loops = ("init", "list_notes", "export_org", "delete_org", "erase_org")
     soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
     soma_migrations = ()
     soma_policies = (

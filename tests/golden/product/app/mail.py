@@ -79,7 +79,7 @@ class Mail(_MailBase):
                     "to": to,
                     "subject": subject,
                     "text": f"{ops.text(text)}\n\n{ops.text(link)}",
-                    "html": ops.text(html),
+                    "html": std.to_string(html),
                 }
             ),
         )

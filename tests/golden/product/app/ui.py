@@ -26,10 +26,10 @@ class Ui(_UiBase):
         own: str = std.url_encode(query) if ops.eq(ops.entry(req, "method"), "GET") else ""
         place: str = self._carried(req) if std.contains(ops.entry(req, "query"), "_back") else own
         back: str = "" if place == "" else std.url_encode({"_back": place})
-        done: str = ops.text(
+        done: str = std.to_string(
             _done if (_done := ops.index(ops.entry(req, "query"), "_done")) is not None else ""
         )
-        moved: str = ops.text(
+        moved: str = std.to_string(
             _moved if (_moved := ops.index(ops.entry(req, "query"), "_moved")) is not None else ""
         )
         return ops.typed(
@@ -217,7 +217,8 @@ class Ui(_UiBase):
         """on _address_of(item: Any) — ui.cell"""
         rest: Value = (
             _split
-            if (_split := ops.method(std.split(ops.text(item), "href='"), "get", [1])) is not None
+            if (_split := ops.method(std.split(std.to_string(item), "href='"), "get", [1]))
+            is not None
             else ""
         )
         return ops.typed(ops.index(std.regex_split(rest, "['?#]"), 0))
@@ -258,7 +259,7 @@ class Ui(_UiBase):
         titles: Value = {"403": "Not allowed", "404": "Not found", "429": "Too many requests"}
         title: Value = (
             _title
-            if (_title := ops.index(titles, ops.text(ops.entry(error, "status")))) is not None
+            if (_title := ops.index(titles, std.to_string(ops.entry(error, "status")))) is not None
             else "That did not work"
         )
         way_out: Value = (
@@ -270,7 +271,10 @@ class Ui(_UiBase):
             view,
             self.app.codecs.typed(title, "String", "parameter 'title' of 'page'"),
             ops.typed(
-                [self._errors(view, ops.typed([ops.text(ops.entry(error, "message"))])), way_out]
+                [
+                    self._errors(view, ops.typed([std.to_string(ops.entry(error, "message"))])),
+                    way_out,
+                ]
             ),
         )
 
@@ -342,11 +346,13 @@ class Ui(_UiBase):
                 ],
             ),
         )
-        all_: str = ops.text(
+        all_: str = std.to_string(
             std.markup(f"<option value=''>{std.in_text(self.word(view, 'All'))}</option>")
         )
         drawn: str = std.replace(
-            ops.text(std.markup(f"{std.in_text(controls)}")), "<option value=''></option>", all_
+            std.to_string(std.markup(f"{std.in_text(controls)}")),
+            "<option value=''></option>",
+            all_,
         )
         zone: Value = (
             self._hidden("_timezone", view["zone"])
@@ -671,7 +677,7 @@ class Ui(_UiBase):
             preempt.poll()
 
         def _step(part: Value) -> Value:
-            kind: str = ops.text(ops.entry(part, "kind"))
+            kind: str = std.to_string(ops.entry(part, "kind"))
             if kind == "hidden":
                 return self._hidden(
                     self.app.codecs.typed(
@@ -1281,7 +1287,9 @@ class Ui(_UiBase):
         """on search_words(view: PageView) — ui.cell"""
         return ops.typed(
             std.slice(
-                ops.text(_q if (_q := ops.index(view["query"], "q")) is not None else ""), 0, 100
+                std.to_string(_q if (_q := ops.index(view["query"], "q")) is not None else ""),
+                0,
+                100,
             )
         )
 
@@ -1439,7 +1447,7 @@ class Ui(_UiBase):
     ) -> Value:
         """on form(view: PageView, errors: List<String>, hidden: Any, controls: List<Any>, submit: String, action: String? = (), cancel: String? = (), is_dangerous: Bool = false, fragment: List<String> = []) — ui.cell"""
         drawn: Value = std.markup(f"{std.in_text(controls)}")
-        has_files: bool = std.regex_test(ops.text(drawn), "<input[^>]*type=.?file")
+        has_files: bool = std.regex_test(std.to_string(drawn), "<input[^>]*type=.?file")
         encoding: Value = "multipart/form-data" if has_files else None
         to: Value = self._address(ops.typed(action), view["back"]) if action is not None else None
         mailed: Value = std.to_json(fragment) if len(fragment) > 0 else None
@@ -1570,7 +1578,7 @@ class Ui(_UiBase):
     @handler("digest", "arguments: List<Any>", returns="String")
     def digest(self, arguments: list[Value]) -> str:
         """on digest(arguments: List<Any>) — ui.cell"""
-        return ops.typed(std.slice(std.sha256(ops.text(arguments)), 0, 12))
+        return ops.typed(std.slice(std.sha256(std.to_string(arguments)), 0, 12))
 
     @handler("shown_digest", "req: Request", "current: String?", returns="Any")
     def shown_digest(self, req: Value, current: str | None = None) -> Value:
@@ -1663,7 +1671,7 @@ class Ui(_UiBase):
     @handler("_carried", "req: Request", returns="String")
     def _carried(self, req: Value) -> str:
         """on _carried(req: Request) — ui.cell"""
-        query: str = ops.text(
+        query: str = std.to_string(
             _back if (_back := ops.index(ops.entry(req, "query"), "_back")) is not None else ""
         )
         if std.regex_test(query, "^[\\w%&=.~+-]*$"):
