@@ -1,7 +1,7 @@
 """The CPU time of examples/pricing-paper on several PostgreSQL servers. Requires Linux.
 
-Measures `book_trade`, an idle node and `revalue`: the inputs of the projection in
-docs/reference/benchmarks.md. It should end before the timer runs `revalue`, after 30 s.
+Measures `book_trade`, an idle node and `revalue`. It should end before the timer runs `revalue`,
+after 30 s.
 """
 
 import argparse

@@ -1,8 +1,7 @@
 """Benchmarks of generated code, the compiler, storage and HTTP; run them with `make bench`.
 
 Each pair is measured in alternating rounds on the same machine, and medians are compared, because
-ratios carry over to other machines while absolute numbers do not. docs/reference/benchmarks.md
-explains each figure.
+ratios carry over to other machines while absolute numbers do not.
 """
 
 from __future__ import annotations
