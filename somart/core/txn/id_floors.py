@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
+from ..errors import SomaError
 from ..model.slot_properties import SlotRules
 from ..storage.interface import NotFetched, Reader, Store, TableHandle
 from ..storage.rows import TableEntry
@@ -26,7 +27,8 @@ class IdFloor:
         engine.watch(self.row[0], self._on_change)
 
     def _on_change(self, *_: object) -> None:
-        with suppress(NotFetched):  # so that a new block is here before a handler needs it
+        # This only has a new block here before a handler needs it, so the read may fail.
+        with suppress(NotFetched, SomaError):
             self.apply(self._engine.hints())
 
     def apply(self, reader: Reader) -> None:

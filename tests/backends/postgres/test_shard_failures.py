@@ -12,7 +12,7 @@ from somart.core.base import limits
 from somart.core.errors import UNAVAILABLE, UNKNOWN
 from somart.core.jobs.dispatcher import JobDispatcher
 from somart.postgres.store.connections.connection import Connection, DatabaseError
-from tests.backends.postgres.sharded_nodes import eventually, node, prepared, resharding, run
+from tests.backends.postgres.sharded_nodes import BANK, eventually, node, prepared, resharding, run
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import until
 
@@ -217,6 +217,30 @@ def test_handlers_that_do_not_need_a_database_work_while_it_is_down(servers, at,
                 assert await balances(late, ids) == [98, 101, 101]
             assert await eventually(bank, "total") == [3000, 30]
             nursery.cancel_scope.cancel()
+
+    run(test)
+
+
+@pytest.mark.parametrize("restarted", [[0], [1], [0, 1]], ids=str)
+def test_a_node_that_draws_ids_recovers_after_an_outage(servers, restarted):
+    """The floor of `next_id` is read whenever a database is back, from the first one."""
+    urls = [server.create_database() for server in servers[:2]]
+    draw = "on draw() { let id = next_id()  lines.set((id, 0), id)  id }"
+    source = BANK.replace("on notes_kept()", f"{draw}\non notes_kept()")
+
+    async def test():
+        async with node(urls, source) as bank:
+            await bank("open", 0, 30)
+            first = await bank("draw")
+            feeds = [bank.store.databases.shards[str(at + 1)].feed for at in restarted]
+            for at in restarted:
+                servers[at].kill()
+            await until(lambda: all(feed.problem for feed in feeds))
+            for at in reversed(restarted):
+                await trio.to_thread.run_sync(servers[at].start)
+            await until(lambda: not any(feed.problem for feed in feeds))
+            assert await eventually(bank, "total") == [3000, 30]
+            assert await eventually(bank, "draw") > first
 
     run(test)
 

@@ -127,7 +127,7 @@ class Feed:
         return limits.POSTGRES_URGENT_POLL_SECONDS if is_urgent else limits.POSTGRES_POLL_SECONDS
 
     async def _try_poll(self, hub: EventHub, notify: Callable[[str], None]) -> None:
-        """Poll, and log when the database fails, turns out to be another one, or is back."""
+        """Poll, and log when the database fails or turns out to be another one."""
         try:
             await self._poll(hub, notify)
         except SomaError as error:
@@ -136,11 +136,6 @@ class Feed:
                 notify(f"{'error' if is_replaced else 'warning'}: {error.message}")
             self.problem = error.message
             self.is_replaced = is_replaced
-        else:
-            if self.problem:
-                notify(f"the database {self._pool.url} is available again")
-            self.problem = ""
-            self.is_replaced = False
 
     async def _poll(self, hub: EventHub, notify: Callable[[str], None]) -> None:
         """Read the new rows. The position advances last, so that a failure loses none."""
@@ -165,7 +160,11 @@ class Feed:
                 found = await self._restart_events(hub, position)
             events.receive(found, tick)
         self.position, self.server, self._polled, self._tick = position, server, sent, tick
-        if is_incomplete or self.problem:
+        if had_problem := bool(self.problem):  # listeners may read, so it must be available first
+            notify(f"the database {self._pool.url} is available again")
+            self.problem = ""
+            self.is_replaced = False
+        if is_incomplete or had_problem:
             for table in self._tables.values():
                 table.notify(None)
         for changes in filter(None, (row[3] for row in rows)):
