@@ -5,6 +5,7 @@ import shutil
 import ssl
 import subprocess
 import tarfile
+import time
 from contextlib import ExitStack, closing
 from hashlib import sha256
 from pathlib import Path
@@ -63,9 +64,16 @@ def etcd(unpack, tmp_path):
 
 def load_keys(server, prefix=PREFIX):
     for key, value in json.loads(Path("etcd.json").read_text("utf-8")):
-        server.put(key.replace(PREFIX, prefix), value)
+        server.put(key.replace(PREFIX, prefix), renewed(value) if "/#answers/" in key else value)
     configure(endpoints=[server.url])
     return server
+
+
+def renewed(row):
+    """Return a row as if it were written now, since a stored response expires after a day."""
+    value, kind, written, expires = json.loads(row)
+    now = int(time.time() * 1000)
+    return json.dumps([value, kind, now, now + expires - written])
 
 
 def configure(**keys):
