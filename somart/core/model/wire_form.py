@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from ..values import Value, Variant
 from ..values.file_references import VARIANT_NAME
 from ..values.response_marker import STATUS
+from ..values.string_format import Pace
 from ..values.value_types import FILE_TYPE
 from .stored_types import SUBMISSION, StoredRecord, StoredTypes, parse_type
 
@@ -68,11 +69,11 @@ class WireForm:
             self._names[FILE_TYPE, VARIANT_NAME] = _CONTENT
         self.is_needed = bool(self._names)
 
-    def __call__(self, value: Value) -> Value:
+    def __call__(self, value: Value, paced: Pace = iter) -> Value:
         """Return a value in which each variant has its wire form."""
         if type(value) is SignalArgument:
             value = value.renamed
-        return self._converted(value) if self.is_needed else value
+        return self._converted(value, paced) if self.is_needed else value
 
     # --- variants ---------------------------------------------------------------------------------
 
@@ -83,18 +84,18 @@ class WireForm:
             return int(variant.wire)
         return variant.wire_name if options.tag else Variant("", variant.wire_name)
 
-    def _converted(self, value: Value) -> Value:
+    def _converted(self, value: Value, paced: Pace) -> Value:
         kind, convert = type(value), self._converted
         if kind is dict:
             converted = value.copy()
             for key, item in value.items():
                 if type(item) in _NESTED:
-                    converted[key] = convert(item)
+                    converted[key] = convert(item, paced)
             return converted
         if kind is list:
             if _NESTED.isdisjoint(map(type, value)):
                 return value
-            return [convert(x) if type(x) in _NESTED else x for x in value]
+            return [convert(x, paced) if type(x) in _NESTED else x for x in paced(value)]
         if kind is not Variant or (wire := self._names.get((value.type_name, value.name))) is None:
             return value
         if wire is _CONTENT:
@@ -103,7 +104,7 @@ class WireForm:
         if not (value.items or value.fields):
             return {options.tag: wire} if options.tag else wire
         layout = self._payloads.get((value.type_name, value.name), "")
-        content = convert(self.renamed(value.payload, layout))
+        content = convert(self.renamed(value.payload, layout), paced)
         if value.items:
             content = list(content.values()) if value.items[1:] else content["0"]
         is_other = value.name == options.other  # it may hold the name that it was sent with

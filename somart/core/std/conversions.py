@@ -99,7 +99,7 @@ def decimal(v: Value, places: Value = None, rounding: Value = None, *_: Value) -
 
 
 def to_json(v: Value, *_: Value) -> str:
-    return _to_json(current_codecs().to_wire(v), paced)
+    return _to_json(current_codecs().to_wire(v, paced), paced)
 
 
 def from_json(v: Value, *_: Value) -> Value:

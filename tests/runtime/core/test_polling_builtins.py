@@ -93,6 +93,17 @@ def test_a_builtin_polls_on_its_way_and_its_handler_is_sliced(polls, name):
     assert len(polls) > 20
 
 
+def test_to_json_also_polls_while_it_gives_variants_their_wire_form(polls):
+    def polls_of(declarations):
+        source = f"{declarations} cell A {{ on json(x: Any) {{ to_json(x) }} }}"
+        polls.clear()
+        with App(compile_text(source), StandaloneEngine(None)) as app:
+            app.call("A", "json", [ROWS])
+        return len(polls)
+
+    assert polls_of("cell type Shape { variants { Circle(Int) } }") > polls_of("")
+
+
 def test_a_handler_that_prints_only_scalars_is_not_sliced():
     assert "brief" not in program().cells[0].soma_loops
 
