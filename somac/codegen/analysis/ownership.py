@@ -117,8 +117,7 @@ class OwnershipAnalysis:
             tracer.statement(region.body if isinstance(region, n.For) else region)
             tracers.append(tracer)
         traced = (tracer.ownership for tracer in tracers)
-        owned = (x for x in traced if x.is_exclusive and (x.updates or x.checks))
-        return [x for x in owned if not self._shows_partial_update(x, region)]
+        return [x for x in traced if x.is_exclusive and (x.updates or x.checks)]
 
     def _outer_variables(self, region: n.Node) -> list[Var]:
         """Return the variables from outside a region that it may update or check."""
@@ -143,33 +142,6 @@ class OwnershipAnalysis:
         """Return whether a variable must keep its value if the new one fails its type check."""
         var, is_checked = self.routine.scopes.var(node), self.types.conversion(node) is not None
         return is_checked and var is not None and self.outlives_failure(var, node)
-
-    def _shows_partial_update(self, ownership: Ownership, region: n.Node) -> bool:
-        """Return whether the code after a `try` could see an update whose statement has failed."""
-        if not self.outlives_failure(ownership.var, region):
-            return False
-        assignments = (x for x in walk(region) if isinstance(x, n.Assign))
-        own = (x for x in assignments if self.routine.scopes.var(x) is ownership.var)
-        last = {id(step) for assignment in own for step in self._last_steps(assignment)}
-        # A helper may fail between two updates of its own.
-        return not all(key in last and type(how) is str for key, how in ownership.updates.items())
-
-    def _last_steps(self, node: n.Node) -> Iterator[n.Node]:
-        """Yield the parts of an assignment after which nothing can fail."""
-        if self.types.conversion(node) is not None:
-            return
-        yield node
-        match node:
-            case n.Assign(op="=", value=last) | n.ExprStmt(value=last):
-                yield from self._last_steps(last)
-            case n.Block(statements=(*_, last_statement)):
-                yield from self._last_steps(last_statement)
-            case n.If():
-                for branch in filter(None, (node.then, node.otherwise)):
-                    yield from self._last_steps(branch)
-            case n.Match():
-                for arm in node.arms:
-                    yield from self._last_steps(arm.body)
 
     def _may_be_collection(self, value: n.Expr) -> bool:
         return self.types.of(value).kind not in _SCALARS
@@ -276,6 +248,7 @@ class _Tracer:
         )
         self._result = result
         self._is_loop = result is None and not analysis.depth
+        self._attempts = 0  # how many of the region's `try` blocks enclose the current statement
         self._pending: list[Path] = []  # updated by the current statement, and not yet assigned
 
     # --- statements, during which no operand of an enclosing expression holds the variable ---
@@ -301,17 +274,28 @@ class _Tracer:
             case n.While():
                 self.use(node.condition, NOTHING)
                 self.statement(node.body)
-            case n.Return() if self._is_loop:
+            case n.Try() if self._can_enter(node):
+                self._attempts += 1
+                self.statement(node.body)
+                self._attempts -= 1
+            case n.Return() if self._is_loop and not self._attempts:
                 pass  # no update follows
             case n.Return():
                 self.statement(node.value, is_result=True)
             case n.Assign() | n.Let() if self._scopes.var(node) is self.ownership.var:
                 self._assignment(node)
+            case n.Let(value=n.Try()) | n.Assign(op="=", value=n.Try()) if self._is_loop:
+                self.statement(node.value)
             case _ if is_result and self._result is not None and not _has_assignment(node):
                 self._flow(node, self._result)
                 self._pending = []
             case _:
                 self.use(node)
+
+    def _can_enter(self, attempt: n.Try) -> bool:
+        """Return whether all updates in a `try` are assignments, which a failure undoes."""
+        is_outer = self.ownership.var not in _declared_in(self._analysis.routine, attempt)
+        return self._is_loop and is_outer and self._is_transparent(attempt)
 
     def _assignment(self, node: n.Assign | n.Let) -> None:
         operator = node.op if isinstance(node, n.Assign) else "="

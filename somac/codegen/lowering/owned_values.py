@@ -12,10 +12,11 @@ See `analysis/ownership.py`.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
+from ...resolve.code.scopes import Var
 from ..analysis import type_inference as k
 from ..analysis.ownership import Ownership
 from ..python.py_expr import PyExpr, argument_list
@@ -36,6 +37,17 @@ def owning(lowering: Lowering, region: n.For | n.While | n.Call) -> Iterator[Non
                 lowering.out.add(new_writer(lowering, name))
     yield
     lowering.writers = outer
+
+
+def undone_on_failure(
+    lowering: Lowering, node: n.Assign, var: Var | None
+) -> AbstractContextManager[object]:
+    """Return the block for an assignment, if the code after a `try` must not see a part of it."""
+    for ownership, writer in lowering.writers.items():
+        is_update = ownership.var is var and any(id(x) in ownership.updates for x in walk(node))
+        if is_update and lowering.ownership.outlives_failure(ownership.var, node):
+            return lowering.out.suite(f"with {writer}:")
+    return nullcontext()
 
 
 def new_writer(lowering: Lowering, name: str) -> str:

@@ -111,6 +111,11 @@ def _annotation(lowering: Lowering, var: Var, ex: PyExpr) -> str:
 
 def assign(lowering: Lowering, node: n.Assign, dest: Dest) -> bool:
     var = lowering.routine.scopes.var(node)
+    with owned_values.undone_on_failure(lowering, node, var):
+        return _checked_assignment(lowering, node, var)
+
+
+def _checked_assignment(lowering: Lowering, node: n.Assign, var: Var | None) -> bool:
     if var is None or not var.reads or not lowering.ownership.needs_old_value(node):
         ends = _assignment(lowering, node, var)
         _convert_variable(lowering, var, node)

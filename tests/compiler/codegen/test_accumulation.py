@@ -36,6 +36,8 @@ LOOPS = {
     "a helper with an annotation": ("[]", "acc = _add_bounded(acc, i)"),
     "a helper of another cell": ("[]", "acc = Lists.appended(acc, i)"),
     "a helper of a helper of another cell": ("[]", "acc = Lists.appended_next(acc, i)"),
+    "a try": ("[]", "let r = try { if i >= 0 { acc = [...acc, i] } else { () } }"),
+    "a try with a helper": ("[]", "let r = try { if i >= 0 { acc = _add(acc, i) } else { () } }"),
     "a field": ("{ items: [], total: 0 }", "acc = { items: push(acc.items, i), total: acc.total }"),
     "a field after a spread": ("{ items: [] }", "acc = { ...acc, items: [...acc.items, i] }"),
     "a field of a record": ("Bag { items: [] }", "acc = Bag { ...acc, items: _add(acc.items, i) }"),
@@ -64,6 +66,12 @@ WHOLE_BODIES = {
         try { if n > 0 { for i in range(0, n) {
             acc = if i >= 0 { { ...acc, "{i}": i } } else { acc }
         } } else { () } }?
+        acc""",
+    "try with a declared List": """let acc: List<Int [ge(0)]> = []
+        for i in range(0, n) { let r = try { if n > 0 { acc = push(acc, i) } else { () } } } acc""",
+    "try with a field": """let acc = { items: [] }
+        try { if n > 0 { for i in range(0, n) { acc = { ...acc, items: _add(acc.items, i) } } }
+        else { () } }?
         acc""",
     "a later lambda": "let acc = [] for i in range(0, n) { acc = push(acc, i) } map([0], x => acc)",
     "a declared Map": """let acc: Map<String, Int [ge(0)]> = {}
@@ -254,6 +262,30 @@ def test_a_failed_update_is_not_seen_after_its_try(declared, step):
     acc"""
     with app_with(body) as app:
         assert app.A.run(5, "") == [0, 1]
+
+
+@pytest.mark.parametrize(
+    ("declared", "step", "expected"),
+    [
+        ("List<Int [le(5)]> = []", "acc |> push(i) |> push(i % 2 * 9)", "[0, 0, 2, 0]"),
+        ("Map<String, Int [le(5)]> = {}", '{ ...acc, "{i}": i, a: i % 2 * 9 }', "0=0 a=0 2=2"),
+        ("Map<String, Int [le(5)]> = { a: 1 }", "merge(acc, { a: i, b: i % 2 * 9 })", "a=2 b=0"),
+        (
+            "Map<String, Int [le(5)]> = { a: 1, b: 2 }",
+            'acc |> with("c", 0) |> without(if i == 1 { "a" } else { "c" }) |> with("b", i * 9)',
+            "a=1 b=0",
+        ),
+    ],
+)
+def test_a_loop_goes_on_without_the_updates_that_failed(declared, step, expected):
+    body = f"""let acc: {declared}
+    for i in range(0, n) {{ let outcome = try {{ if n > 0 {{ acc = {step} }} else {{ () }} }} }}
+    acc"""
+    with app_with(body) as app:
+        result = app.A.run(4, "")
+    if isinstance(result, dict):
+        result = " ".join(f"{key}={value}" for key, value in result.items())
+    assert str(result) == expected
 
 
 @pytest.mark.parametrize("declared", ["Int", "List<Int>", "Map<String, Int>", "Bag"])

@@ -146,7 +146,10 @@ class Generator:
 
     def _statements(self):
         tables = self._random.choices([UPDATES, ALIASES], [2, 1], k=self._random.randint(1, 4))
-        return "\n".join(self._expand(self._choose(table)) for table in tables)
+        statements = "\n".join(self._expand(self._choose(table)) for table in tables)
+        if self._random.random() < 0.3:
+            return f"let tried = try {{ if n > 0 {{ {statements}\n0 }} else {{ 1 }} }}"
+        return statements
 
     def handler(self, name):
         loop = f'for i in range(0, n) {{ let k = "k{{i % 2}}"\n{self._statements()} }}'
@@ -155,7 +158,7 @@ class Generator:
         if self._random.random() < 0.4:
             loop = f"let outcome = try {{ if n > 0 {{ {loop}\n0 }} else {{ 1 }} }}"
         return f"""on {name}(n: Int, start: List<Int>, given: Map<String, Int>) {{
-            let xs{self._random.choice([" = start", " = [0]", ": List<Int> = [0]"])}
+            let xs{self._random.choice([" = start", " = [0]", ": List<Int [le(4)]> = [0]"])}
             let ys = {self._random.choice(["xs", "[1]"])}
             let r = {{ items: ys, more: {self._random.choice(["ys", "[]"])} }}
             let g = {{ "k{{n % 1}}": start }}

@@ -7,8 +7,9 @@ The compiler proves that no alias of a copy is made while the `CopyOnWrite` is i
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
+from functools import partial
 from operator import is_
 
 from ...errors import SomaError
@@ -40,14 +41,28 @@ class _Checked:
 
 
 class CopyOnWrite:
-    """Each update has the result and the errors of the builtin or operator of its name."""
+    """Each update has the result and the errors of the builtin or operator of its name.
 
-    __slots__ = ("_checked", "_copies", "_sweep_at")
+    The updates in a `with` block are undone if it fails, since a `try` may go on with the variable.
+    """
+
+    __slots__ = ("_checked", "_copies", "_sweep_at", "_undo")
 
     def __init__(self) -> None:
         self._copies: dict[int, Value] = {}  # by id, which cannot be reused while they are here
         self._checked: dict[tuple[str, str], _Checked] = {}
         self._sweep_at = _FEW_COPIES
+        self._undo: list[Callable[[], object]] | None = None
+
+    def __enter__(self) -> None:
+        self._undo = []
+
+    def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
+        steps, self._undo = self._undo, None
+        if failure is not None and steps:
+            for step in reversed(steps):
+                step()
+            self._checked.clear()
 
     def push(self, items: Value, *added: Value) -> Value:
         """Evaluate `push(items, …)`."""
@@ -56,6 +71,8 @@ class CopyOnWrite:
             return lists.push(items, *added)
         if id(items) not in self._copies:
             items = self._copy(items)
+        if self._undo is not None:
+            self._undo.append(partial(items.__delitem__, slice(len(items), None)))
         items += added
         return items
 
@@ -71,7 +88,7 @@ class CopyOnWrite:
             return maps.with_(entries, *pairs)
         if id(entries) not in self._copies:
             entries = self._copy(entries)
-        if self._checked:
+        if self._checked or self._undo is not None:
             self._record_changes(entries, [*map(text, pairs[::2])])
         return maps.set_entries(entries, pairs)
 
@@ -86,7 +103,8 @@ class CopyOnWrite:
 
     def without(self, entries: Value, *keys: Value) -> Value:
         """Evaluate `without(entries, key, …)`."""
-        if type(entries) is not dict:
+        # A removed key could not be put back at its position.
+        if type(entries) is not dict or self._undo is not None:
             return maps.without(entries, *keys)
         return maps.remove_entries(self.with_(entries), keys)
 
@@ -103,10 +121,17 @@ class CopyOnWrite:
         self._checked[declared, what] = _Checked(value, len(value))
         return value
 
-    def _record_changes(self, entries: Value, keys: Iterable[str]) -> None:
+    def _record_changes(self, entries: Value, keys: Collection[str]) -> None:
+        """Record the keys that are about to be set."""
         for checked in self._checked.values():
             if checked.value is entries:
                 checked.changed_keys.update(keys)
+        if self._undo is not None:
+            for key in keys:
+                if key in entries:
+                    self._undo.append(partial(entries.__setitem__, key, entries[key]))
+                else:
+                    self._undo.append(partial(entries.pop, key, None))
 
     def _copy(self, value: Value) -> Value:
         if len(self._copies) >= self._sweep_at:
