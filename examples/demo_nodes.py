@@ -42,7 +42,7 @@ def free_ports() -> int:
                 for offset in (1, 2):
                     other = stack.enter_context(socket.socket())
                     other.bind(("127.0.0.1", port + offset))
-            except (OSError, OverflowError):
+            except OSError, OverflowError:
                 continue
             return port
 

@@ -19,7 +19,7 @@ from dataclasses import field, replace
 from difflib import get_close_matches
 from ipaddress import ip_network
 from pathlib import Path
-from typing import Annotated, Any, NamedTuple, TypeVar, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, NamedTuple, get_args, get_origin, get_type_hints
 
 from somart.core.base.byte_sizes import EXAMPLE, bytes_of
 from somart.core.base.lazy_dataclass import Frozen
@@ -56,8 +56,6 @@ def _are_networks(texts: tuple[str, ...]) -> bool:
         return False
 
 
-Section = TypeVar("Section", bound=Frozen)
-Provider = TypeVar("Provider", bound="ProviderSection")
 Strings = tuple[str, ...]
 _Names = Annotated[str | Strings | None, Must("non-empty", lambda names: names and all(names))]
 Positive = Annotated[float | None, Must("a number above 0", lambda n: 0 < n < math.inf)]
@@ -335,7 +333,7 @@ def load_manifest(source_path: str | Path) -> tuple[Manifest, tuple[Diagnostic, 
     try:
         with path.open("rb") as file:
             raw = file.read(SIZE_MAX + 1)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return Manifest(package=PackageSection(name=main.stem)), ()
     except OSError as error:
         return Manifest(path), (_unreadable(f"cannot read '{path}': {error.strerror}"),)
@@ -425,7 +423,9 @@ class _Table:
         """Return the nested tables by name, and reject any other value."""
         return {key: self.table(key) for key in self.data if self.get(key, dict) is not None}
 
-    def read(self, section: type[Section], also: Collection[str] = (), /, **keys: str) -> Section:
+    def read[Section: Frozen](
+        self, section: type[Section], also: Collection[str] = (), /, **keys: str
+    ) -> Section:
         """Return the table as a section, and warn about keys that are neither fields nor in `also`.
 
         `keys` maps a field to its key if the names differ, or to "" if the caller computes it.
@@ -549,7 +549,7 @@ def _history(table: _Table) -> HistorySection:
     return history
 
 
-def _with_secret(table: _Table, section: type[Section]) -> Section:
+def _with_secret[Section: Frozen](table: _Table, section: type[Section]) -> Section:
     if "secret" not in table.data:
         table.reject_at_header("secret", REFERENCE)
     return table.read(section)
@@ -612,7 +612,9 @@ def _logins(login: _Table, providers: tuple[OidcSection, ...]) -> dict[str, Logi
     return sections
 
 
-def _provider(table: _Table, section: type[Provider], **required: str) -> Provider:
+def _provider[Provider: "ProviderSection"](
+    table: _Table, section: type[Provider], **required: str
+) -> Provider:
     for key, expected in {"issuer": "the provider's URL", **required}.items():
         if key not in table.data:
             table.reject_at_header(key, expected)

@@ -18,7 +18,7 @@ from datetime import date
 from decimal import Decimal
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from types import TracebackType
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 from urllib.parse import quote, urlencode, urlsplit
 from uuid import UUID
 
@@ -41,8 +41,6 @@ Value = Any
 Sources = Mapping[str, tuple[str, str]]
 """The source and the wire name of the arguments that are not simply sent by their names."""
 _NO_SOURCES: Sources = {}
-R = TypeVar("R")
-Self = TypeVar("Self", bound="_Session")
 
 LOCAL = "http://127.0.0.1:8080"
 TIMEOUT_SECONDS = 30.0
@@ -132,7 +130,7 @@ class _Session:
             raise ServiceError(response.status, _parsed(text) if whole else text)
         return self._result(text, returns) if whole else text
 
-    def _as(self, kind: type[Self]) -> Self:
+    def _as[Self: _Session](self, kind: type[Self]) -> Self:
         """Return the client of another cell, with the same settings and connections."""
         client = kind.__new__(kind)
         client.__dict__.update(self.__dict__)
@@ -170,7 +168,7 @@ class BaseClient(_Session):
         """Close the idle connections."""
         self._close()
 
-    def __enter__(self: Self) -> Self:
+    def __enter__[Self: _Session](self: Self) -> Self:
         return self
 
     def __exit__(
@@ -194,7 +192,7 @@ class BaseAsyncClient(_Session):
         """Close the idle connections."""
         self._close()
 
-    async def __aenter__(self: Self) -> Self:
+    async def __aenter__[Self: _Session](self: Self) -> Self:
         return self
 
     async def __aexit__(
@@ -206,7 +204,7 @@ class BaseAsyncClient(_Session):
         self._close()
 
 
-async def _in_thread(work: Callable[[], R]) -> R:
+async def _in_thread[R](work: Callable[[], R]) -> R:
     import trio  # a dependency of the package, but not of the blocking client
 
     try:

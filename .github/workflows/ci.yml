@@ -26,28 +26,10 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version: "3.15"
           cache: pip
           cache-dependency-path: requirements-dev.txt
-      - run: make lint
-
-  quick:
-    runs-on: ubuntu-latest
-    timeout-minutes: 15
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - uses: actions/setup-python@v6
-        with:
-          python-version: ${{ matrix.python }}
-          cache: pip
-          cache-dependency-path: requirements-dev.txt
-      - run: make quick TESTS=tests
+      - run: make lint quick
 
   test:
     runs-on: ubuntu-latest
@@ -63,7 +45,7 @@ jobs:
           - test-slow TURN=4
     # .ci/run installs Debian's packages, and the fault tests create network namespaces and mounts.
     container:
-      image: python:3.11-bookworm
+      image: python:3.15-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v5
@@ -79,7 +61,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 360
     container:
-      image: python:3.11-bookworm
+      image: python:3.15-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v5

@@ -25,7 +25,7 @@ from .runtime_vendoring import VENDORED_NAME, runtime_files, vendor_runtime
 
 LINE_LENGTH = 100
 STATIC = "static"  # the package's directory of static files
-_COMPILER_REQUIREMENTS = ("parsimonious>=0.10,<0.12", "jinja2>=3.1")
+_COMPILER_REQUIREMENTS = ("parsimonious>=0.11,<0.12", "jinja2>=3.1.6")
 
 WRITTEN = ".soma-build.json"  # lists the files of the last build, with their digests
 
@@ -177,7 +177,7 @@ def format_module(text: str) -> str:
     import black  # takes 90 ms, so import it only for a build
     from black.mode import TargetVersion
 
-    mode = black.Mode(line_length=LINE_LENGTH, target_versions={TargetVersion.PY311})
+    mode = black.Mode(line_length=LINE_LENGTH, target_versions={TargetVersion.PY315})
     return black.format_str(text, mode=mode)
 
 
@@ -241,7 +241,7 @@ def _previous_build_files(out: Path) -> dict[str, str]:
     try:
         listing = json.loads((out / WRITTEN).read_text("utf-8"))["files"]
         return {str(path): str(digest) for path, digest in listing.items() if _inside(str(path))}
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
         return {}
 
 

@@ -25,7 +25,7 @@ class ColumnReaders:
         self._options, self._warn = options, warn
         try:
             self._zone = ZoneInfo(options.timezone) if options.timezone else None
-        except (KeyError, ValueError, OSError):
+        except KeyError, ValueError, OSError:
             raise SomaError("--timezone is a name such as UTC or Europe/Paris") from None
         self._formats = [given.rpartition("=")[::2] for given in options.date_formats]
         for _, pattern in self._formats:

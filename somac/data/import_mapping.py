@@ -305,6 +305,6 @@ class RowMapping:
 def _decoded(cell: Any) -> list[Value]:
     try:
         (value,) = decode("json", cell)
-    except (ValueError, TypeError, LookupError, ArithmeticError):
+    except ValueError, TypeError, LookupError, ArithmeticError:
         raise mismatch(f"the column {EXACT} as `soma export` wrote it", cell) from None
     return [value]

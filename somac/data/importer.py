@@ -242,7 +242,7 @@ class Importer:
         self.counts["rejected"] += 1
         self._report(f"rejected: {place}: {reason}")
 
-    def _decoded(self) -> Generator[Pending, None, None]:
+    def _decoded(self) -> Generator[Pending]:
         if is_whole_database(self._options):
             with self._slots.open(self._options) as database:
                 types, renamed = self._codecs.types, self._options.fields

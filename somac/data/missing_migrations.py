@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from somart.core.migrations.later_fields import declaring_later_fields
 from somart.core.model.migration_spec import unmarked
@@ -36,8 +36,6 @@ from .backfill_drafts import BackfillDrafts
 from .field_changes import FieldChanges, Member
 from .migration_file import MigrationFile
 from .removals import JOB, Removal, removals_between, without_removals
-
-T = TypeVar("T")
 
 
 class Previous(NamedTuple):
@@ -437,7 +435,7 @@ def _with_snapshots(old: Schema, program: Program) -> StoredTypes:
     # A scalar's name keeps its meaning where the schema uses it, which may be as documentation.
     used = {inner.name for kind in declared for inner in own.reachable(kind)}
 
-    def with_added(known: Mapping[str, T], others: Mapping[str, T]) -> dict[str, T]:
+    def with_added[T](known: Mapping[str, T], others: Mapping[str, T]) -> dict[str, T]:
         added = (name for name in others if name.partition(".")[0] in program.snapshots)
         return {**known, **{name: others[name] for name in added}}
 

@@ -103,7 +103,7 @@ def parse_schema_file(text: str) -> SchemaFile | None:
         document[_DIGESTS] = {path: cell[_DIGESTS] for path, cell in cells if _DIGESTS in cell}
         content = msgspec.convert(document, SchemaFile)
         schema_from(content.cells)  # it parses the types
-    except (ValueError, LookupError, TypeError, msgspec.ValidationError):
+    except ValueError, LookupError, TypeError, msgspec.ValidationError:
         return None
     return content
 
@@ -118,7 +118,7 @@ def acknowledged_removals(program: str) -> dict[str, str]:
     """Return the `removed` of a program's file. One that cannot be read acknowledges nothing."""
     try:
         content = read_schema_file(program)
-    except (NewerFormat, OSError):
+    except NewerFormat, OSError:
         return {}
     return content.removed if content else {}
 

@@ -271,7 +271,7 @@ class CellReader:
             if not _ISO_TIME.fullmatch(cell):
                 return None
             return datetime.fromisoformat(cell.replace(" +", "+").replace(" -", "-"))
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             return None
 
     def _inferred_moment(self, cell: str) -> datetime | None:

@@ -123,7 +123,7 @@ def with_existing_volume(facts: DeploymentSpec, folder: Path) -> DeploymentSpec:
     """Keep the first volume of the `compose.yaml` in `folder`, whatever `replicas` is now."""
     try:
         text = (folder / "compose.yaml").read_text("utf-8", "replace")
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return facts
     mounted = re.search(r'^ +volumes: \["([\w.-]+):/data"\]', text, re.MULTILINE)
     return replace(facts, first_volume=mounted[1]) if mounted else facts

@@ -11,13 +11,10 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache
 from itertools import chain
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from . import nodes as n
 from .nodes import Node
-
-N = TypeVar("N", bound=Node)
-R = TypeVar("R")
 
 _PLAIN = frozenset({"str", "int", "float", "bool", "None", "tuple", "Span"})
 _WORD = re.compile(r"\w+")
@@ -98,7 +95,7 @@ def _pre_order(root: Node, enter: Callable[[Node], bool] | None = None) -> Itera
             stack += _last_to_first(top) if below is None else below
 
 
-def rewrite(root: N, change: Callable[[Node], Node], nodes: Sequence[Node] = ()) -> N:
+def rewrite[N: Node](root: N, change: Callable[[Node], Node], nodes: Sequence[Node] = ()) -> N:
     """Return a tree in which `change` has replaced each node, children first.
 
     Unchanged subtrees are shared. `nodes` is the result of `walk(root)`, if the caller has it.
@@ -120,7 +117,7 @@ def rewrite(root: N, change: Callable[[Node], Node], nodes: Sequence[Node] = ())
     return cast(N, changed.get(id(root), root))
 
 
-def cached_by_class(select: Callable[[Node], R]) -> Callable[[Node], R]:
+def cached_by_class[R](select: Callable[[Node], R]) -> Callable[[Node], R]:
     """Cache a function that looks only at the class of a node, so a long `match` costs a lookup."""
     selected: dict[type[Node], R] = {}
 
@@ -174,7 +171,7 @@ def variable_starts(nodes: Iterable[n.Node]) -> dict[str, int]:
     return starts
 
 
-def conjuncts(test: N) -> Iterator[N | n.Expr]:
+def conjuncts[N: Node](test: N) -> Iterator[N | n.Expr]:
     """Yield the operands of a chain of `&&`, or else the test itself."""
     if isinstance(test, n.Binary) and test.op == "&&":
         yield from conjuncts(test.left)

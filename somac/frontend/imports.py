@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePath
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from . import nodes as n
 from .source import Source, Span
-
-T = TypeVar("T")
 
 
 class Reference(NamedTuple):
@@ -65,7 +63,7 @@ class Imports:
                 loaded.update(imported)
         return loaded
 
-    def nearest(
+    def nearest[T](
         self, use: n.Node, candidates: Sequence[T], declaration: Callable[[T], n.Node]
     ) -> list[T]:
         """Return the candidates in the file of `use`, or else in its imports, or else elsewhere.

@@ -22,5 +22,5 @@ def manifest_in(folder: Path, key: bytes) -> Mapping[str, Any]:
         from somart.core.base.text_decoding import decode_text
 
         return tomllib.loads(decode_text(raw))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}

@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from lsprotocol import types as lsp
 from pygls.exceptions import JsonRpcInvalidParams
@@ -41,8 +41,6 @@ from .outline import OutlineEntry, code_lenses, outline
 from .slow_diagnostics import SlowDiagnostics
 from .symbol_index import CannotRename, Occurrence
 from .verify_results import VerificationCache
-
-T = TypeVar("T")
 
 PAUSE_SECONDS = 0.15
 """The time without typing after which a document is analyzed."""
@@ -263,7 +261,7 @@ def _worker(name: str) -> ThreadPoolExecutor:
     return executor
 
 
-async def _run(thread: ThreadPoolExecutor, work: Callable[[], T]) -> T:
+async def _run[T](thread: ThreadPoolExecutor, work: Callable[[], T]) -> T:
     return await asyncio.get_running_loop().run_in_executor(thread, work)
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
@@ -13,8 +12,6 @@ from ..frontend.source import NOWHERE, Span
 from ..frontend.syntax.printer import expr_text, is_name, quoted
 from ..frontend.syntax.shorthands import type_value
 from ..workflows import syntax as s
-
-N = TypeVar("N", bound=n.Node)
 
 VIEW = "_view"
 """The variable with the `PageView` of the request."""
@@ -30,7 +27,7 @@ def keyword_span(node: n.Node) -> Span:
     return Span(span.source, span.start, span.start + len(span.text.split(maxsplit=1)[0]))
 
 
-def placed(root: N, span: Span) -> N:
+def placed[N: n.Node](root: N, span: Span) -> N:
     """Return a copy of a tree in which new nodes have `span`, and the others keep their own."""
     return rewrite(root, lambda x: replace(x, span=span if x.span is NOWHERE else x.span))
 

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import wraps
-from typing import TypeVar, cast
+from typing import cast
 
 from ..frontend.program import Program
 from ..manifest import Manifest
 
-R = TypeVar("R")
 
-
-def per_manifest(analysis: Callable[[Program, Manifest], R]) -> Callable[[Program, Manifest], R]:
+def per_manifest[R](analysis: Callable[[Program, Manifest], R]) -> Callable[[Program, Manifest], R]:
     """Compute a result once for a program, and again only for another manifest."""
 
     @wraps(analysis)

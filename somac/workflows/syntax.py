@@ -10,13 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import reduce
-from typing import Any, TypeVar
+from typing import Any
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite
 from ..frontend.source import NOWHERE, Span
 
-N = TypeVar("N", bound=n.Node)
 Operand = n.Expr | str
 Lines = list[n.Stmt]
 
@@ -42,7 +41,7 @@ class Placer:
     def __init__(self) -> None:
         self.spans: set[Span] = set()
 
-    def node(self, root: N, span: Span) -> N:
+    def node[N: n.Node](self, root: N, span: Span) -> N:
         """Return a copy of a tree in which new nodes have `span`, and the others keep their own.
 
         Later phases tell nodes apart by identity, so each use of the program's code needs a copy.

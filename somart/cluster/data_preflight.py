@@ -95,7 +95,7 @@ class DataPreflight:
                 if count:
                     self.entries[name] = count
                     self.strong |= name in strong
-        except (apsw.BusyError, apsw.LockedError):
+        except apsw.BusyError, apsw.LockedError:
             return  # locked by another process, which the engine will report
         except apsw.Error as error:
             raise OSError(f"cannot read '{self._file}': {error}") from error

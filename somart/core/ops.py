@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from contextvars import ContextVar
 from decimal import Decimal
 from inspect import iscoroutinefunction
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 from .base.secret_text import without_settings
 from .errors import (
@@ -314,10 +314,8 @@ def rejected(status: int, value: Value, *at: str | int) -> SomaError:
 
 # --- declared types -------------------------------------------------------------------------------
 
-T = TypeVar("T")
 
-
-def typed(v: Value) -> T:  # type: ignore[type-var]
+def typed[T](v: Value) -> T:  # type: ignore[type-var]
     """Cast a value to the type that its destination declares. Only mypy needs this."""
     return v  # type: ignore[no-any-return]
 

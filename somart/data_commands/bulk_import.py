@@ -129,7 +129,7 @@ class _Load:
                 self._slots[name] = getattr(bound, "local", bound)
                 self._row_types[name] = decl.declared.row.text
         self._checks = SetChecks(app, app.rules, [*self._slots.values()], loader.stores_entries)
-        self._steps: AsyncGenerator[str, None] | None = None
+        self._steps: AsyncGenerator[str] | None = None
         self._is_truncated = False
         self.staged = StagedRows(self._staging_file(), self._checks.layouts)
 
@@ -235,7 +235,7 @@ class _Load:
             await yield_to_requests()
         return ""
 
-    async def _finish(self, total: int) -> AsyncGenerator[str, None]:
+    async def _finish(self, total: int) -> AsyncGenerator[str]:
         await self._truncate(total)
         in_thread = trio.to_thread.run_sync
         loaded = await in_thread(list, filter(self.staged.count, self._checks.layouts))
@@ -256,9 +256,7 @@ class _Load:
         for progress in self._loader.build_indexes():
             yield progress
 
-    async def _copy_stored(
-        self, loaded: Sequence[TableHandle], total: int
-    ) -> AsyncGenerator[str, None]:
+    async def _copy_stored(self, loaded: Sequence[TableHandle], total: int) -> AsyncGenerator[str]:
         read = dict.fromkeys(other for table in loaded for other in self._checks.tables_read(table))
         copied = 0
         for table in (table for table in read if table not in loaded):

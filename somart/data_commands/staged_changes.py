@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
 from ..core.base import limits
@@ -26,7 +26,6 @@ Deletion = tuple[str, int | str]
 """The name of a slot, and a stored key or the number of a log record."""
 SlotLookup = Callable[[str], Slot]
 Writer = Callable[[str, Value, Value], object]
-T = TypeVar("T")
 
 OUTAGES = (CONFLICT, NO_QUORUM, UNAVAILABLE, UNKNOWN)
 OVERRIDE = "--defer-rules"
@@ -92,7 +91,7 @@ STAGED: WeakKeyDictionary[App, StagedChanges] = WeakKeyDictionary()
 """The changes on each node. Those of a killed importer stay until the next import begins."""
 
 
-async def read_ahead(
+async def read_ahead[T](
     items: Sequence[T], at: int, row_of: Callable[[T], tuple[TableHandle, Key] | None]
 ) -> None:
     """At the start of each page of items, let other tasks run, and read its rows together."""

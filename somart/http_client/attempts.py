@@ -103,6 +103,6 @@ def _unix_seconds(http_date: str) -> float | None:
 
     try:
         parsed = parsedate_to_datetime(http_date)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return parsed.replace(tzinfo=parsed.tzinfo or UTC).timestamp()

@@ -277,7 +277,7 @@ async def _exchange(sender: httpx.AsyncClient, request: httpx.Request) -> httpx.
     begin_effect()
     try:
         response = await sender.send(request, stream=True, follow_redirects=False)
-    except (httpx.ConnectError, httpx.ConnectTimeout, NotPublic):
+    except httpx.ConnectError, httpx.ConnectTimeout, NotPublic:
         rule_out_effect()
         raise
     except BaseException:

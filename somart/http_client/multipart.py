@@ -52,7 +52,7 @@ def _unpacked(field: str, value: Mapping[str, Any], kind: str) -> bytes:
         return _content(outgoing_content(value[kind]))
     try:
         return b64decode(text(value[kind]), validate=True)
-    except (NotBase64, ValueError):
+    except NotBase64, ValueError:
         raise type_error(f"{CALL}: the `base64` of `{field}` is none") from None
 
 

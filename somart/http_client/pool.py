@@ -100,7 +100,7 @@ def _parse_proxy(url: str) -> httpx.Proxy:
             return httpx.Proxy(
                 parsed, ssl_context=_ssl_context() if parsed.scheme == "https" else None
             )
-    except (httpx.InvalidURL, ValueError):
+    except httpx.InvalidURL, ValueError:
         pass  # its message may quote the password
     raise ProxyError("the proxy in HTTP_PROXY, HTTPS_PROXY or ALL_PROXY is not a valid URL")
 

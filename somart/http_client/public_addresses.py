@@ -60,5 +60,5 @@ def may_be_public(host: str) -> bool:
     try:
         # `inet_aton` also reads forms such as `127.1` and `0x7f000001`, as resolvers do.
         return is_public(ip_address(name if ":" in name else socket.inet_aton(name)))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return name.rpartition(".")[2] != "localhost"

@@ -9,14 +9,12 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 import regex  # type: ignore[import-untyped]
 
 from ..core.base import limits
 from ..core.errors import invalid_value, type_error
-
-T = TypeVar("T")
 
 _GROUP = re.compile(r"\$(?:\$|\{(\w+)\}|(\w+))")
 _REPEAT = re.compile(r"\{([0-9]{1,10})[,}]")
@@ -43,7 +41,7 @@ def _unrolled_size(pattern: str) -> int:
     return size
 
 
-def _bounded(search: Callable[[Any, float], T], subject: str, pattern: str) -> T:
+def _bounded[T](search: Callable[[Any, float], T], subject: str, pattern: str) -> T:
     seconds = limits.NATIVE_REGEX_SECONDS * (1 + len(subject) / 1e6)
     try:
         return search(_compiled(pattern), seconds)

@@ -17,7 +17,7 @@ def reject_sequences(file: str) -> None:
     """Raise UsageError if a backup has such slots."""
     try:
         names = _sequences_in(file)
-    except (BackupError, OSError):
+    except BackupError, OSError:
         return  # the restore fails too, and reports it
     if names:
         raise UsageError(

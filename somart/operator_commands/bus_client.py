@@ -44,7 +44,7 @@ def operator_name() -> str:
 
     try:
         user = getpass.getuser()
-    except (KeyError, OSError):  # a container's user may have no name
+    except KeyError, OSError:  # a container's user may have no name
         user = str(user_id())
     return f"{user}@{socket.gethostname()}"
 

@@ -54,7 +54,7 @@ def takes_http_commands(address: str) -> bool:
     except HTTPError as error:  # a node that needs a restart still reports its status
         with error:
             return NO_BUS_HEADER in error.headers
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return False
 
 

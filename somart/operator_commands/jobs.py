@@ -71,5 +71,5 @@ def _due_time(milliseconds: int) -> str:
         return "now"
     try:
         return datetime.fromtimestamp(milliseconds / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
-    except (OverflowError, ValueError, OSError):
+    except OverflowError, ValueError, OSError:
         return "after the year 9999"

@@ -96,5 +96,5 @@ def _next_line(prompt: str) -> str | None:
             return input(prompt)
         line = sys.stdin.readline()
         return line if line else None
-    except (EOFError, KeyboardInterrupt):
+    except EOFError, KeyboardInterrupt:
         return None

@@ -99,7 +99,7 @@ def scrypt_matches(
         derived = hashlib.scrypt(
             password, salt=salt, n=cost, r=block, p=parallel, maxmem=SCRYPT_BYTES, dklen=len(key)
         )
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise ValueError("the scrypt hash is invalid, or needs too much memory") from None
     return hmac.compare_digest(derived, key)
 

@@ -198,7 +198,7 @@ def _discover(issuer: str, deadline: float) -> dict[str, Any]:
     base = urlsplit(issuer.rstrip("/"))
     try:
         return fetch_json(f"{base.geturl()}/.well-known/openid-configuration", deadline)
-    except (ProviderRejection, json.JSONDecodeError):
+    except ProviderRejection, json.JSONDecodeError:
         path = f"/.well-known/oauth-authorization-server{base.path}"
         with suppress(ProviderRejection):
             return fetch_json(base._replace(path=path).geturl(), deadline)

@@ -13,7 +13,7 @@ TOLERANCE = 1.03
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(sys.version_info[:2] != (3, 11), reason="the budgets are for Python 3.11")
+@pytest.mark.skipif(sys.version_info[:2] != (3, 15), reason="the budgets are for Python 3.15")
 def test_handlers_stay_within_their_budgets():
     """After an intended change, run `python bench/bytecodes.py > bench/bytecodes.json`."""
     counts = json.loads(subprocess.check_output([sys.executable, BENCH / "bytecodes.py"]))

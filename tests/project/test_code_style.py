@@ -153,34 +153,3 @@ def test_tests_never_sleep() -> None:
         place(p) for p in tests if p != Path(__file__) and sleeping.search(p.read_text("utf-8"))
     ]
     assert not found
-
-
-def possessive_groups(line: str) -> Iterator[int]:
-    """Yield the position of each `(?:…)` that is followed by a possessive quantifier."""
-    opened = []
-    for token in re.finditer(r"\\.|\[\^?(?:\\.|[^\]\\])+\]|\(|\)(?:[*+?]\+)?", line):
-        if token[0] == "(":
-            opened.append(token.start())
-        elif token[0].startswith(")") and opened:
-            start = opened.pop()
-            if token[0] != ")" and line.startswith("(?:", start):
-                yield start
-
-
-def test_a_possessive_group_is_recognized() -> None:
-    assert list(possessive_groups(r"(?:\.[0-9)]+)?+(?>a|(?:b))*+(?:c)+")) == [0]
-
-
-@pytest.mark.slow
-def test_each_possessive_group_is_atomic() -> None:
-    """Before Python 3.11.5, `(?:…)*+` can keep the input of a repetition that has failed.
-
-    Debian 12 has 3.11.2. `(?>…)*+` means the same, and is right in all versions.
-    """
-    wrong = [
-        f"{place(path)}:{number}"
-        for path in (*SHIPPED, ROOT / "somac" / "frontend" / "grammar.peg")
-        for number, line in enumerate(path.read_text("utf-8").splitlines(), 1)
-        if re.search(r"\)[*+?]\+", line) and list(possessive_groups(line))
-    ]
-    assert not wrong

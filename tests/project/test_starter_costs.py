@@ -19,7 +19,7 @@ def is_within(measure, count, budget):
     if not measure.endswith("bytecodes"):
         return 0 < count <= budget
     # Other versions of Python have other bytecodes.
-    return sys.version_info[:2] != (3, 11) or 0 < count <= budget * BYTECODE_TOLERANCE
+    return sys.version_info[:2] != (3, 15) or 0 < count <= budget * BYTECODE_TOLERANCE
 
 
 @pytest.mark.slow

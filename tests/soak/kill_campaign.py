@@ -106,7 +106,7 @@ def work(life: Life, server: Server, name: str, step: Work) -> None:
         key = f"{name}-{number:05}"
         try:
             step(life, client, key, number)
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             life.cut.append(key)
             break
     client.close()

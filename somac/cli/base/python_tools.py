@@ -1,7 +1,7 @@
 """Detects the debugger, profiler or tracer that has started this process, and cooperates with it.
 
-A program runs in threads of its own, whereas pdb follows only the main thread, and so does
-cProfile before Python 3.12. See design/tooling.md.
+A program runs in threads of its own, whereas pdb follows only the main thread.
+See design/tooling.md.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import sys
 import threading
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from sys import monitoring
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
@@ -20,26 +21,21 @@ if TYPE_CHECKING:
     from bdb import Bdb
 
 _VARIABLE = "SOMA_DEBUG"
-_DEBUGGER_ID, _COVERAGE_ID, _PROFILER_ID = range(3)  # of `sys.monitoring`
 
 
 def following_tools() -> AbstractContextManager[None]:
     """Note the tools in `debugging`, and return the context in which they follow new threads."""
     debugger = _pdb()
-    profiler = sys.getprofile()
     is_requested = os.environ.get(_VARIABLE, "") not in ("", "0")
-    has_debugger = debugger is not None or "pydevd" in sys.modules or _is_monitored(_DEBUGGER_ID)
-    debugging.has_debugger = is_requested or has_debugger
-    debugging.has_profiler = profiler is not None or _is_monitored(_PROFILER_ID)
-    debugging.has_tracer = sys.gettrace() is not None or _is_monitored(_COVERAGE_ID)
-    if enable := getattr(profiler, "enable", None):
-        threading.setprofile(lambda *_: enable())
+    has_debugger = debugger is not None or "pydevd" in sys.modules
+    debugging.has_debugger = is_requested or has_debugger or _is_monitored(monitoring.DEBUGGER_ID)
+    debugging.has_profiler = sys.getprofile() is not None or _is_monitored(monitoring.PROFILER_ID)
+    debugging.has_tracer = sys.gettrace() is not None or _is_monitored(monitoring.COVERAGE_ID)
     return nullcontext() if debugger is None else _debugging_threads(debugger)
 
 
 def _is_monitored(tool: int) -> bool:
-    monitoring = getattr(sys, "monitoring", None)
-    return monitoring is not None and monitoring.get_tool(tool) is not None
+    return monitoring.get_tool(tool) is not None
 
 
 def _pdb() -> Bdb | None:

@@ -157,7 +157,7 @@ def _call(client: httpx.Client, path: str, message: dict[str, Any]) -> Any:
         if response.is_success and "header" in body:
             return body
         reason = body["message"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         reason = f"status {response.status_code}, {response.text[:200]!r}"
     raise httpx.HTTPError(reason)
 

@@ -23,7 +23,7 @@ def is_revision(name: str, program: str) -> bool:
         _git(
             Path(program).parent, "rev-parse", "--verify", "--end-of-options", f"{name}^{{commit}}"
         )
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return False
     return True
 
@@ -38,7 +38,7 @@ def is_shallow(path: Path) -> bool:
     """Return whether a file is in a clone that lacks earlier commits."""
     try:
         return _git(path.parent, "rev-parse", "--is-shallow-repository").strip() == b"true"
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return False
 
 
@@ -52,7 +52,7 @@ def file_at(revision: str, path: Path) -> str | None:
     """Return the text of a file in a revision, or in a stage such as `:2`, or None."""
     try:
         content = _git(path.parent, "cat-file", "blob", f"{revision}:./{path.name}")
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return None
     return content.decode("utf-8", "replace")
 
@@ -62,7 +62,7 @@ def revisions_of(path: Path) -> list[str]:
     options = "--topo-order", "--full-history", "--ignore-missing"
     try:
         commits = _git(path.parent, "rev-list", *options, "HEAD", "MERGE_HEAD", "--", path.name)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return []
     return commits.decode().split()
 
@@ -72,7 +72,7 @@ def revisions_mentioning(word: str, program: str, most: int) -> list[str]:
     options = "--format=%H", "--no-patch", f"-n{most}", f"-G{word}"
     try:
         commits = _git(Path(program).parent, "log", *options, "--", ":/*.cell")
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return []
     return commits.decode().split()
 

@@ -62,7 +62,7 @@ def load_cached(path: str, form: str) -> Any:
         entry = json.loads(_read_private(_entry_file(path, form)))
         if not changed_paths(entry["files"]):
             return entry["outcome"]
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
         return None
     return None
 
@@ -125,7 +125,7 @@ def load_model_results(path: str) -> dict[str, Any]:
     try:
         models = json.loads(_read_checked(_models_file(path)))
         return models if isinstance(models, dict) else {}
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}
 
 
@@ -153,7 +153,7 @@ class TemplateCache:
         """Return what was stored under `key`; nothing if it is missing, damaged or not private."""
         try:
             return bytes.fromhex(json.loads(_read_private(self._file(key))))
-        except (OSError, ValueError, TypeError):
+        except OSError, ValueError, TypeError:
             return b""
 
     def set(self, key: str, value: bytes, timeout: int | None = None) -> None:

@@ -34,7 +34,7 @@ def _streams_are_merged() -> bool:
     """Return whether stdout and stderr are the same terminal, pipe or file."""
     try:
         return os.path.sameopenfile(sys.stdout.fileno(), sys.stderr.fileno())
-    except (OSError, ValueError):  # a replaced or closed stream
+    except OSError, ValueError:  # a replaced or closed stream
         return False
 
 

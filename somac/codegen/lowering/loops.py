@@ -90,7 +90,7 @@ def while_loop(lowering: Lowering, node: n.While, dest: Dest) -> bool:
     with lowering.out.capture() as lines:
         condition = lowering.truth(lowering.expr(node.condition))
     lowering.loops += 1
-    # Python 3.11 optimizes a running `while True`, but no other `while`. It pays for the poll.
+    # The poll and the statements of the condition must run before each test of it.
     with lowering.out.suite("while True:"):
         lowering.poll()
         if is_in_condition(lowering.routines, lowering.routine.source):

@@ -83,9 +83,9 @@ def _as_text(lowering: Lowering, ex: PyExpr) -> PyExpr:
 
 
 def _formatted(segments: Sequence[str | PyExpr]) -> PyExpr:
-    """Return an f-string if possible, otherwise a call to `"".join`.
+    """Return an f-string if its fields are simple, otherwise a call to `"".join`.
 
-    Python 3.11 allows neither the enclosing quote nor a backslash in a replacement field.
+    A replacement field with quotes, braces or a backslash would be hard to read.
     """
     if all(isinstance(part, str) for part in segments):
         return PyExpr(string("".join(map(str, segments))), k.STRING, constant=True, pure=True)

@@ -35,7 +35,7 @@ def fragment_of(lines: Sequence[CodeLine], result: str) -> Fragment | None:
             flags = compile(code, "", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT).co_flags
             waits = bool(flags & CO_COROUTINE)
         module = symtable.symtable(f"async def method():\n{indent(code, INDENT)}", "", "exec")
-    except (SyntaxError, RecursionError, MemoryError):
+    except SyntaxError, RecursionError, MemoryError:
         return None  # it returns or leaves a loop, or else `check_nesting` will report it
     method = module.lookup("method").get_namespace()
     reads = sorted({name for name in _outer_names(method) if not is_global(name)})

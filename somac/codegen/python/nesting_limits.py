@@ -39,7 +39,7 @@ def check_nesting(text: str, lines: LineTable, cell: Span) -> None:
             raise
         before = [span for line, span in lines if line <= (error.lineno or 0)]
         raise _too_deep(limit, before[-1] if before else cell) from None
-    except (RecursionError, MemoryError):  # the second is how Python's parser reports its limit
+    except RecursionError, MemoryError:  # the second is how Python's parser reports its limit
         raise _too_deep("an expression or a chain of branches is too long", cell) from None
 
 

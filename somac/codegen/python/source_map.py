@@ -9,14 +9,12 @@ from __future__ import annotations
 import ast
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
-from typing import TypeVar
 
-Location = TypeVar("Location")
 Extent = tuple[int, int, int, int]
 """The line and column at which some code starts, and those of its end. Columns count bytes."""
 
 
-def remap_lines(
+def remap_lines[Location](
     before: str, after: str, rows: Sequence[tuple[int, Location]]
 ) -> list[tuple[int, Location]]:
     """Translate the rows `(line, location)` of the source `before` to the source `after`.
@@ -66,7 +64,7 @@ def _pairs(before: ast.AST, after: ast.AST) -> Iterator[tuple[ast.expr, ast.expr
         todo.extend(zip(olds, updates, strict=True))
 
 
-def _deduplicated(rows: Sequence[tuple[int, Location]]) -> list[tuple[int, Location]]:
+def _deduplicated[Location](rows: Sequence[tuple[int, Location]]) -> list[tuple[int, Location]]:
     """Drop each row that has the same location as the previous one."""
     retained: list[tuple[int, Location]] = []
     for row in rows:

@@ -154,7 +154,7 @@ class Database(Protocol):
     counters: list[Counter]
     omissions: list[Omission]
 
-    def rows(self, table: Table, limit: int | None = None) -> Generator[Sequence[Any], None, None]:
+    def rows(self, table: Table, limit: int | None = None) -> Generator[Sequence[Any]]:
         """Yield the rows of a table, in the same order for as long as it does not change."""
 
     def holds_large_objects(self, table: Table, column: Column) -> bool:

@@ -48,7 +48,7 @@ def add_partial_index(model: SlotModel, index: Unique, spell: Spelling) -> None:
         if any(part.field.type not in _COMPARABLE for part in parts):
             raise _Untranslatable
         own, others = (_Condition(model, row, spell, index).of(tokens) for row in (new, other))
-    except (_Untranslatable, TypeMismatch, KeyError):
+    except _Untranslatable, TypeMismatch, KeyError:
         model.omit_index(index)
         return
     optional = [part for part in parts if part.field.column.nullable]

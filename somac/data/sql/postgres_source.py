@@ -123,7 +123,7 @@ class PostgresSource:
         table_properties(self._query, self._by_oid)
         self.omissions = other_objects(self._query, list(self._types))
 
-    def rows(self, table: Table, limit: int | None = None) -> Generator[Sequence[Any], None, None]:
+    def rows(self, table: Table, limit: int | None = None) -> Generator[Sequence[Any]]:
         """See `Database.rows`."""
         query = f"select {selected_columns(table)} from {table.relation} limit {limit or 'all'}"
         types = ("" if column.is_array else column.type for column in table.columns.values())

@@ -77,7 +77,7 @@ class SqliteSource:
         for table in self.tables.values():
             self._read_foreign_keys(table)
 
-    def rows(self, table: Table, limit: int | None = None) -> Generator[Sequence[Any], None, None]:
+    def rows(self, table: Table, limit: int | None = None) -> Generator[Sequence[Any]]:
         """See `Database.rows`."""
         query = f"select {selected_columns(table)} from {table.relation} not indexed"
         try:

@@ -13,7 +13,7 @@ from dataclasses import replace
 from enum import Enum, auto
 
 from .. import nodes as n
-from ..ast_walk import N, bound_names, children, rewrite, walk
+from ..ast_walk import bound_names, children, rewrite, walk
 from ..catalogue.builtins import has_trait
 from ..program import Program, handlers_of, sections
 
@@ -265,7 +265,7 @@ def _is_required(declared: n.TypeRef | None) -> bool:
     return declared is not None and not declared.optional and declared.name != "Any"
 
 
-def _fresh(node: N) -> N:
+def _fresh[N: n.Node](node: N) -> N:
     return rewrite(node, replace)  # later phases tell nodes apart by identity
 
 

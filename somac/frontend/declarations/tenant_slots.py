@@ -19,7 +19,7 @@ from functools import partial, reduce
 from typing import Any
 
 from .. import nodes as n
-from ..ast_walk import N, child_fields, walk
+from ..ast_walk import child_fields, walk
 from ..diagnostics import Diagnostic
 from ..program import Program, sections, slots_of
 from ..source import Span
@@ -303,7 +303,7 @@ def _expanded(program: Program, cell: n.Cell, rule: n.DataRule, span: Span) -> n
     return plain
 
 
-def _at(span: Span, node: N) -> N:
+def _at[N: n.Node](span: Span, node: N) -> N:
     """Return a copy of a tree at a position. A node that occurs twice in it is copied twice."""
 
     def copy(value: object) -> object:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TypeVar
 
 from .. import nodes as n
 from ..ast_walk import rewrite, variable_starts, walk
@@ -11,10 +10,8 @@ from ..catalogue.synonyms import BUILTIN_SYNONYMS, SLOT_SYNONYMS
 from ..program import Program, handlers_of, slots_of
 from .builtin_names import hides_handlers
 
-N = TypeVar("N", bound=n.Node)
 
-
-def with_preferred_names(program: Program, cell: n.Cell, section: N) -> N:
+def with_preferred_names[N: n.Node](program: Program, cell: n.Cell, section: N) -> N:
     """Return a section of `cell` without synonyms. A handler may have the name of a rare one."""
     nodes = list(walk(section))
     names = {node.name for node in nodes if isinstance(node, n.Call | n.Name | n.Field | n.Method)}
@@ -49,7 +46,7 @@ def with_preferred_names(program: Program, cell: n.Cell, section: N) -> N:
     return rewrite(section, replaced, nodes)
 
 
-def as_preferred_builtin(node: N) -> N:
+def as_preferred_builtin[N: n.Node](node: N) -> N:
     """Return a call of a builtin's synonym with the preferred name, and other nodes unchanged."""
     if isinstance(node, n.Call) and node.name in BUILTIN_SYNONYMS:
         return replace(node, name=BUILTIN_SYNONYMS[node.name], synonym=node.name)

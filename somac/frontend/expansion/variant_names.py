@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from .. import nodes as n
-from ..ast_walk import N, rewrite
+from ..ast_walk import rewrite
 from ..base.spelling import nearest
 from ..diagnostics import Diagnostic, Severity
 from ..imports import module_name
@@ -27,7 +27,7 @@ class VariantNames:
         """Return the program with all variants resolved."""
         return self._program.with_cells(tuple(map(self.resolve, self._program.cells)))
 
-    def resolve(self, root: N) -> N:
+    def resolve[N: n.Node](self, root: N) -> N:
         """Return a cell or a constant with its variants resolved."""
         root = rewrite(root, self._in_context)
         return rewrite(root, self._by_file) if self._shared else root

@@ -16,7 +16,7 @@ from dataclasses import replace
 from somart.core.model.stored_types import REMOVED
 
 from .. import nodes as n
-from ..ast_walk import N, bound_names, rewrite, walk
+from ..ast_walk import bound_names, rewrite, walk
 from ..declarations.backfills import with_backfill_helpers
 from ..declarations.migration_results import with_result_types
 from ..diagnostics import Diagnostic, Severity
@@ -237,7 +237,7 @@ class _LinkedFile:
                     return replace(step, machine=machine.name, moves=moves)
         return step
 
-    def _renamed(self, root: N) -> N:
+    def _renamed[N: n.Node](self, root: N) -> N:
         variables = {name for node in walk(root) for name in bound_names(node)}
 
         def renamed(node: n.Node) -> n.Node:

@@ -14,7 +14,7 @@ from operator import attrgetter
 from somart.core.values.scalars import SPELLINGS
 
 from .. import nodes as n
-from ..ast_walk import N, bound_names, rewrite, walk
+from ..ast_walk import bound_names, rewrite, walk
 from ..base.spelling import nearest
 from ..declarations.route_paths import PLACEHOLDER, PREFIX
 from ..diagnostics import Diagnostic, Severity
@@ -219,7 +219,7 @@ class _Linker:
         cell = replace(cell, annotations=notes)
         return replace(cell, name=name, sections=linked, options=options, was=was)
 
-    def _item(self, item: N, local: Sequence[str] = (), in_test: bool = False) -> N:
+    def _item[N: n.Node](self, item: N, local: Sequence[str] = (), in_test: bool = False) -> N:
         nodes = list(walk(item))
         inner = (node.name for node in nodes[1:] if isinstance(node, (n.Const, n.Cell)))
         self._local = {*local, *inner, *getattr(item, "type_params", ())}

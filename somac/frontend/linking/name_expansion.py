@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TypeAlias
 
 from somart.core.values.scalars import PRIMITIVES
 
@@ -47,7 +46,7 @@ from ..syntax import shorthands
 from ..syntax.negation import bind_tightly
 from ..syntax.regex_patterns import with_literal_pattern
 
-_Invocation: TypeAlias = n.Call | n.Method | n.Later | n.Emit
+_Invocation = n.Call | n.Method | n.Later | n.Emit
 _READS_TYPE = ("from_json", "from_csv", "read_csv", "csv_report")
 _READS_STATE = builtins_with(Effect.READ_STATE)
 _VALUE_TYPES = frozenset((*PRIMITIVES, "List", "Map"))

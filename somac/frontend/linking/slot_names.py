@@ -13,7 +13,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from .. import nodes as n
-from ..ast_walk import N, bound_names, rewrite, walk
+from ..ast_walk import bound_names, rewrite, walk
 from ..declarations.foreign_keys import ARROW, REFERENCES
 from ..declarations.identity_handlers import FIRST_LOGIN
 from ..expansion.value_names import IMPLICIT_VARIABLES
@@ -37,7 +37,7 @@ def with_slot_names(program: Program) -> Program:
     return program.with_cells(tuple(map(in_cell, program.cells)))
 
 
-def resolve_slot_names(program: Program, cell: n.Cell, section: N) -> N:
+def resolve_slot_names[N: n.Node](program: Program, cell: n.Cell, section: N) -> N:
     """Return a section of `cell` with the qualified names of slots resolved."""
     nodes = list(walk(section))
     return rewrite(section, _SlotNames(program, cell, nodes).resolved, nodes)

@@ -53,7 +53,7 @@ def _unescaped(escape: re.Match[str], first: int) -> str:
         if len(code) > 1:
             return bytes.fromhex(escape[0].replace("\\u", "")).decode("utf-16-be")
         return _ESCAPED[code]
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise InvalidEscape(first + escape.start(), first + escape.end()) from None
 
 

@@ -92,7 +92,7 @@ def _nodes(file: Path) -> list[ast.AST]:
     """Return the nodes of a Python file, or none if it is invalid, which `check` reports."""
     try:
         return list(ast.walk(ast.parse(file.read_bytes())))
-    except (SyntaxError, ValueError, OSError):
+    except SyntaxError, ValueError, OSError:
         return []
 
 

@@ -44,7 +44,7 @@ def precomputed_results() -> dict[str, Any]:
     """Return the stored results for a `ModelCache`, or {} if they are missing or stale."""
     try:
         found = json.loads(FILE.read_text("utf-8"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}
     results = found["answers"] if found["rules"] == digest() else {}
     return dict(results)

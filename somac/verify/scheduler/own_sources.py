@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TypeVar
 
 from ...frontend.program import Program
 from ...frontend.source import Span
 from ...manifest import Manifest
 from ..model_checker.results.findings import Finding
 
-F = TypeVar("F", bound=Finding)
 
-
-def with_own_sources(finding: F, program: Program, manifest: Manifest) -> F:
+def with_own_sources[F: Finding](finding: F, program: Program, manifest: Manifest) -> F:
     """Return a finding whose spans equal those of the program, which copies of sources do not."""
     sources = {x.path: x for x in (*program.sources, manifest.source) if x is not None}
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.program import Program
@@ -46,7 +46,6 @@ from .progress import Progress
 DEEP_SECONDS = 30.0
 """The most nominal time that `--deep` spends on policies."""
 _TOPIC = "policies"
-T = TypeVar("T")
 
 
 class StoredGroup(NamedTuple):
@@ -307,5 +306,5 @@ def _with_own_nodes(access: ShownAccess, program: Program) -> ShownAccess:
     return access._replace(route=route, slot=slots[position(access.slot)])
 
 
-def _call(work: Callable[[], T]) -> T:
+def _call[T](work: Callable[[], T]) -> T:
     return work()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from ...core.errors import SomaError
 from ...core.protocols.wire.messages import Write
@@ -11,7 +11,6 @@ from .fetched_rows import FetchedRows
 from .replica_state import Replica
 from .shard_search import ShardQuery
 
-T = TypeVar("T")
 KeyCallback = Callable[[Write | SomaError | None], None]
 """Takes a key's newest state, including the local one; None if it is unknown; or an error."""
 EntriesCallback = Callable[[list[Write] | SomaError], None]
@@ -70,7 +69,7 @@ def trio_waiter() -> Waiter:
     return trio.Event()
 
 
-async def await_response(
+async def await_response[T](
     request: Callable[[Callable[[T | SomaError], None]], None], waiter: Callable[[], Waiter]
 ) -> T:
     """Make a request and wait for its response. Raises the SomaError that came instead."""

@@ -8,15 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from operator import itemgetter
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from ...core.backends.tables.index_read import read_page
 from ...core.backends.tables.table import Table
 from ...core.storage.index_ranges import IndexRange
 from ...core.storage.indexes import FIRST, SEPARATOR, flags_of, index_key_of, key_of
 from ...core.storage.rows import TableEntry
-
-T = TypeVar("T")
 
 Position = tuple[Any, str]
 """A row's index key in hexadecimal, or 0 in a range of keys, and the row's key."""
@@ -44,7 +42,7 @@ class ShardQuery(NamedTuple):
         """Return whether `position` comes strictly before `other`."""
         return position > other if self.descending else position < other
 
-    def sorted(self, items: Iterable[tuple[Position, T]]) -> list[tuple[Position, T]]:
+    def sorted[T](self, items: Iterable[tuple[Position, T]]) -> list[tuple[Position, T]]:
         """Return `items` in the order of their positions."""
         return sorted(items, key=itemgetter(0), reverse=self.descending)
 

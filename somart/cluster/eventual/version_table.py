@@ -10,14 +10,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from hashlib import blake2b
 from heapq import heappop, heappush
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from ...core.backends.version_rows import VersionInfo, VersionSnapshot
 from ...core.protocols.conflict_resolution import HlcTimestamp
 from ...core.protocols.key_versions import Version, decode_version, encode_version
 from ...core.protocols.ring_hash import segment_of
-
-_Time = TypeVar("_Time", int, HlcTimestamp)
 
 Loader = Callable[[], Iterable[tuple[str, str, int, bool]]]
 """Returns the stored versions as (key, encoded version, expiry time or 0, whether the key has an
@@ -257,7 +255,9 @@ class VersionsInMemory:
         return any(at < before and self.get(key) == (at, None) for at, key in self._deleted)
 
 
-def _pop_distinct(heap: list[tuple[_Time, str]]) -> tuple[_Time, str]:
+def _pop_distinct[Time: (int, HlcTimestamp)](
+    heap: list[tuple[Time, str]],
+) -> tuple[Time, str]:
     """Pop the first item with its copies. Undoing a lost commit schedules a version again."""
     first = heappop(heap)
     while heap and heap[0] == first:

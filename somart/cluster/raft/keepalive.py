@@ -7,9 +7,6 @@ leader. Otherwise a large transaction would trigger an election.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
-from typing import TypeVar
-
-T = TypeVar("T")
 
 KEEPALIVE_ROWS = 1_000
 """The number of rows processed between keepalives. This takes a few milliseconds, or tens of
@@ -17,12 +14,12 @@ milliseconds on a busy machine.
 """
 
 
-def with_keepalive(rows: Collection[T], send_keepalives: Callable[[], None]) -> Iterable[T]:
+def with_keepalive[T](rows: Collection[T], send_keepalives: Callable[[], None]) -> Iterable[T]:
     """Iterate over `rows`, with keepalives if there are more than `KEEPALIVE_ROWS`."""
     return rows if len(rows) <= KEEPALIVE_ROWS else stream_with_keepalive(rows, send_keepalives)
 
 
-def stream_with_keepalive(rows: Iterable[T], send_keepalives: Callable[[], None]) -> Iterator[T]:
+def stream_with_keepalive[T](rows: Iterable[T], send_keepalives: Callable[[], None]) -> Iterator[T]:
     """Yield any number of `rows`, and call `send_keepalives` every `KEEPALIVE_ROWS` rows."""
     for number, row in enumerate(rows):
         if number % KEEPALIVE_ROWS == 0:

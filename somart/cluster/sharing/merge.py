@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from ..engine import ClusterEngine
     from .set_aside import Ledger, SetAside
 
-T = TypeVar("T")
 Rows = Sequence[tuple[TableHandle, Key, TableEntry]]
 
 BATCH_ROWS = 40
@@ -111,7 +110,7 @@ class RowMerge:
         while batch := list(islice(rows, BATCH_ROWS)):
             yield batch
 
-    async def _in_turn(self, step: Callable[[], T], is_last: bool = False) -> T:
+    async def _in_turn[T](self, step: Callable[[], T], is_last: bool = False) -> T:
         """Run `step` as a transaction and return its result, waiting while another node merges.
 
         Each step renews this node's turn, and the one with `is_last` releases it.

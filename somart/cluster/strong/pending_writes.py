@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import pairwise
-from typing import TypeVar
 
 from ...core.backends.tables.read_set import PartialRead, ReadSet
 from ...core.backends.tables.table import Table
@@ -19,8 +18,6 @@ TransactionSet = dict[PendingTransaction, None]
 RowId = tuple[Table, Key]
 WHOLE = None
 """The key of a `RowId` that stands for its whole table."""
-
-K = TypeVar("K")
 
 
 class PendingWrites:
@@ -173,7 +170,7 @@ def _range_tables(reads: ReadSet) -> Iterator[Table]:
         yield from part.tables
 
 
-def _discard(index: dict[K, TransactionSet], key: K, transaction: PendingTransaction) -> None:
+def _discard[K](index: dict[K, TransactionSet], key: K, transaction: PendingTransaction) -> None:
     transactions = index.get(key)
     if transactions is not None:
         transactions.pop(transaction, None)

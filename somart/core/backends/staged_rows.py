@@ -56,10 +56,10 @@ class BulkLoader(Protocol):
     def accepts(self, table: Any, indexes: Sequence[Index]) -> bool:
         """Return whether it can fill a table, given the entries of these indexes."""
 
-    def watched_pages(self, table: Any) -> AsyncGenerator[list[Item], None]:
+    def watched_pages(self, table: Any) -> AsyncGenerator[list[Item]]:
         """Yield the rows of another table. Nothing is published if they change afterwards."""
 
-    def write(self, staged: StagedRows, tables: Sequence[Any]) -> Generator[int, None, None]:
+    def write(self, staged: StagedRows, tables: Sequence[Any]) -> Generator[int]:
         """Write the rows, yielding how many rows and entries each step adds. This blocks."""
 
     def publish(self, tables: Sequence[Any]) -> None:

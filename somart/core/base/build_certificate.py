@@ -47,7 +47,7 @@ def mismatch(folder: Path) -> str | None:
         given = data["seal"]
     except FileNotFoundError:
         return f"{CERTIFICATE} is missing"
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
         return f"{CERTIFICATE} cannot be read"
     if given != seal(data):
         return f"{CERTIFICATE} was changed after the build"

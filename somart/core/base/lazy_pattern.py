@@ -18,6 +18,6 @@ class _LazyPattern:
         return member
 
 
-def lazy_pattern(source: AnyStr, flags: int = 0) -> re.Pattern[AnyStr]:
+def lazy_pattern[AnyStr: (bytes, str)](source: AnyStr, flags: int = 0) -> re.Pattern[AnyStr]:
     """Return a pattern for a module's constant. Call its methods: `re`'s functions reject it."""
     return cast("re.Pattern[AnyStr]", _LazyPattern(source, flags))

@@ -5,13 +5,10 @@ from __future__ import annotations
 import errno
 import math
 from collections.abc import Callable
-from typing import TypeVar
 
 import trio
 
 from .system import soft_limit
-
-StreamT = TypeVar("StreamT", bound=trio.abc.AsyncResource)
 
 RETRY_SECONDS = 0.1
 WARNING_SECONDS = 60.0
@@ -20,7 +17,7 @@ WARNING_SECONDS = 60.0
 _EXHAUSTED = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS)
 
 
-class RetryingListener(trio.abc.Listener[StreamT]):
+class RetryingListener[StreamT: trio.abc.AsyncResource](trio.abc.Listener[StreamT]):
     """Waits for free descriptors, as `trio.serve_listeners` does, but without its tracebacks."""
 
     def __init__(self, listener: trio.abc.Listener[StreamT], log: Callable[[str], None]) -> None:

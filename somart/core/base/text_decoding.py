@@ -86,7 +86,7 @@ def codec_name(encoding: str) -> str:
         labelled = webencodings.lookup(encoding)
         name = codecs.lookup(labelled.codec_info.name if labelled else encoding).name
         "a".encode(name)  # rejects codecs such as zlib, which do not convert text
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         name = "undefined"
     if name in _NOT_CHARACTER_SETS:
         raise TextDecodingError(f"unknown encoding {encoding[:40]!r}", 1)

@@ -8,13 +8,10 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from enum import Enum, auto
-from typing import TypeVar
 
 import trio
 
 from . import limits
-
-T = TypeVar("T")
 
 
 class Work(Enum):
@@ -43,7 +40,7 @@ _THREADS = {
 _limiters = trio.lowlevel.RunVar[dict[Work, trio.CapacityLimiter]]("thread limiters")
 
 
-async def in_thread(
+async def in_thread[T](
     kind: Work, function: Callable[..., T], *args: object, abandon_on_cancel: bool = False
 ) -> T:
     """Call a function in a thread of its kind. An abandoned one keeps it until it returns."""

@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TypeVar
 
-T = TypeVar("T")
 PasswordResults = dict[tuple[str, str], bool]
 
 CHECKED_PASSWORDS: ContextVar[PasswordResults | None] = ContextVar("somart_passwords", default=None)
@@ -27,7 +25,7 @@ def end_access_check() -> None:
 
 
 @contextmanager
-def assigned(variable: ContextVar[T], value: T) -> Iterator[None]:
+def assigned[T](variable: ContextVar[T], value: T) -> Iterator[None]:
     """Give a variable a value during a block."""
     token = variable.set(value)
     try:

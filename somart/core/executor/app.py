@@ -15,7 +15,7 @@ from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import replace
 from functools import cached_property, partial
 from inspect import iscoroutinefunction
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from ..backends.placement import has_counters, has_durable_data, placements_of
 from ..backends.sqlite.engine import StandaloneEngine
@@ -86,8 +86,6 @@ if TYPE_CHECKING:
     from ..workflows.registry import Workflows
     from .job_arguments import JobArguments
     from .time_slicer import TimeSlicer
-
-T = TypeVar("T")
 
 
 def current_app() -> App:
@@ -673,7 +671,7 @@ class App:
 
     # --- waiting ---------------------------------------------------------------------------------
 
-    async def run_in_thread(self, work: Callable[..., T], *args: object) -> T:
+    async def run_in_thread[T](self, work: Callable[..., T], *args: object) -> T:
         """Hash or check a password in a thread, while other handlers run."""
         from ..base.worker_threads import Work, in_thread  # lazy: it imports trio
 

@@ -83,7 +83,7 @@ def build_of(spec: ProgramSpec) -> str:
     try:
         if spec.folder is not None:
             return str(json.loads((spec.folder / CERTIFICATE).read_bytes())["seal"])[:_ID]
-    except (OSError, ValueError, KeyError):
+    except OSError, ValueError, KeyError:
         pass
     text = json.dumps(dict(spec.source_map.sources), sort_keys=True)
     return sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:_ID]

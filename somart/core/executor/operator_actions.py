@@ -68,7 +68,7 @@ class OperatorActions:
         """Notify listeners unless the pause state is unchanged, as in a bulk retry of jobs."""
         try:
             paused = None if key is None else _is_paused(self._app.engine.hints().get(table, key))
-        except (NotFetched, SomaError):
+        except NotFetched, SomaError:
             paused = None
         if paused is None:
             self._announced.clear()

@@ -28,7 +28,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import copy_context
 from functools import partial
 from time import monotonic, process_time, thread_time
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
 from greenlet import getcurrent, greenlet  # type: ignore[import-untyped]
@@ -51,7 +51,6 @@ if TYPE_CHECKING:
 _LEAST_SECONDS = 0.001
 """How long a run may compute although the event loop is overdue, so that short ones never queue."""
 _NEXT_STEP = object()
-_Result = TypeVar("_Result")
 
 
 class Outcome(NamedTuple):
@@ -111,7 +110,7 @@ class Step:
             raise error
 
 
-async def validate_in_slices(validate: Callable[[], _Result]) -> _Result:
+async def validate_in_slices[R, Result](validate: Callable[[], R]) -> R:
     """Return the result of `validate`, and let other tasks run wherever it offers to `PAUSE`."""
     context = copy_context()
     step = Step(partial(context.run, validate))
@@ -128,7 +127,7 @@ async def validate_in_slices(validate: Callable[[], _Result]) -> _Result:
     try:
         if outcome.error is not None:
             raise outcome.error
-        result: _Result = outcome.value
+        result: R = outcome.value
         return result
     finally:
         del outcome  # the error would keep this frame, and the frame the error

@@ -18,7 +18,7 @@ from contextlib import (
 )
 from inspect import isawaitable
 from time import perf_counter
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from ..base import limits
 from ..context.call_context import CAUSE, CallContext
@@ -61,8 +61,6 @@ Body = Callable[..., Any]
 Ended = tuple[Transaction, Value, int, SomaError | None]
 """A finished run: its result, the ticket that the response must wait for, and its error."""
 
-B = TypeVar("B", bound=Body)
-E = TypeVar("E", bound=LoopExtension)
 
 _MEMORY_ONLY = "soma_memory_only"
 _LOCK_FREE = "soma_lock_free"
@@ -92,13 +90,13 @@ class Withdrawn(Exception):
     """A call has ended without any effect, at the request of its `RunControl`."""
 
 
-def memory_only(body: B) -> B:
+def memory_only[B: Body](body: B) -> B:
     """Mark a coroutine function that awaits nothing but memory."""
     setattr(body, _MEMORY_ONLY, True)
     return body
 
 
-def lock_free(body: B) -> B:
+def lock_free[B: Body](body: B) -> B:
     """Mark a body that must not queue behind handlers, so it may write nothing that they read."""
     setattr(body, _LOCK_FREE, True)
     return body
@@ -157,7 +155,7 @@ class TransactionLoop:
         self._begin_hooks = overridden(self._extensions, "begin")
         self._commit_hooks = overridden(self._extensions, "before_commit")
 
-    def attach(self, extension: E) -> E:
+    def attach[E: LoopExtension](self, extension: E) -> E:
         """Have an extension take part in all later runs, and return it."""
         self._use([*self._extensions, extension])
         return extension
@@ -171,7 +169,7 @@ class TransactionLoop:
         finally:
             self._use([other for other in self._extensions if other is not extension])
 
-    def attached(self, kind: type[E]) -> E | None:
+    def attached[E: LoopExtension](self, kind: type[E]) -> E | None:
         """Return the attached extension of a class, or None."""
         return next((one for one in self._extensions if isinstance(one, kind)), None)
 
@@ -271,7 +269,7 @@ class TransactionLoop:
                     transaction.caught = None  # their tracebacks refer to the transaction
                 if self._extensions:
                     drive(self._before_commit(transaction), "a rule")
-            except (NotFetched, NeedsTask):
+            except NotFetched, NeedsTask:
                 transaction.abort()
                 self._note_wait(body)
                 self._metrics.count_rerun(cause)

@@ -11,12 +11,10 @@ from collections import Counter
 from collections.abc import Callable, Collection, Hashable
 from dataclasses import dataclass, field
 from heapq import heapify, heappop, heappush
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from ..base import limits
 from .rate_window import RateWindow
-
-Position = TypeVar("Position")
 
 _VOID = 1_000
 """A heap is rebuilt when its stale entries outnumber the live ones by more than this."""
@@ -77,7 +75,7 @@ class _Entry:
 
 
 @dataclass(slots=True)
-class _Group(Generic[Position]):
+class _Group[Position]:
     """The due jobs of one concurrency key, or those of one pool that have no key.
 
     `offered` is the group's current rank in `JobQueue._open`, or None if it is not listed there.
@@ -123,7 +121,7 @@ def _group_of(schedule: JobSchedule) -> Hashable:
     return (schedule.pool,) if key is None else key
 
 
-class JobQueue(Generic[Position]):
+class JobQueue[Position]:
     """A priority queue of jobs that enforces their limits and shares a node's capacity.
 
     A job is queued at most once, and is not taken again until `finished` is called for it.

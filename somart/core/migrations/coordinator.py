@@ -113,7 +113,7 @@ class Migrations(LoopExtension):
                 if fence.done < fence.floor <= cell.last_rewrite:  # see `_resume_rewrite`
                     return True
             return False
-        except (NotFetched, SomaError):
+        except NotFetched, SomaError:
             # Without the fences, a delay cannot be ruled out.
             return True
 

@@ -8,11 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import lru_cache, reduce
-from typing import Any, Final, Generic, Literal, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Final, Literal, NamedTuple
 
-T = TypeVar("T")
-Operand = TypeVar("Operand")
-"""An expression in the compiler. At run time a value, its position in a list, or its SQL."""
 Columns = tuple[str, ...]
 
 KEY, INT_KEY, TUPLE_KEY = "|key:String", "|key|int:Int", "|key:List"
@@ -67,8 +64,12 @@ class Criterion(NamedTuple):
     op: Operator
 
 
-class Comparison(NamedTuple, Generic[Operand]):
-    """A comparison of a column with an operand that is the same for all rows."""
+class Comparison[Operand](NamedTuple):
+    """A comparison of a column with an operand that is the same for all rows.
+
+    An operand is an expression in the compiler. At run time it is a value, its position in a list,
+    or its SQL.
+    """
 
     column: str
     op: Operator
@@ -79,14 +80,14 @@ class Comparison(NamedTuple, Generic[Operand]):
         return Criterion(self.column, self.op)
 
 
-class Junction(NamedTuple, Generic[Operand]):
+class Junction[Operand](NamedTuple):
     """All (`&&`) or any (`||`) of several conditions."""
 
     op: Connective
     parts: tuple[Condition[Operand], ...]
 
 
-class Split(NamedTuple, Generic[Operand]):
+class Split[Operand](NamedTuple):
     """One of two conditions, as a `test` that is the same for all rows decides."""
 
     test: Operand
@@ -98,7 +99,7 @@ class Split(NamedTuple, Generic[Operand]):
         return self.then, self.otherwise
 
 
-Condition: TypeAlias = Comparison[Operand] | Junction[Operand] | Split[Operand] | bool | None
+type Condition[Operand] = Comparison[Operand] | Junction[Operand] | Split[Operand] | bool | None
 """What a filter requires of a row. None is unknown, as in SQL: only the filter's lambda decides."""
 
 Clause = tuple[Comparison[Any], ...]
@@ -384,7 +385,7 @@ def countable(clauses: Clauses, steps: Sequence[Step], unit: Any = None) -> Clau
     return clauses
 
 
-def with_step(steps: tuple[T, ...], new: T, name: Callable[[T], StepName]) -> tuple[T, ...]:
+def with_step[T](steps: tuple[T, ...], new: T, name: Callable[[T], StepName]) -> tuple[T, ...]:
     """Append a step. A reversal moves before the maps at the end, so that an index can do it."""
     at = len(steps)
     while at and name(new) == "reverse" and name(steps[at - 1]) == "map":

@@ -35,7 +35,7 @@ def zone_of(name: str) -> tzinfo:
 
         try:
             return ZoneInfo(name)
-        except (KeyError, OSError, ValueError):  # OSError: the name is only a region
+        except KeyError, OSError, ValueError:  # OSError: the name is only a region
             pass
     raise UnknownZone(f"unknown time zone '{name}'{_suggestion(name)}")
 

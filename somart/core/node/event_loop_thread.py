@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, suppress
 from contextvars import Context, copy_context
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import trio
 
@@ -21,10 +21,8 @@ from ..base.debugging import event_loop_clock
 from ..base.thread_stacks import start_deep
 from ..errors import UNAVAILABLE, UNKNOWN, SomaError, ungrouped
 
-T = TypeVar("T")
 
-
-class LoopPortal(Generic[T]):
+class LoopPortal[T]:
     """Runs async functions inside the context manager `lifespan`, whose result is `value`.
 
     The context stays open until `close`, which gives in-flight calls `grace` seconds to finish. The
@@ -210,7 +208,7 @@ def _uncancelled() -> Future[Any]:
     return future
 
 
-async def await_future(future: Future[T]) -> T:
+async def await_future[T](future: Future[T]) -> T:
     """Await another thread's future from an asyncio or trio task."""
     if not trio.lowlevel.in_trio_run():
         import asyncio  # already loaded by the caller

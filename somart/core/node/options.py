@@ -7,7 +7,7 @@ import os
 import re
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from ..base import limits, system
 from ..base.byte_sizes import EXAMPLE, bytes_of
@@ -29,7 +29,6 @@ from .store_choice import DATA_VARIABLE, DEFAULT_DATA, KEY_FILE_VARIABLE, StoreC
 if TYPE_CHECKING:
     from ..txn.program import ProgramSpec
 
-T = TypeVar("T")
 
 DEFAULT_PORT = 8080
 DEFAULT_HOST = "127.0.0.1"
@@ -364,7 +363,7 @@ def _node_id(parser: argparse.ArgumentParser, given: str | None) -> str | None:
     return given
 
 
-def _first(given: T | None, declared: T | None, default: T) -> T:
+def _first[T](given: T | None, declared: T | None, default: T) -> T:
     if given is not None:
         return given
     return default if declared is None else declared

@@ -38,7 +38,7 @@ def _is_project_of(spec: ProgramSpec, folder: Path) -> bool:
         return False
     try:
         manifest = tomllib.loads((folder / "soma.toml").read_text("utf-8-sig"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return True
     # Tests may use the package of another service, whose main file has the same name.
     return manifest.get("package", {}).get("name") in (None, spec.manifest.name)

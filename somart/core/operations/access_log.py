@@ -132,7 +132,7 @@ class ServerLog:
         try:
             stream.write(self.shaped(level, text, fields))
             stream.flush()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return
 
     def shaped(self, level: str, text: str, fields: Fields | None = None) -> str:
@@ -251,14 +251,14 @@ class HandlerStdout:
         try:
             written = self._stream.write(mask_printed(text))
             self._stream.flush()  # a file or a pipe would get the line only when its buffer is full
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return len(text)
         return written
 
     def flush(self) -> None:
         try:
             self._stream.flush()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return
 
     def __getattr__(self, name: str) -> Any:

@@ -116,7 +116,7 @@ class Predicate:
             return None
         try:
             columns = [[row.value[name] for _, row in rows] for name in self.spec.uses]
-        except (TypeError, KeyError):
+        except TypeError, KeyError:
             return None
         for at, column in enumerate(columns):
             if not _EXACT.issuperset(map(type, column)):

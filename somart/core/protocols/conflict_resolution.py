@@ -11,10 +11,7 @@ The verifier uses these same functions when it explores state machines.
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Mapping
-from typing import Generic, NamedTuple, Protocol, TypeVar
-
-T = TypeVar("T")
-K = TypeVar("K", bound=Hashable)
+from typing import NamedTuple, Protocol
 
 Vector = Mapping[str, int]  # number of writes per node; a missing node has none
 
@@ -57,17 +54,14 @@ class Timestamped(Protocol):
     def stamp(self) -> HlcTimestamp: ...
 
 
-S = TypeVar("S", bound=Timestamped)
-
-
-class LwwRegister(NamedTuple, Generic[T]):
+class LwwRegister[T](NamedTuple):
     """A last-writer-wins register: a value and the timestamp of its write."""
 
     value: T
     stamp: HlcTimestamp
 
 
-def latest(mine: S, other: S) -> S:
+def latest[S: Timestamped](mine: S, other: S) -> S:
     """Return the later of two writes. The result is unaffected by reordering or duplicates."""
     return other if other.stamp > mine.stamp else mine
 
@@ -99,7 +93,9 @@ def join_vectors(one: Vector, other: Vector) -> dict[str, int]:
     return {node: max(one.get(node, 0), other.get(node, 0)) for node in nodes}
 
 
-def find_conflicting_key(read: Iterable[K], changed: Mapping[K, int], at: int) -> K | None:
+def find_conflicting_key[K: Hashable](
+    read: Iterable[K], changed: Mapping[K, int], at: int
+) -> K | None:
     """Return a key in `read` that changed after revision `at`, or None.
 
     `changed` maps each key to the revision of its last change. A commit takes effect only if there

@@ -6,20 +6,17 @@ Scans would otherwise take most of the time from the build, and each would read 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sized
-from typing import TypeVar
 
 from ..base import limits
 from ..storage.index_ranges import IndexIncomplete, IndexUnusable
 from ..txn.preempt import paced
-
-Page = TypeVar("Page", bound=Sized)
 
 
 class IndexBuilt(IndexUnusable):
     """The index that a query lacked is complete, so the query starts over."""
 
 
-def while_building(
+def while_building[Page: Sized](
     lacking: IndexIncomplete, read: Callable[[int], Awaitable[Page]]
 ) -> Callable[[int], Awaitable[Page]]:
     """Return a `read` that builds in proportion to the rows that it has read. Raises IndexBuilt.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence, Sized
 from contextlib import suppress
 from functools import lru_cache, partial
 from itertools import islice
@@ -37,7 +37,7 @@ from ..txn.slots.range_selectors import Operands, Ranges
 from ..txn.slots.slot import Slot
 from ..txn.transaction import CURRENT, fetched
 from ..values.value_types import Value, Variant
-from .awaited_index import IndexBuilt, Page, while_building
+from .awaited_index import IndexBuilt, while_building
 from .caller_rows import CallerRace
 from .conditions import normal_form, resolved
 from .joins import JoinRace
@@ -395,7 +395,7 @@ class Execution:
             return rows
         return self.join_race.beside(rows, self._query, self._plan.routes[-len(self._routes)])
 
-    def _beside_build(
+    def _beside_build[Page: Sized](
         self, read: Callable[[int], Awaitable[Page]]
     ) -> Callable[[int], Awaitable[Page]]:
         # A download cannot change its route after its first page.

@@ -42,7 +42,7 @@ def certified_assumptions(spec: ProgramSpec) -> dict[str, Any]:
         return {}
     try:
         rules = json.loads((spec.folder / CERTIFICATE).read_bytes())["verify"].get("rules", ())
-    except (OSError, ValueError, KeyError):
+    except OSError, ValueError, KeyError:
         return {}  # no rule is then shown as proved
     return {one["demand"]: json.loads(one["facts"]) for one in rules if "facts" in one}
 

@@ -114,7 +114,7 @@ class Condition(Check):
             arguments += (partners,)
         try:
             probe.finish(not await self._outcome(*arguments, probe, method=method))
-        except (TypeError, AttributeError, KeyError):
+        except TypeError, AttributeError, KeyError:
             if not probe.failures:  # otherwise the code has relied on a test that was let pass
                 raise
             probe.finish(False)

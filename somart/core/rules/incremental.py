@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator,
 from contextlib import suppress
 from functools import partial
 from itertools import chain, compress
-from typing import Any, TypeVar
+from typing import Any
 
 from .. import ops
 from ..base import limits
@@ -49,7 +49,6 @@ Changes = Mapping[TableHandle, Collection[Key]]
 Row = tuple[Key, TableEntry | None]
 Test = Callable[[Iterable[Id]], Awaitable[None]]
 Sums = dict[int, WrittenRows]
-T = TypeVar("T")
 
 _MISSING = "This does not exist."
 _STILL_USED = "This cannot be deleted, because it is still in use."
@@ -387,7 +386,7 @@ class IncrementalCheck:
             (key, before, now) for (key, now), before in zip(new.items(), old, strict=True) if now
         ]
 
-    async def _before(self, evaluate: Callable[[Id], Awaitable[T]], one: Id) -> T:
+    async def _before[T](self, evaluate: Callable[[Id], Awaitable[T]], one: Id) -> T:
         """Evaluate without the transaction's writes."""
         transaction = self._transaction
 

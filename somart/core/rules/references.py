@@ -85,7 +85,7 @@ class Referrers:
             row = looks_like_json(row)
         try:
             values = [one.values(key, TableEntry(row), None)[0] for one in self._columns]
-        except (AttributeError, LookupError):
+        except AttributeError, LookupError:
             return None
         pairs = zip(values, self._parts(target), strict=True)
         return all(a is not None and (text(a) == text(b) or equal(a, b)) for a, b in pairs)

@@ -162,9 +162,7 @@ class SetChecks:
             finally:
                 CURRENT.reset(token)
 
-    async def run(
-        self, staged: StagedRows, loaded: Sequence[TableHandle]
-    ) -> AsyncGenerator[str, None]:
+    async def run(self, staged: StagedRows, loaded: Sequence[TableHandle]) -> AsyncGenerator[str]:
         """Defer rows until the others satisfy all constraints. Yield what is being checked."""
         in_thread = trio.to_thread.run_sync
         for table in loaded:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
 from ..errors import SomaError
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
     from .survey import Finding
 
 Log = Callable[[str], None]
-T = TypeVar("T")
 
 _UNSETTLED = "?"
 """Ends the stored digest as long as the record has earlier schemas, which each start examines."""
@@ -206,7 +205,7 @@ class SchemaCheck:
         """Return this node's latest value of a key in each table, or None if it knows none."""
         try:
             entries = [self._app.engine.hints().get(table, key) for table in self._tables]
-        except (NotFetched, SomaError):
+        except NotFetched, SomaError:
             return [None]
         return [None if entry is None else entry.value for entry in entries]
 
@@ -433,7 +432,7 @@ class SchemaCheck:
                 self._warned.add(text)
                 self._log(f"warning: the stored data is incompatible with this program: {text}")
 
-    async def transact(self, body: Callable[[], T]) -> T:
+    async def transact[T](self, body: Callable[[], T]) -> T:
         found: T = await transact(self._app, self._app.top_level[0], partial(fetched, body))
         return found
 

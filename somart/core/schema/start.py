@@ -53,7 +53,7 @@ async def check_schema(
             try:
                 await deploy.prepare(hook)
                 done.set()
-            except (SchemaMismatch, UnconfirmedData, WrongVersion, StartHookFailed):
+            except SchemaMismatch, UnconfirmedData, WrongVersion, StartHookFailed:
                 raise
             except SomaError as error:
                 if not (tried.is_set() or is_known):

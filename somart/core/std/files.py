@@ -192,5 +192,5 @@ def read_files(*args: Value) -> list[Value]:
 def _regular_files(directory: Path) -> list[Path]:
     try:
         return sorted(p for p in directory.iterdir() if p.is_file())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []

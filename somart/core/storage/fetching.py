@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from ..base import limits
 from ..errors import SomaError
 
-T = TypeVar("T")
 Source = Callable[[list[Any]], Awaitable[None]]
 
 
@@ -56,7 +55,7 @@ def combined(missing: Iterable[NotFetched]) -> NotFetched:
     return Missing(fetch_all, parts, sum(one.weight for one in parts))
 
 
-def gather(reads: Iterable[Callable[[], T]]) -> list[T]:
+def gather[T](reads: Iterable[Callable[[], T]]) -> list[T]:
     """Return the results of independent reads, or raise one NotFetched for all that they lack."""
     results, missing = [], []
     for read in reads:

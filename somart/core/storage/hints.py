@@ -6,7 +6,7 @@ import operator
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from ..base import limits
 from ..errors import SomaError
@@ -17,15 +17,13 @@ from .rows import Item, Key, TableEntry
 if TYPE_CHECKING:
     import trio
 
-T = TypeVar("T")
 
-
-async def hinted(store: HintSource, read: Callable[[Reader], T]) -> T:
+async def hinted[T](store: HintSource, read: Callable[[Reader], T]) -> T:
     """Return the result of `read`, repeating it until it has all data. Raises SomaError."""
     return await _read(store.hints(), read)
 
 
-async def _read(reader: Reader, read: Callable[[Reader], T]) -> T:
+async def _read[T](reader: Reader, read: Callable[[Reader], T]) -> T:
     while True:
         try:
             return read(reader)

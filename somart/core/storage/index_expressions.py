@@ -107,7 +107,7 @@ def _zone_rules(name: str) -> str:
 
     try:
         start = datetime(1970, 1, 1, 12, tzinfo=ZoneInfo(name))
-    except (KeyError, OSError, ValueError):
+    except KeyError, OSError, ValueError:
         return ""
     offsets = [(start + timedelta(day)).utcoffset() for day in range(_ZONE_DAYS)]
     return f".{crc32(' '.join(map(str, offsets)).encode()):x}"

@@ -14,7 +14,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
 from functools import reduce
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from ..model.row_expression import GROUP_KEY
@@ -32,8 +32,6 @@ Total = tuple[bytes, int]
 """An entry, and the number of rows that it stands for."""
 
 
-T = TypeVar("T")
-
 ALL_GROUPS = 2**31 - 1
 """The size of a ranking that skips no group."""
 
@@ -49,7 +47,7 @@ class Ranking(NamedTuple):
     descending: bool
     size: int
 
-    def leaders(self, groups: list[T], scores: Sequence[Value]) -> list[T]:
+    def leaders[T](self, groups: list[T], scores: Sequence[Value]) -> list[T]:
         """Return those of the groups that it selects, in their given order."""
         leading = set(sorted(scores, reverse=self.descending)[: self.size])
         return [group for group, score in zip(groups, scores, strict=True) if score in leading]

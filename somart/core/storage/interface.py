@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, runtime_checkable
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN
 from ..model.slot_properties import SlotRules
@@ -36,9 +36,6 @@ if TYPE_CHECKING:
     from .indexes import Index
 
 # `T` is a `TableHandle`. mypy rejects the table classes if that protocol is declared as a bound.
-T = TypeVar("T")
-R = TypeVar("R", bound="TransactionReaderOf[Any]")
-R_co = TypeVar("R_co", covariant=True)
 
 DURABLE = 0
 """The ticket of a commit that has nothing to wait for."""
@@ -76,11 +73,11 @@ class Placing(Protocol):
         """Return the end of a key whose row is kept with the rows of the key `beside`."""
 
 
-class Commit(Protocol[T, R_co]):
+class Commit[T, R](Protocol):
     """A finished transaction: the reader that `Store.begin` returned, and its effects."""
 
     @property
-    def base(self) -> R_co: ...
+    def base(self) -> R: ...
 
     @property
     def writes(self) -> Mapping[T, TableWrites]: ...
@@ -184,7 +181,7 @@ class Prefetching(AdmissionControl, Protocol):
         """
 
 
-class Catalog(Protocol[T]):
+class Catalog[T](Protocol):
     """The declarations of a store's tables."""
 
     def table(self, name: str, rules: SlotRules, log: bool = False) -> T:
@@ -203,7 +200,7 @@ class Catalog(Protocol[T]):
         """Count the rows that are stored under a name, also if the program lacks that table."""
 
 
-class HintSourceOf(Protocol[T]):
+class HintSourceOf[T](Protocol):
     """What background work can observe of a store outside a transaction."""
 
     clock: Callable[[], int]
@@ -239,7 +236,7 @@ class Durability(Protocol):
         """
 
 
-class Transactional(Durability, Protocol[T, R]):
+class Transactional[T, R: TransactionReaderOf[Any]](Durability, Protocol):
     """What the transaction loop needs of a store."""
 
     admission: AdmissionControl | None
@@ -257,7 +254,9 @@ class Transactional(Durability, Protocol[T, R]):
         """Return a ticket for the reads of a run that writes nothing. Raises Conflict."""
 
 
-class StoreOf(Catalog[T], HintSourceOf[T], Transactional[T, R], Protocol[T, R]):
+class StoreOf[T, R: TransactionReaderOf[Any]](
+    Catalog[T], HintSourceOf[T], Transactional[T, R], Protocol
+):
     """A storage backend with tables `T` and readers `R`, as one node sees it. Not thread-safe."""
 
     fences: bool

@@ -10,7 +10,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from functools import partial
 from heapq import merge
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from .fetching import gather
 from .readers import ALL, KeyRange, TransactionReaderOf
@@ -21,14 +21,13 @@ if TYPE_CHECKING:
     from .index_entries import ChangedEntries
     from .index_ranges import IndexPage, IndexRange, Match
 
-T = TypeVar("T")
 
 _MISSING: Any = object()
 _RECOUNTED = 64
 """The changed rows for which a count is corrected. With more, the keys of the range are read."""
 
 
-class Overlay(Generic[T]):
+class Overlay[T]:
     """Reads `writes` where they apply, and `base` otherwise."""
 
     __slots__ = ("base", "writes")
@@ -182,7 +181,7 @@ def _present(own: Changed) -> list[Item]:
     return [(key, entry) for key, entry in own.items() if entry is not None]
 
 
-def _entries(
+def _entries[T](
     get: Callable[[T, Key], TableEntry | None], table: T, wanted: IndexRange, key: Key
 ) -> list[bytes]:
     state = None if wanted.machine is None else get(wanted.machine, key)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ..model.slot_properties import SlotRules
 from .narrowing import Substrings
@@ -14,8 +14,6 @@ if TYPE_CHECKING:
     from .index_ranges import IndexPage, IndexRange
 
 # `T` is a `TableHandle`. mypy rejects the table classes if that protocol is declared as a bound.
-T = TypeVar("T")
-T_contra = TypeVar("T_contra", contravariant=True)
 
 
 class TableHandle(Protocol):
@@ -60,36 +58,36 @@ class KeyRange(NamedTuple):
 ALL = KeyRange()
 
 
-class ReaderOf(Protocol[T_contra]):
+class ReaderOf[T](Protocol):
     """A view of the rows of a store's tables.
 
     Expired rows are invisible, and only `get` finds reserved keys. Results belong to the caller.
     Each method may raise SomaError, and `NotFetched` for a `remote` table.
     """
 
-    def get(self, table: T_contra, key: Key) -> TableEntry | None:
+    def get(self, table: T, key: Key) -> TableEntry | None:
         """Return the entry of a key, or None."""
 
-    def keys(self, table: T_contra, wanted: KeyRange = ALL) -> list[Key]:
+    def keys(self, table: T, wanted: KeyRange = ALL) -> list[Key]:
         """Return the keys in a range, in ascending order."""
 
-    def scan(self, table: T_contra, wanted: KeyRange = ALL) -> list[Item]:
+    def scan(self, table: T, wanted: KeyRange = ALL) -> list[Item]:
         """Return the keys in a range with their entries, in ascending order."""
 
-    def stream(self, table: T_contra) -> Iterable[Item]:
+    def stream(self, table: T) -> Iterable[Item]:
         """Return the same as `scan` of all keys; lazily if the table is larger than memory."""
 
-    def read_index(self, table: T_contra, wanted: IndexRange) -> IndexPage:
+    def read_index(self, table: T, wanted: IndexRange) -> IndexPage:
         """Read a page of an index, for `cursor.py`. Raises IndexUnusable."""
 
-    def count(self, table: T_contra, local: bool = False) -> int:
+    def count(self, table: T, local: bool = False) -> int:
         """Return the number of keys. With `local`, a sharded table counts this node's share."""
 
-    def estimate(self, table: T_contra) -> int:
+    def estimate(self, table: T) -> int:
         """Return the approximate number of keys, without waiting and without recording a read."""
 
 
-class TransactionReaderOf(ReaderOf[T], Protocol[T]):
+class TransactionReaderOf[T](ReaderOf[T], Protocol):
     """A reader as its transaction sees it. It records its reads, for validation at commit."""
 
     @property
@@ -119,7 +117,7 @@ Reader = ReaderOf[TableHandle]
 TransactionReader = TransactionReaderOf[TableHandle]
 
 
-def header_of(reader: ReaderOf[T], table: T, key: Key) -> TableEntry | None:
+def header_of[T](reader: ReaderOf[T], table: T, key: Key) -> TableEntry | None:
     """Read a row like `get`, for a caller that will not use its value.
 
     A reader with the optional method `header` may then return a `RowHeader`. The read is validated

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from ..context.call_context import CallContext
 
 Key = Any  # str, or int for logs
-Row = TypeVar("Row", bound=tuple[Any, Key])
 
 Move = tuple[str, str, int, CallContext, str]
 """A transition that is not yet encoded: entity, state, time, call context and node."""
@@ -46,7 +45,7 @@ class HeaderKey(tuple[Any, Key]):
     __slots__ = ()
 
 
-def distinct_rows(rows: Iterable[Row]) -> list[Row]:
+def distinct_rows[Row: tuple[Any, Key]](rows: Iterable[Row]) -> list[Row]:
     """Return each table and key once. It is a `HeaderKey` only if all its repeats are."""
     distinct: dict[Row, Row] = {}
     for row in rows:

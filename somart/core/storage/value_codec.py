@@ -293,7 +293,7 @@ def decode_batch(tags: Sequence[str], stored: Sequence[str]) -> Sequence[Value] 
     try:
         marked = any(map(contains, stored, repeat(_MARK)))
         return None if marked else list(map(parse, stored))
-    except (unreadable, ValueError, TypeError):
+    except unreadable, ValueError, TypeError:
         return None
 
 

@@ -12,7 +12,7 @@ from collections.abc import Callable, Container, Sequence
 from contextvars import ContextVar
 from functools import partial
 from inspect import isawaitable, iscoroutinefunction
-from typing import Any, ClassVar, Literal, NoReturn, Protocol, TypeVar
+from typing import Any, ClassVar, Literal, NoReturn, Protocol
 
 from ..base.limits import DELEGATE_PREFIXES
 from ..context import trace_context
@@ -74,7 +74,6 @@ from .transaction import CURRENT, Abandoned, Mark, TransactionHost, fetched
 BACKFILL: ContextVar[Any] = ContextVar("somart_backfill")
 """The running `migrations.backfill.Backfill`."""
 
-F = TypeVar("F", bound=Callable[..., Any])
 Handler = tuple[HandlerInfo, Callable[..., Any]]
 
 _DECLARATION = "_soma_declaration"
@@ -85,7 +84,7 @@ _UNUSED_ID = 2**53 - 1
 """What `next_id` gives a rehearsal. Like a new id, it is unlikely to have rows."""
 
 
-def _declare(declaration: Any) -> Callable[[F], F]:
+def _declare[F: Callable[..., Any]](declaration: Any) -> Callable[[F], F]:
     def mark(method: F) -> F:
         setattr(method, _DECLARATION, declaration)
         return method
@@ -93,7 +92,7 @@ def _declare(declaration: Any) -> Callable[[F], F]:
     return mark
 
 
-def handler(
+def handler[F: Callable[..., Any]](
     name: str,
     *params: str,
     returns: str = "",
@@ -160,14 +159,14 @@ def _parse_params(params: Sequence[str]) -> tuple[list[str], list[str], dict[str
     return names, types, defaults
 
 
-def every(rhythm: int | Calendar) -> Callable[[F], F]:
+def every[F: Callable[..., Any]](rhythm: int | Calendar) -> Callable[[F], F]:
     """Declare an `every` block with an interval in milliseconds or a calendar schedule."""
     if isinstance(rhythm, Calendar):
         return _declare(TimerInfo("every", 0, "", rhythm))
     return _declare(TimerInfo("every", rhythm, ""))
 
 
-def after(
+def after[F: Callable[..., Any]](
     milliseconds: int,
     state: str = "",
     digest: str = "",
@@ -182,22 +181,22 @@ def after(
     )
 
 
-def invariant(*slots: str, source: str) -> Callable[[F], F]:
+def invariant[F: Callable[..., Any]](*slots: str, source: str) -> Callable[[F], F]:
     """Declare an invariant of the memory block that contains `slots`."""
     return _declare(InvariantInfo(slots, source, ""))
 
 
-def test_assert(source: str, op: str | None = None) -> Callable[[F], F]:  # noqa: PT028
+def test_assert[F: Callable[..., Any]](source: str, op: str | None = None) -> Callable[[F], F]:  # noqa: PT028
     """Declare an `assert` of a test cell. With `op`, the method returns both operands as a pair."""
     return _declare(TestAssert(source, op, ""))
 
 
-def test_block(name: str) -> Callable[[F], F]:
+def test_block[F: Callable[..., Any]](name: str) -> Callable[[F], F]:
     """Declare a `test "name" { … }` block."""
     return _declare(TestBlock(name, ""))
 
 
-def test_property(
+def test_property[F: Callable[..., Any]](
     name: str,
     variable: str,
     low: int,

@@ -246,7 +246,7 @@ class Subscription:
                 self._send.send_nowait(event)
                 self._queued.add(event)
                 self.backlog_bytes += event.size
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             return False
         return True
 

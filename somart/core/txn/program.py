@@ -7,7 +7,7 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar, TypeVarTuple, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from ..model.program_spec import (
     PYTHON_FOLDER,
@@ -30,9 +30,6 @@ from .stored_callers import StoredCallers
 
 if TYPE_CHECKING:
     from .cell import Cell
-
-R = TypeVar("R")
-Args = TypeVarTuple("Args")
 
 
 class DeferredCells(Sequence["type[Cell]"]):
@@ -207,7 +204,9 @@ class ProgramSpec:
         return next((cell for cell in self.cells if cell.soma_name == name), None)
 
 
-def per_spec(derive: Callable[[ProgramSpec, *Args], R]) -> Callable[[ProgramSpec, *Args], R]:
+def per_spec[*Args, R](
+    derive: Callable[[ProgramSpec, *Args], R],
+) -> Callable[[ProgramSpec, *Args], R]:
     """Share a function's results among the apps of a program, such as those of its tests."""
 
     @wraps(derive)

@@ -14,7 +14,7 @@ from functools import partial
 from itertools import islice
 from time import thread_time
 from types import CoroutineType, coroutine
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from ..base import limits
 from ..context.call_context import CAUSE, CallContext
@@ -41,8 +41,6 @@ _NO_WRITES = (
 )
 
 Mark = tuple[int, int]
-T = TypeVar("T")
-R = TypeVar("R", KeyRange, "IndexRange")
 
 
 class Slicer(Protocol):
@@ -114,7 +112,7 @@ class RehearsedLoop(Protocol):
     def advance(self, allowance: Allowance) -> list[NotFetched]: ...
 
 
-async def fetched(read: Callable[..., T], *args: Any) -> T:
+async def fetched[T](read: Callable[..., T], *args: Any) -> T:
     """Call `read` until it no longer raises `NotFetched`, waiting for the data in between.
 
     `read` must have no effect when it raises. Other handlers run during the wait.
@@ -126,7 +124,7 @@ async def fetched(read: Callable[..., T], *args: Any) -> T:
             await fetch(missing)
 
 
-def repeatable(operation: Callable[..., T], *args: Any) -> T:
+def repeatable[T](operation: Callable[..., T], *args: Any) -> T:
     """Run an operation that never waits. If it raises `NotFetched`, it has written nothing."""
     transaction = CURRENT.get()
     mark, no_wait = transaction.savepoint(), transaction.no_wait
@@ -178,7 +176,7 @@ async def _wait(transaction: Transaction, missing: NotFetched) -> None:
 
 
 @coroutine
-def _join_batch(transaction: Transaction, missing: NotFetched) -> Generator[NotFetched, None, None]:
+def _join_batch(transaction: Transaction, missing: NotFetched) -> Generator[NotFetched]:
     """Suspend an item of a batch until `batching.py` has fetched its data."""
     transaction.suspended += missing.weight
     try:
@@ -465,7 +463,7 @@ class Transaction(Overlay[TableHandle]):
         """Read the keys of a search. Only the rows that it then loads add to `rows_read`."""
         return super().read_index(table, wanted)
 
-    def _limited(self, wanted: R) -> R:
+    def _limited[R: (KeyRange, IndexRange)](self, wanted: R) -> R:
         """Shorten a range to what exceeds the row limit, so that the rest is never loaded."""
         if self.row_limit and (wanted.limit is None or wanted.limit > self.row_limit):
             return wanted._replace(limit=self.row_limit + 1)
@@ -477,7 +475,7 @@ class Transaction(Overlay[TableHandle]):
         if self.row_limit:
             self._check_row_limit(table)
 
-    def counted(self, table: TableHandle, rows: list[T]) -> list[T]:
+    def counted[T](self, table: TableHandle, rows: list[T]) -> list[T]:
         """Add some rows to `rows_read`, and return them. Raises SomaError beyond `row_limit`."""
         self.rows_read += len(rows)
         if self.row_limit:

@@ -75,7 +75,7 @@ def normalized(kind: Type, word: str, zone: str) -> str:
             instant = instant_of(local, place := zone_of(zone))
             is_skipped = instant.astimezone(place).replace(tzinfo=None) != local
             return word if is_skipped else datetime_text(instant)
-        except (ValueError, OverflowError):  # the codec rejects the word
+        except ValueError, OverflowError:  # the codec rejects the word
             return word
     return word
 

@@ -209,7 +209,7 @@ class HandlerContract:
                     value if type(value := body[name]) is exact else accept(value)
                     for name, exact, accept in self._accepts
                 ]
-            except (KeyError, TypeMismatch):
+            except KeyError, TypeMismatch:
                 pass  # the slow path below reports any error in detail
         return _ArgumentBinder(self).fill(words, query, body)
 

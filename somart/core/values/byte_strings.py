@@ -24,5 +24,5 @@ def bytes_of(text: str) -> bytes | None:
     encoded = "".join(text.split()).replace("-", "+").replace("_", "/").rstrip("=")
     try:
         return a2b_base64(encoded + "=" * (-len(encoded) % 4), strict_mode=True)
-    except (Error, ValueError):
+    except Error, ValueError:
         return None

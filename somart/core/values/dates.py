@@ -45,7 +45,7 @@ def parse_datetime(text: str) -> str | None:
         return None
     try:
         return datetime_text(datetime.fromisoformat(time[1].upper()))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 
@@ -72,7 +72,7 @@ def from_http_date(text: str) -> str:
     try:
         moment = parsedate_to_datetime(text)
         return datetime_text(moment if moment.tzinfo else moment.replace(tzinfo=UTC))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return text
 
 

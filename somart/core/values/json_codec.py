@@ -90,7 +90,7 @@ def json_bytes(v: Value) -> bytes:
         written = write(v)
         if not _has_exponent(written):
             return space(written, indent=0)
-    except (TypeError, ValueError, RecursionError):
+    except TypeError, ValueError, RecursionError:
         pass  # a lone surrogate, an Int with too many digits, or a non-String key
     return to_json(v).encode("utf-8", "replace")
 
@@ -252,10 +252,7 @@ def _sorted_object(max_members: int, entries: dict[str, Value]) -> dict[str, Val
         return entries
     if len(entries) > max_members:
         raise JSONLimitExceeded(f"an object has more than {max_members:,} members")
-    ordered = {}
-    for key in sorted(entries):  # a comprehension costs a call per object before Python 3.12
-        ordered[key] = entries[key]
-    return ordered
+    return {key: entries[key] for key in sorted(entries)}
 
 
 def _int_or_negative_zero(digits: str) -> int | float:

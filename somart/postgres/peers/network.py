@@ -127,7 +127,7 @@ class PeerNetwork:
         try:
             contact = msgspec.json.decode(json.loads(report)["contact"], type=Contact)
             shared = self._key.exchange(X25519PublicKey.from_public_bytes(contact.public_key))
-        except (ValueError, KeyError, TypeError, msgspec.MsgspecError):  # it accepts no links
+        except ValueError, KeyError, TypeError, msgspec.MsgspecError:  # it accepts no links
             return None
         secret = hmac.digest(shared, self._data_key, "sha256")
         return Peer(node, name, contact, secret) if contact.protocol == PROTOCOL else None

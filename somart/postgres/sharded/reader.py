@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from functools import partial, reduce
 from itertools import chain
 from operator import or_
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import trio
 
@@ -29,7 +29,6 @@ from .table import ShardedTable
 if TYPE_CHECKING:
     from .databases import Databases
 
-T = TypeVar("T")
 ShardedNodeTable = ShardedTable | NodeTable
 Changes = list[tuple[Key, TableEntry | None]]
 Lookup = Callable[[PostgresReader, PostgresTable, Key], TableEntry | None]
@@ -140,7 +139,7 @@ class ShardedReader:
         part = self.parts.get(name)
         return part is not None and part.reads.get((table.parts[name], key)) is not None
 
-    def _each(
+    def _each[T](
         self, table: ShardedTable, names: Names, read: Callable[[PostgresReader, PostgresTable], T]
     ) -> list[T]:
         """Return a result from each database. What they lack is fetched from all at once."""

@@ -71,7 +71,7 @@ async def commit(transaction: TransactionId, parts: Sequence[Part]) -> None:
         for part in others:  # all transactions lock databases in this order, so none deadlocks
             await part.lock()
             await part.prepare(transaction)
-    except (Conflict, SomaError):
+    except Conflict, SomaError:
         await _finish(others, commit=False)
         raise
     try:
@@ -92,7 +92,7 @@ async def validate(parts: Sequence[Part]) -> None:
         for part in others:
             await part.lock()
         await last.decide(None, ())
-    except (Conflict, SomaError):
+    except Conflict, SomaError:
         await _finish(others, commit=False)
         raise
     for part in others:

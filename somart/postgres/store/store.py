@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager
 from functools import partial
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import trio
 
@@ -52,13 +52,11 @@ from .transactions import Transactions, commit_with_events
 if TYPE_CHECKING:
     from ...core.backends.staged_rows import BulkLoader
 
-S = TypeVar("S", bound=RemoteTable)
-R = TypeVar("R", bound=TransactionReaderOf[Any])
 
 _COUNTER = ".#next_id"
 
 
-class DatabaseStore(StoreOf[S | NodeTable, R]):
+class DatabaseStore[S: RemoteTable, R: TransactionReaderOf[Any]](StoreOf[S | NodeTable, R]):
     """What the stores on one and on several databases share: declarations and local tables.
 
     `data` is the directory of persistent local tables, `key_file` has the key of encrypted ones in

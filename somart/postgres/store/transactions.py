@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from ...core.backends.intents import Writes
 from ...core.backends.sqlite.engine import LocalCommit
@@ -28,10 +28,6 @@ from .statements.reader import StatementReader
 if TYPE_CHECKING:
     from .batches.node_state import NodeState
     from .database import Database
-
-T = TypeVar("T")
-S = TypeVar("S", bound=RemoteTable)
-R = TypeVar("R")
 
 
 class Transactions:
@@ -116,7 +112,7 @@ def claims_of(
     }
 
 
-def _last_ids(writes: Mapping[T, TableWrites]) -> dict[IdCounter, int]:
+def _last_ids[T](writes: Mapping[T, TableWrites]) -> dict[IdCounter, int]:
     """Return the last id that a transaction uses of each counter."""
     return {
         table.ids: entry.value
@@ -126,7 +122,7 @@ def _last_ids(writes: Mapping[T, TableWrites]) -> dict[IdCounter, int]:
     }
 
 
-def divide_writes(
+def divide_writes[T, S: RemoteTable](
     reader: PostgresReader, writes: Mapping[T, TableWrites], kind: type[S]
 ) -> tuple[list[tuple[S, TableWrites]], Writes]:
     """Return the writes to remote tables of a class and to local ones, and give back unused ids."""
@@ -180,7 +176,7 @@ def member_of(reader: PostgresReader, local_ticket: int) -> Member:
     return member
 
 
-def add_node_effects(
+def add_node_effects[T](
     node: NodeState,
     member: Member,
     transaction: Commit[T, Any],
@@ -196,7 +192,7 @@ def add_node_effects(
         transaction.events_replicated = True
 
 
-def commit_with_events(
+def commit_with_events[T, R](
     commit: Callable[[Commit[T, R]], int], database: Database, transaction: Commit[T, R], /
 ) -> int:
     """Commit, and if no write carries the events, let the ticket also wait for their feed row.

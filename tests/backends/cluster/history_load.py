@@ -105,7 +105,7 @@ class Client:
             connection.request("POST", f"/{asked.handler}", json.dumps(asked.arguments).encode())
             got = connection.getresponse()
             body = json.loads(got.read())
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return UNKNOWN, None
         if got.status == 200:
             return OK, body

@@ -210,7 +210,7 @@ class PowerRows:
             try:
                 with _once():
                     self._database = Database(self._folder)
-            except (SomaError, OSError, apsw.Error):
+            except SomaError, OSError, apsw.Error:
                 assert self._disk.actions is not None, "a cut has left what cannot be opened"
                 self._disk.cut(str(self._folder), rng)
             self._disk.actions = None
@@ -255,7 +255,7 @@ class PowerRows:
             try:
                 with _once():
                     self.write(unfinished)
-            except (SomaError, OSError, apsw.Error):
+            except SomaError, OSError, apsw.Error:
                 self._unfinished = unfinished
                 self.cut += 1
             self._disk.actions = None

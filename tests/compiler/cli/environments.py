@@ -1,4 +1,4 @@
-"""Virtual environments with Soma's dependencies for other Python versions.
+"""Virtual environments with Soma's dependencies in other versions than those of the tests.
 
 Creating one takes pip several seconds, so it is cached inside the tests' own environment, where
 `make clean` removes it. Soma itself is not installed there but found through PYTHONPATH.
@@ -8,13 +8,9 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
-import os
-import re
-import shutil
 import subprocess
 import sys
 import tomllib
-from collections.abc import Iterator
 from pathlib import Path
 
 from tests.support.paths import ROOT
@@ -35,42 +31,16 @@ def lowest(wanted: list[str]) -> list[str]:
     return [requirement.replace(">=", "==") for requirement in wanted]
 
 
-def interpreter(version: str) -> str | None:
-    """Find a working Python of a version such as "3.12": the current one, on PATH or in pyenv."""
-    for candidate in _candidates(version):
-        probe = "import sys, venv; print('%d.%d' % sys.version_info[:2])"
-        try:
-            said = subprocess.run(
-                [candidate, "-c", probe], capture_output=True, text=True, timeout=60
-            )
-        except OSError:
-            continue
-        if said.stdout.strip() == version:
-            return candidate
-    return None
-
-
-def _candidates(version: str) -> Iterator[str]:
-    if version == "{}.{}".format(*sys.version_info[:2]):
-        yield sys.executable
-    if found := shutil.which(f"python{version}"):
-        yield found
-    pyenv = Path(os.environ.get("PYENV_ROOT") or Path.home() / ".pyenv") / "versions"
-    for folder in sorted(pyenv.glob(f"{version}.*"), reverse=True):
-        if re.fullmatch(r"[0-9.]+", folder.name):
-            yield str(folder / "bin" / f"python{version}")
-
-
-def environment(python: str, version: str, wanted: list[str]) -> Path:
+def environment(wanted: list[str]) -> Path:
     """Return the interpreter of an environment that has the `wanted` packages."""
-    digest = hashlib.sha256("\n".join([python, *wanted]).encode()).hexdigest()[:12]
-    folder = Path(sys.prefix) / "other-pythons" / f"{version}-{digest}"
+    digest = hashlib.sha256("\n".join(wanted).encode()).hexdigest()[:12]
+    folder = Path(sys.prefix) / "other-versions" / digest
     folder.mkdir(parents=True, exist_ok=True)
     own = folder / "venv" / "bin" / "python"
     with (folder / "lock").open("w") as lock:  # tests may run in several processes
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (folder / "ready").exists():
-            _run(python, "-m", "venv", "--clear", "--without-pip", str(folder / "venv"))
+            _run(sys.executable, "-m", "venv", "--clear", "--without-pip", str(folder / "venv"))
             _run(*installing(own), *wanted)
             (folder / "ready").touch()
     return own

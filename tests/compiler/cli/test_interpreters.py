@@ -1,23 +1,17 @@
-"""The main commands and deep recursion, on each available Python version and with the lowest
-dependency versions that `pyproject.toml` allows.
-"""
+"""The main commands and deep recursion, with the lowest dependency versions that are allowed."""
 
 from __future__ import annotations
 
 import os
 import subprocess
-import sys
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
-from tests.compiler.cli.environments import environment, interpreter, lowest, requirements
+from tests.compiler.cli.environments import environment, lowest, requirements
 from tests.support.nodes import Server
 from tests.support.paths import ROOT
-
-VERSIONS = ("3.11", "3.12", "3.13", "3.14")
-OLDEST = VERSIONS[0]
 
 TOUR = """
 cell Shop { face { signal add(id: String, n: Int)  signal names() }
@@ -123,24 +117,5 @@ class Tour:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "version", [pytest.param(v, marks=pytest.mark.soak) if v == "3.12" else v for v in VERSIONS]
-)
-@pytest.mark.may_skip
-def test_the_tour_on_each_python(version: str, tmp_path: Path) -> None:
-    python = interpreter(version)
-    if python is None:
-        pytest.skip(f"there is no Python {version} here")
-    if python != sys.executable:
-        python = str(environment(python, version, requirements()))
-    Tour(python, tmp_path).take()
-
-
-@pytest.mark.slow
-@pytest.mark.may_skip
 def test_the_tour_with_the_lowest_versions(tmp_path: Path) -> None:
-    """Uses the oldest Python, since newer ones require newer versions of some packages."""
-    python = interpreter(OLDEST)
-    if python is None:
-        pytest.skip(f"there is no Python {OLDEST} here")
-    Tour(str(environment(python, OLDEST, lowest(requirements()))), tmp_path).take()
+    Tour(str(environment(lowest(requirements()))), tmp_path).take()

@@ -88,7 +88,7 @@ def test_generated_code_compiles_without_warnings(packages: Path) -> None:
 
 @pytest.mark.slow
 def test_ruff_passes(packages: Path) -> None:
-    settings = ["--isolated", "--no-cache", "--line-length=100", "--target-version=py311"]
+    settings = ["--isolated", "--no-cache", "--line-length=100", "--target-version=py315"]
     assert run(packages, "-m", "ruff", "check", *settings, f"--select={shipped_rules()}", ".") == ""
 
 

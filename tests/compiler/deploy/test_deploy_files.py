@@ -347,13 +347,13 @@ def test_user_edits_are_kept(tmp_path: Path, capsys: pytest.CaptureFixture[str])
     assert deploy("docker", tmp_path) == 0
     file = tmp_path / "Dockerfile"
     written = file.read_text(encoding="utf-8")
-    file.write_text(written.replace("python:3.13-slim", "python:3.12"), encoding="utf-8")
+    file.write_text(written.replace("python:3.15-slim", "python:3.15-alpine"), encoding="utf-8")
     capsys.readouterr()
     assert deploy("docker", tmp_path) == 1
     said = capsys.readouterr()
     assert f"kept      {file}" in said.out
     assert "--force" in said.err
-    assert "python:3.12" in file.read_text(encoding="utf-8")
+    assert "python:3.15-alpine" in file.read_text(encoding="utf-8")
     assert deploy("docker", tmp_path, "--force") == 0
     assert file.read_text(encoding="utf-8") == written
 

@@ -102,7 +102,7 @@ class Clients(threading.Thread):
             try:
                 if pod.request("POST", f"/put/k{sent}/{sent}")[0] == 200:
                     self.stored.append(f"k{sent}")
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 continue
 
 

@@ -43,7 +43,6 @@ def preview(tmp_path_factory):
     """The recorded data of the preview, which stored no schema."""
     folder = tmp_path_factory.mktemp("preview")
     with tarfile.open(VERSIONS["preview"] / "data" / "released.tar.gz") as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
         archive.extractall(folder, [entry for entry in archive if "dist-" not in entry.name])
     return folder
 

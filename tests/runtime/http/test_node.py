@@ -189,7 +189,7 @@ def test_acknowledged_writes_survive_a_kill(tmp_path: Path) -> None:
             for number in range(100_000):
                 try:
                     status = running.exchange("POST", f"/put/w{worker}-{number}/{number}").status
-                except (OSError, http.client.HTTPException):
+                except OSError, http.client.HTTPException:
                     return  # killed
                 assert status == 200
                 acknowledged[f"w{worker}-{number}"] = number

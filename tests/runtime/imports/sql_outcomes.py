@@ -215,7 +215,7 @@ class Comparison:
     def in_sql(self, statement):
         try:
             self.connection.execute(statement)
-        except (apsw.ConstraintError, psycopg.DataError, psycopg.IntegrityError):
+        except apsw.ConstraintError, psycopg.DataError, psycopg.IntegrityError:
             return False
         return True
 

@@ -127,7 +127,6 @@ def test_soma_fix_keeps_a_migration_that_it_rewrites(project, capsys):
 def begun(tmp_path):
     """Release 0.2.0 has run `counters()` with the rows 0 to 9, and then converted four of them."""
     with tarfile.open(Path(__file__).with_name("begun_by_0_2_0.tar.xz")) as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
         archive.extractall(tmp_path)
     return tmp_path
 

@@ -29,7 +29,6 @@ def program(field="Int", key="String"):
 def released(tmp_path):
     """Unpack a program, and its data after `soma run app.cell fill Free Paid` in version 0.2.0."""
     with tarfile.open(Path(__file__).with_name("strings_of_0_2_0.tar.xz")) as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
         archive.extractall(tmp_path)
     return tmp_path / "data", (tmp_path / "app.cell").read_text()
 

@@ -393,7 +393,7 @@ def test_certificates_are_checked(tmp_path: Path) -> None:
     async def serve(stream: Any) -> None:
         try:
             await stream.do_handshake()
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             return
 
     async def main() -> Any:

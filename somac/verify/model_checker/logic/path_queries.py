@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Mapping
-from typing import Generic, TypeVar
 
 from .ctl import Formula
 from .fairness import FairnessConstraint
@@ -17,8 +16,6 @@ from .model_checker import CtlChecker
 from .state_space import Action, Trace, Unfolded
 from .witness_paths import Trace as Path
 from .witness_paths import TraceFinder
-
-S = TypeVar("S", bound=Hashable)
 
 
 class LabelledChecker(CtlChecker):
@@ -36,7 +33,7 @@ class LabelledChecker(CtlChecker):
         return super()._decide(formula)
 
 
-class ProductGraph(Generic[S]):
+class ProductGraph[S: Hashable]:
     """The graph of an unfolded system, with labels, resting states and fairness.
 
     `fair` returns the names of the strong fairness constraints that an action belongs to. `offers`

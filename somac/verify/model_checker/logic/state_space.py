@@ -8,17 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from itertools import pairwise
-from typing import Any, Generic, NamedTuple, TypeVar
-
-S = TypeVar("S", bound=Hashable)
+from typing import Any, NamedTuple
 
 Action = Any  # A step's label, which is only compared and shown in traces.
-Successors = Callable[[S], Iterable[tuple[Action, S]]]
-Trace = list[tuple[Action, S]]
+type Successors[S] = Callable[[S], Iterable[tuple[Action, S]]]
+type Trace[S] = list[tuple[Action, S]]
 IndexPath = list[int]  # A trace as indexes: of the initial state, then of each step taken.
 
 
-class ReachabilityResult(NamedTuple, Generic[S]):
+class ReachabilityResult[S: Hashable](NamedTuple):
     """The result of an exploration.
 
     `broken` maps each violated property to the trace of its first violation: (action, next state)
@@ -48,7 +46,7 @@ class SearchSummary(NamedTuple):
     paths: dict[Hashable, IndexPath]
 
 
-def explore(
+def explore[S: Hashable](
     initial: Iterable[S],
     successors: Successors[S],
     breaks: Callable[[S], Iterable[Hashable]] | None = None,
@@ -64,7 +62,7 @@ def explore(
     return ReachabilityResult(found.states, found.complete, traces)
 
 
-def search(
+def search[S: Hashable](
     initial: Iterable[S],
     successors: Successors[S],
     breaks: Callable[[S], Iterable[Hashable]] | None = None,
@@ -99,7 +97,7 @@ def search(
     return SearchSummary(len(queue), complete, paths)
 
 
-def walk(initial: Iterable[S], successors: Successors[S], path: IndexPath) -> Trace[S]:
+def walk[S: Hashable](initial: Iterable[S], successors: Successors[S], path: IndexPath) -> Trace[S]:
     """Expand a `IndexPath` into its trace."""
     trace: Trace[S] = [("", list(dict.fromkeys(initial))[path[0]])]
     for number in path[1:]:
@@ -107,7 +105,9 @@ def walk(initial: Iterable[S], successors: Successors[S], path: IndexPath) -> Tr
     return trace
 
 
-def choices_of(initial: Iterable[S], successors: Successors[S], trace: Trace[S]) -> IndexPath:
+def choices_of[S: Hashable](
+    initial: Iterable[S], successors: Successors[S], trace: Trace[S]
+) -> IndexPath:
     """Encode a trace as a `IndexPath`."""
     path = [list(dict.fromkeys(initial)).index(trace[0][1])]
     for (_, before), step in pairwise(trace):
@@ -115,7 +115,7 @@ def choices_of(initial: Iterable[S], successors: Successors[S], trace: Trace[S])
     return path
 
 
-class Unfolded(NamedTuple, Generic[S]):
+class Unfolded[S: Hashable](NamedTuple):
     """The state graph of a system.
 
     `states` is in discovery order, initial states first. `steps` lists each state's (action,
@@ -138,7 +138,9 @@ class Unfolded(NamedTuple, Generic[S]):
         return trace
 
 
-def unfold(initial: Iterable[S], successors: Successors[S], limit: int = 1_000_000) -> Unfolded[S]:
+def unfold[S: Hashable](
+    initial: Iterable[S], successors: Successors[S], limit: int = 1_000_000
+) -> Unfolded[S]:
     """Build a system's state graph for path queries, with at most about `limit` states."""
     found = {state: number for number, state in enumerate(dict.fromkeys(initial))}
     begun = len(found)

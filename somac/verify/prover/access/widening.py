@@ -81,7 +81,7 @@ class PolicyComparison:
                 return Verdict(Outcome.NO_WIDER)
             _prefer(query, bounds)
             example = tuple(_Example(self.new, table, query).lines())
-        except (SolverError, Unmodelled, RecursionError):
+        except SolverError, Unmodelled, RecursionError:
             return Verdict(Outcome.UNDECIDED)
         is_exact = self._is_exact(formula, {**narrow_run.gaps, **wide_run.gaps})
         return Verdict(Outcome.WIDER if is_exact else Outcome.UNDECIDED, example)

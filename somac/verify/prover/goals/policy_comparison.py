@@ -57,7 +57,7 @@ def differences_of(context: Context, step: Step, slots: Sequence[n.Slot]) -> Ite
     }
     try:
         step.action(code)
-    except (Unmodelled, RecursionError):
+    except Unmodelled, RecursionError:
         yield from (Differences(TRUE, []) for _ in slots)
         return
     hidden = dict.fromkeys((_REVEALS_ANY, *flags.values()), FALSE)

@@ -15,7 +15,7 @@ from ...model_checker.logic.model_cache import ModelCache
 from ..budget import WorkBudget
 from ..limits import CACHED_REPLY_BYTES
 from .digests import digest_of
-from .solver import Solver, T
+from .solver import Solver
 
 Replies = dict[str, tuple[str, int]]
 """A reply and its cost, by the digest of a script and of all commands up to its own.
@@ -71,7 +71,7 @@ class _CachingSolver(Solver):
         super().__init__(cache.budget)
         self._cache, self._digest, self._unsent = cache, hashlib.sha256(), list[str]()
 
-    def recall(self, inputs: Callable[[], object], work: Callable[[], T]) -> T:
+    def recall[T](self, inputs: Callable[[], object], work: Callable[[], T]) -> T:
         key, before = digest_of(inputs())[:32], self.spent
         if key in self._cache.earlier:
             text, cost = self._cache.used[key] = self._cache.earlier[key]

@@ -5,14 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Sequence
 from fractions import Fraction
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 from ..budget import WorkBudget
 from ..limits import QUERY_RESOURCES
 from .terms import Sort, Term, is_call, number
 
 Outcome = Literal["sat", "unsat", "unknown"]
-T = TypeVar("T")
 
 UNAVAILABLE = "z3 cannot be loaded"
 
@@ -130,7 +129,7 @@ class Solver:
         self.spent += resources
         self.budget.spent += resources
 
-    def recall(self, inputs: Callable[[], object], work: Callable[[], T]) -> T:
+    def recall[T](self, inputs: Callable[[], object], work: Callable[[], T]) -> T:
         """Return the result of `work`, which loads its own script and depends only on `inputs`.
 
         A solver with a cache may skip it, and then has nothing loaded. The result must be JSON,

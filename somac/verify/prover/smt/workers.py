@@ -10,7 +10,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from multiprocessing.connection import Connection, wait
 from pickle import PicklingError
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 from somart.core.base.system import IS_LINUX
 
@@ -18,16 +18,13 @@ from ..limits import WORKERS
 
 CRASHED = "the solver crashed"
 
-T = TypeVar("T")
-R = TypeVar("R")
-P = ParamSpec("P")
 
 _Call = tuple[Callable[..., Any], tuple[object, ...]]
 _LOST = (EOFError, OSError)
 """What the connection to a worker raises once that process has died."""
 
 
-def in_parallel(work: Callable[[T], R], tasks: Sequence[T], lost: R) -> Iterator[tuple[T, R]]:
+def in_parallel[T, R](work: Callable[[T], R], tasks: Sequence[T], lost: R) -> Iterator[tuple[T, R]]:
     """Yield each task with its result as it ends, or with `lost` if its process dies."""
     width = min(len(tasks), _usable_cores())
     if width < 2:
@@ -53,7 +50,7 @@ def in_parallel(work: Callable[[T], R], tasks: Sequence[T], lost: R) -> Iterator
 
 
 @contextmanager
-def in_background(subject: T, may_fork: bool = True) -> Iterator[Background[T]]:
+def in_background[T](subject: T, may_fork: bool = True) -> Iterator[Background[T]]:
     """Give a copy of an object to a process on another core, for as long as the block runs."""
     if not may_fork or _usable_cores() < 2:
         yield Background(subject, None)
@@ -67,7 +64,7 @@ def in_background(subject: T, may_fork: bool = True) -> Iterator[Background[T]]:
         yield Background(subject, worker)
 
 
-class Background(Generic[T]):
+class Background[T]:
     """Applies functions to an object in the order of their submission, if possible elsewhere.
 
     Without a worker, or if that dies, they run in this process when a result is needed.
@@ -82,7 +79,7 @@ class Background(Generic[T]):
     def is_forked(self) -> bool:
         return self._worker is not None
 
-    def submit(
+    def submit[**P, R](
         self, function: Callable[Concatenate[T, P], R], *args: P.args, **_: P.kwargs
     ) -> Callable[[], R]:
         """Begin a call with positional arguments, and return a function that waits for it."""
@@ -114,7 +111,7 @@ def _usable_cores() -> int:
     return min(WORKERS, len(os.sched_getaffinity(0)))
 
 
-class _Worker(Generic[T, R]):
+class _Worker[T, R]:
     """A process that does one task after another. A fork for each would cost more."""
 
     def __init__(self, work: Callable[[T], R]) -> None:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import Generic, TypeVar
 
 from ....frontend import nodes as n
 from ....frontend.ast_walk import walk
@@ -28,12 +27,9 @@ from .loop_heads import LoopHead
 from .operators import described, first_of
 from .policy_memory import PolicyMemory
 
-K = TypeVar("K")
-R = TypeVar("R")
-
 
 @dataclass(frozen=True)
-class Iteration(Generic[K, R]):
+class Iteration[K, R]:
     """One iteration at the variable `position`, from the state before the loop.
 
     `finals` are the values of the accumulators after all iterations. The result `is_exact` if
@@ -52,7 +48,7 @@ class Iteration(Generic[K, R]):
         return t.exists(self.position, t.and_(self.member, condition))
 
 
-def iterate(
+def iterate[K, R](
     run: Execution,
     items: Value,
     initial: Mapping[K, Value],

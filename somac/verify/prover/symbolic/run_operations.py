@@ -81,7 +81,7 @@ def _violation(context: Context, run: Execution, rule: Body) -> Term:
     check = Execution(run.new_name(), context.types, instant=True, now=Progress(run.now.state))
     try:
         result = Interpreter(context, check).call(rule, [check.unknown((v.STRING,))], rule.root)
-    except (Unmodelled, RecursionError):
+    except Unmodelled, RecursionError:
         return t.TRUE
     run.tables_read |= check.tables_read
     return t.not_(t.and_(check.alive, result.is_(v.BOOL), result.truth))

@@ -80,5 +80,5 @@ def _subject(authorization: str) -> str | None:
     """Return the user that a bearer JSON Web Token names, or None if the header has none."""
     try:
         return str(json.loads(urlsafe_b64decode(authorization.split(".")[1] + "=="))["sub"])
-    except (LookupError, TypeError, ValueError):
+    except LookupError, TypeError, ValueError:
         return None

@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Se
 from contextlib import contextmanager
 from functools import partial
 from itertools import repeat
-from typing import Any, NamedTuple, TextIO, TypeVar, cast
+from typing import Any, NamedTuple, TextIO, cast
 from uuid import uuid4
 
 from somart import std
@@ -42,7 +42,6 @@ SCRIPTS_MAX = 64
 EXHAUSTED = {HTTP: 8, RANDOM: 2, PYTHON: 4}
 """How many outcomes of a draw an exhaustive search tries. The others are only sampled."""
 STATUSES = (500, 404)
-T = TypeVar("T")
 
 
 class RecordedTest(NamedTuple):
@@ -106,7 +105,7 @@ class StubEnvironment(ClockOverride):
         self.simulated.add(kind)
         return outcomes[index]
 
-    def each_script(self, run: Callable[[Script], T], every: bool = False) -> Iterator[T]:
+    def each_script[T](self, run: Callable[[Script], T], every: bool = False) -> Iterator[T]:
         """Yield the result of `run` for each combination of outcomes, the most ordinary first.
 
         `run` must start a step. With `every`, outcomes that are usually sampled are included.

@@ -46,16 +46,14 @@ class EmbeddedLoader(BulkLoader):
     def accepts(self, table: StoredTable, indexes: Sequence[Index]) -> bool:
         return table.durable
 
-    async def watched_pages(self, table: StoredTable) -> AsyncGenerator[list[Item], None]:
+    async def watched_pages(self, table: StoredTable) -> AsyncGenerator[list[Item]]:
         table.ready()
         self._versions[table] = table.version
         store: Any = self._engine
         async for page in pages(store, table):
             yield page
 
-    def write(
-        self, staged: StagedRows, tables: Sequence[StoredTable]
-    ) -> Generator[int, None, None]:
+    def write(self, staged: StagedRows, tables: Sequence[StoredTable]) -> Generator[int]:
         self._step(tables, "begin")
         for table in tables:
             name = table.name + NEXT

@@ -17,7 +17,7 @@ from contextlib import suppress
 from functools import lru_cache, partial
 from itertools import chain, repeat
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 import apsw
 
@@ -49,7 +49,6 @@ if TYPE_CHECKING:
     from ..tables.indexes import IndexStorage
     from .index_tables import IndexTables
 
-T = TypeVar("T")
 Row = tuple[Any, ...] | None
 Changes = StoredRows
 
@@ -69,7 +68,7 @@ BEGAN_EMPTY = "began empty"
 _VERSION = "1"
 
 
-def _guarded(action: Callable[[], T], doing: str) -> T:
+def _guarded[T](action: Callable[[], T], doing: str) -> T:
     try:
         return action()
     except (OSError, apsw.Error) as error:

@@ -226,7 +226,7 @@ class IndexTables:
             self._file.on_wait()
         try:
             action()
-        except (apsw.Error, UnicodeDecodeError):  # the next commit or scan reports it
+        except apsw.Error, UnicodeDecodeError:  # the next commit or scan reports it
             return False
         finally:
             self._lock.release()

@@ -8,7 +8,7 @@ not stored yet are overlaid. An index is built a page at a time, and is used onc
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 from ...base import limits
 from ...errors import SomaError
@@ -83,11 +83,7 @@ class IndexedTable(Protocol):
     def unflushed_keys(self) -> Iterable[Key]: ...
 
 
-Indexed = TypeVar("Indexed", bound=IndexedTable)
-Hosted = TypeVar("Hosted", bound=IndexedTable, contravariant=True)
-
-
-class IndexHost(Protocol[Hosted]):
+class IndexHost[Hosted: IndexedTable](Protocol):
     """The engine that owns a table."""
 
     clock: Callable[[], int]
@@ -124,7 +120,7 @@ class DiskEntries:
         return self._stored.count(wanted, recent.by_key) + recent.count(wanted)
 
 
-class TableIndex(Generic[Indexed]):
+class TableIndex[Indexed: IndexedTable]:
     """One index of `table`, with the states in `machine` if it has any.
 
     After a move to disk, the entries in memory stay in use until the stored ones are complete.
@@ -289,7 +285,7 @@ class TableIndex(Generic[Indexed]):
         return DiskEntries(stored, self._recent)
 
 
-class TableIndexes(dict[str, TableIndex[Indexed]], Generic[Indexed]):
+class TableIndexes[Indexed: IndexedTable](dict[str, TableIndex[Indexed]]):
     """The indexes of one table, by their texts."""
 
     def __init__(self, table: Indexed, host: IndexHost[Indexed]) -> None:

@@ -7,7 +7,7 @@ from the stored form, since Python does not report the size of a value.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 from ...base import limits
 from ...base.gc_tuning import collect_young
@@ -54,11 +54,7 @@ class CachingTable(Protocol):
         """Evict the least recently used rows until `size` bytes are free."""
 
 
-Measured = TypeVar("Measured", bound=MeasuredTable)
-Caching = TypeVar("Caching", bound=CachingTable)
-
-
-class RowCache(Generic[Measured, Caching]):
+class RowCache[Measured: MeasuredTable, Caching: CachingTable]:
     """A memory limit in bytes, shared by several tables. At least a quarter is reserved for the
     rows of disk-backed tables.
     """

@@ -81,7 +81,7 @@ class PythonWorker:
         while not line.endswith(b"\n"):  # the worker sends no second message unasked
             try:
                 part = await self._stream.receive_some()
-            except (trio.BrokenResourceError, trio.ClosedResourceError):
+            except trio.BrokenResourceError, trio.ClosedResourceError:
                 raise WorkerExited from None
             if not part:
                 raise WorkerExited
@@ -100,7 +100,7 @@ class PythonWorker:
     async def _send(self, data: bytes) -> None:
         try:
             await self._stream.send_all(data)
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             raise WorkerExited from None
 
     def resident_bytes(self) -> int | None:

@@ -57,7 +57,7 @@ class HandlerAuthentication:
                 continue  # a browser sends a remembered password like a cookie
             try:
                 credential = self._credential(declared, request, cookies)
-            except (ValueError, TypeMismatch):
+            except ValueError, TypeMismatch:
                 result = None
             else:
                 if credential is None:

@@ -6,7 +6,7 @@ from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 from weakref import WeakValueDictionary
 
 import trio
@@ -26,8 +26,6 @@ from .rate_keys import address_key, counted_key
 
 if TYPE_CHECKING:
     from ...executor.app import App
-
-T = TypeVar("T")
 
 
 class RateLimited(RequestRejected):
@@ -75,7 +73,7 @@ class RateLimiter:
         try:
             await charges.by_address()
             yield charges
-        except (RateLimited, Overloaded):  # the handler has not run
+        except RateLimited, Overloaded:  # the handler has not run
             await charges.refund()
             raise
         except (RequestRejected, ValidationError, SomaError) as error:
@@ -169,7 +167,7 @@ class RateLimiter:
         except SomaError as error:  # whatever became of the count, the handler has not run
             raise SomaError(f"a rate limit cannot be checked: {error}", UNAVAILABLE) from error
 
-    async def _run(self, operation: Callable[..., T], *args: object) -> T:
+    async def _run[T](self, operation: Callable[..., T], *args: object) -> T:
         """Apply an operation to the table of counters, in a transaction of its own."""
         app = self._app
 

@@ -4,11 +4,8 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from hashlib import sha256
-from typing import Generic, TypeVar
 
 from ...base import limits
-
-Content = TypeVar("Content")
 
 
 def digest(credential: str) -> bytes:
@@ -16,7 +13,7 @@ def digest(credential: str) -> bytes:
     return sha256(credential.encode("utf-8", "replace")).digest()
 
 
-class CredentialCache(Generic[Content]):
+class CredentialCache[Content]:
     """Saves verifying a signature again. Its users still check expiry and revocation."""
 
     def __init__(self) -> None:

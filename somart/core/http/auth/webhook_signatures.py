@@ -114,5 +114,5 @@ def _standard_secret(secret: str) -> bytes:
     try:
         digits = secret.removeprefix("whsec_").rstrip("=")
         return b64decode(digits + "=" * (-len(digits) % 4), validate=True)
-    except (NotBase64, ValueError):
+    except NotBase64, ValueError:
         raise ValueError("a secret of Standard Webhooks is Base64 behind `whsec_`") from None

@@ -124,7 +124,7 @@ def parse_json_body(raw: bytes) -> Value:
     if len(raw) <= _QUICK_JSON_BYTES and not (_needs_strict_parser(raw) or keeps_digits()):
         try:
             return _sorted(_decode(raw), MAX_DEPTH)
-        except (msgspec.DecodeError, UnicodeDecodeError, InvalidJSON, RecursionError):
+        except msgspec.DecodeError, UnicodeDecodeError, InvalidJSON, RecursionError:
             pass  # the strict parser reports the error and its position
     return parse_json(_utf8(raw), exact=True, request=True)
 

@@ -88,7 +88,7 @@ def _is_json(content: str) -> bool:
     """Return whether a string that starts like JSON is valid JSON. `[x] buy milk` is not."""
     try:
         msgspec.json.decode(content, type=msgspec.Raw)  # Raw: converting numbers can be slow
-    except (msgspec.DecodeError, UnicodeEncodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeEncodeError, RecursionError:
         return False
     return True
 

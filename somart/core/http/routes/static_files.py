@@ -70,7 +70,7 @@ class StaticFolder:
             return None
         try:
             status = os.stat(path)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         is_readable = stat.S_ISREG(status.st_mode) and os.access(path, os.R_OK)
         if not is_readable or is_private(path.removeprefix(self._root)):

@@ -140,7 +140,7 @@ class BrowserErrors:
                 values[name] = self._admission.gate.value(caller, request, path_of(request), sender)
             args = self._with_errors(redraw, values, request, error, details["message"])
             page = await self._draw(HandlerCall(redraw.name, args, route.cell), request, caller)
-        except (RequestRejected, ValidationError):
+        except RequestRejected, ValidationError:
             return None
         except Exception as failure:  # from the program or the store
             self._report(as_soma_error(failure), request)

@@ -62,7 +62,7 @@ class ProgressFollower:
                 self._changed = trio.Event()
                 try:
                     events = await self._streams.read(*self._stream, self._cursor)
-                except (SomaError, Conflict):  # the store reports its own outages
+                except SomaError, Conflict:  # the store reports its own outages
                     await trio.sleep(limits.PROGRESS_RETRY_SECONDS)
                     continue
                 if not events:

@@ -140,7 +140,7 @@ class StreamPipe:
                 return False
             with socket.fromfd(own.fileno(), own.family, own.type) as copy:
                 return not copy.recv(1, socket.MSG_PEEK)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return True
 
     def try_receive(self, limit: int) -> bytes:
@@ -214,7 +214,7 @@ class SocketPipe(StreamPipe):
 def _address_of(stream: trio.SocketStream) -> str:
     try:
         return str(stream.socket.getpeername()[0])
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return ""
 
 

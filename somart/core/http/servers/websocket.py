@@ -232,7 +232,7 @@ class SocketSession:
                 acceptance = await self._negotiate()
             if acceptance is not None:
                 await self._run_session(acceptance)
-        except* (Disconnected, _SocketClosed):
+        except* Disconnected, _SocketClosed:
             pass  # a normal close
 
     # --- handshake -------------------------------------------------------------------------------
@@ -318,7 +318,7 @@ class SocketSession:
                 while True:
                     data = await self._pipe.receive(self._limits.receive_bytes)
                     await self._on_data(data or None, lease)
-        except (Disconnected, _SocketClosed):
+        except Disconnected, _SocketClosed:
             scope.cancel()
 
     async def _on_data(self, data: bytes | None, lease: Lease) -> None:

@@ -25,7 +25,7 @@ def proofs_line(spec: ProgramSpec) -> dict[str, str]:
     try:
         found = {} if path is None else json.loads(path.read_bytes())["verify"]
         checks = found.get("checks", {})
-    except (OSError, ValueError, KeyError, AttributeError):
+    except OSError, ValueError, KeyError, AttributeError:
         found, checks = {}, {}
     if not found:
         text = "No verification results: only a package from `soma build` includes them."

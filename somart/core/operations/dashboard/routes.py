@@ -375,7 +375,7 @@ class Dashboard:
             action = json.loads(request.body)
             wanted = {name: str(value) for name, value in action.items()}
             wanted |= {name: action[name] for name in ("roles", "claims") if name in action}
-        except (ValueError, AttributeError):
+        except ValueError, AttributeError:
             raise RequestRejected(400, "the body must be a JSON object", closes=False) from None
         try:
             done = await self._apply_action(wanted, caller.user or OPERATOR)

@@ -58,5 +58,5 @@ def command_of(request: Request) -> Command:
         fields = json.loads(request.body)
         member, payload = (str(fields.get(name, "")) for name in ("member", "payload"))
         return Command(str(fields["name"]), member, payload)
-    except (ValueError, TypeError, KeyError, RecursionError):
+    except ValueError, TypeError, KeyError, RecursionError:
         raise RequestRejected(400, 'the body must be {"name": …}', closes=False) from None

@@ -122,7 +122,7 @@ def decode_report(text: str) -> NodeReport | None:
                 for level, message, since in sent.get("delays", ())
             ),
         )
-    except (ValueError, TypeError, KeyError, AttributeError, OverflowError):
+    except ValueError, TypeError, KeyError, AttributeError, OverflowError:
         return None
 
 

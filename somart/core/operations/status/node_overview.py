@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from ...base import limits
 from ...base.loop_health import LoopFailure
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from ...txn.machines.entity_state_machine import Machine
 
 Json = dict[str, Any]
-T = TypeVar("T")
 
 _FAR = ("suspect", "dead")
 _UNREAD = "the store has not responded, so jobs, entities and pauses are not shown"
@@ -117,7 +116,7 @@ def _pending_jobs(app: App, hints: Reader, failing: list[Json]) -> int:
     return max(0, count_jobs(app, hints) - dead)
 
 
-async def read_briefly(app: App, read: Callable[[Reader], T]) -> T | None:
+async def read_briefly[T](app: App, read: Callable[[Reader], T]) -> T | None:
     """Return the result of `read`, or None if a remote store does not deliver its data soon.
 
     Metrics and the dashboard are needed most while the store is down.
@@ -138,7 +137,7 @@ def machines_of(app: App) -> Iterator[tuple[Cell, Machine]]:
                 yield cell, machine
 
 
-def _readable(found: Iterable[T]) -> list[T]:
+def _readable[T](found: Iterable[T]) -> list[T]:
     """Return the items up to the first error. The dashboard must still load to report damage."""
     read = []
     with suppress(SomaError):

@@ -175,7 +175,7 @@ def _parse_interval(word: str) -> int:
     """Parse a number of seconds and return milliseconds."""
     try:
         milliseconds = int(float(word) * 1000)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         milliseconds = 0
     if milliseconds < 1:
         raise argparse.ArgumentTypeError(f"'{word}' is not a positive number of seconds")

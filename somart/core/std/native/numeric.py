@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from typing import TypeVar
 
 from ...errors import type_error
 from ...values import number_coercion
@@ -45,8 +44,6 @@ __all__ = [
     "sqrt",
 ]
 
-N = TypeVar("N", int, float)
-Item = TypeVar("Item")
 
 float_div = divide_floats
 float_mod = modulo_floats
@@ -83,19 +80,19 @@ def as_bool(v: Value) -> bool:
     return bool(v)
 
 
-def abs_(v: N) -> N:
+def abs_[N: (int, float)](v: N) -> N:
     return abs(v)
 
 
-def min_(a: N, b: N) -> N:
+def min_[N: (int, float)](a: N, b: N) -> N:
     return b if b < a else a
 
 
-def max_(a: N, b: N) -> N:
+def max_[N: (int, float)](a: N, b: N) -> N:
     return b if b > a else a
 
 
-def clamp(v: N, low: N, high: N) -> N:
+def clamp[N: (int, float)](v: N, low: N, high: N) -> N:
     return min_(max_(v, low), high)
 
 
@@ -119,7 +116,7 @@ def random(*_: Value) -> float:
     return unit()
 
 
-def nth(xs: list[Item], i: int) -> Item:
+def nth[Item](xs: list[Item], i: int) -> Item:
     """Return the item at a zero-based index. Raises SomaError if it is out of range."""
     if 0 <= i < len(xs):
         return xs[i]

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TypeVar, overload
+from typing import overload
 
 from ...values import Value
 from ..containers import higher_order
 
-T = TypeVar("T")
-
 
 @overload
-def reduce(xs: Value, start: T, f: Value, /) -> T: ...
+def reduce[T](xs: Value, start: T, f: Value, /) -> T: ...
 @overload
 def reduce(*args: Value) -> Value: ...
 def reduce(*args: Value) -> Value:

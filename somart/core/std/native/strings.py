@@ -65,5 +65,5 @@ def read_file(path: str) -> str:
         return read_text(confined(path, "read_file(path)"))
     except TextDecodingError as error:
         raise type_error(f"read_file: {path}, {error}") from None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""

@@ -129,5 +129,5 @@ def _whole(name: str, value: Value) -> int:
 def _in_range(name: str) -> Iterator[None]:
     try:
         yield
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise invalid_value(f"{name}: there is no such date in the years 1 to 9999") from None

@@ -47,7 +47,7 @@ def parse_time(*args: Value) -> int:
         return milliseconds(local if local.tzinfo is not None else instant_of(local, zone))
     except AmbiguousTime as error:
         problem = str(error)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         example = 'is no time like "2030-05-01T14:30:00Z"'
         problem = f'does not fit "{pattern}"' if pattern else example
     raise invalid_value(f'parse_time: "{text[:100]}" {problem}')

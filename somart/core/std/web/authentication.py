@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 from base64 import b64decode, b64encode
 from collections.abc import Callable
-from typing import TypeVar
 
 from ... import parts
 from ...context.access_checks import CHECKED_PASSWORDS, PasswordResults
@@ -28,8 +27,6 @@ from ...validation.claims import wire_claims
 from ...values.json_codec import to_json
 from ...values.value_types import Value
 from ..numbers.randomness import generator
-
-T = TypeVar("T")
 
 _PASSWORD, _RESERVED_NAME = "password", "reserved name"
 _HASH_AS_PASSWORD = (
@@ -143,7 +140,7 @@ def _checked_passwords() -> PasswordResults:
     return call.checked_passwords
 
 
-async def _in_thread(work: Callable[..., T], *args: object) -> T:
+async def _in_thread[T](work: Callable[..., T], *args: object) -> T:
     """Run slow work without blocking the event loop."""
     if passwords.QUICK.get():
         return work(*args)

@@ -108,7 +108,7 @@ class WebSocket:
 
         return await self._try_to_send(TextMessage(data=message))
 
-    async def messages(self) -> AsyncGenerator[str, None]:
+    async def messages(self) -> AsyncGenerator[str]:
         """Yield text messages until the peer closes or exceeds `MAX_LINE`, and respond to pings."""
         from wsproto.events import CloseConnection, Ping, TextMessage
 
@@ -142,7 +142,7 @@ class WebSocket:
 
         try:
             await self._send_event(event)
-        except (trio.BrokenResourceError, trio.ClosedResourceError, LocalProtocolError):
+        except trio.BrokenResourceError, trio.ClosedResourceError, LocalProtocolError:
             return False
         return True
 
@@ -161,7 +161,7 @@ class WebSocket:
                 data = await self.stream.receive_some()
                 self._connection.receive_data(bytes(data) or None)
                 self._waiting.extend(self._connection.events())
-            except (trio.BrokenResourceError, trio.ClosedResourceError, RemoteProtocolError):
+            except trio.BrokenResourceError, trio.ClosedResourceError, RemoteProtocolError:
                 return None
             if not data:
                 break

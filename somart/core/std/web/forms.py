@@ -93,7 +93,7 @@ def typed_display(
 def _local_time(instant: str, zone: tzinfo) -> str:
     try:
         local = datetime.fromisoformat(instant).astimezone(zone)
-    except (ValueError, OverflowError):  # the zone has moved it out of the years 1 to 9999
+    except ValueError, OverflowError:  # the zone has moved it out of the years 1 to 9999
         return instant
     return local.replace(tzinfo=None).isoformat(" ", "minutes")
 

@@ -6,15 +6,12 @@ A response is a plain Map, so generated code calls `tested` wherever a job reads
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from ...context.external_effects import is_in_job
 from ...model.http_options import OUTCOME_FIELDS
 from ...values import Value
 from ..transaction import CURRENT
 
 Response = dict[str, Value]
-T = TypeVar("T")
 
 _IDENTIFYING = (*OUTCOME_FIELDS, "url")
 
@@ -54,7 +51,7 @@ def failed_request(response: Response) -> Response:
     return response
 
 
-def tested(value: T, field: str) -> T:
+def tested[T](value: T, field: str) -> T:
     """Note that code reads `field` of a value, or of the items of a List, and return the value."""
     transaction = CURRENT.get(None)
     if transaction is not None and transaction.failed_requests is not None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from ...base import limits
 from ...context.call_context import CAUSE, CallContext
@@ -22,7 +22,6 @@ from ...values import Value, text
 from ..transaction import CURRENT, Transaction, fetch
 from .rehearsal import LoopRehearsal
 
-T = TypeVar("T")
 KeyMethod = Callable[..., None]
 """Takes a `KeyCollector`, the variables that it needs and, if it has one, the item."""
 
@@ -122,7 +121,7 @@ async def fetch_rows(lookups: Sequence[tuple[Any, Value]]) -> None:
                 raise
 
 
-def items(
+def items[T](
     source: Iterable[T],
     method: KeyMethod | None = None,
     *args: Value,
@@ -142,7 +141,9 @@ def items(
     return _rehearsed(transaction, visited, LoopRehearsal(transaction, source, rehearsal, may_stop))
 
 
-def _rehearsed(transaction: Transaction, visited: Iterable[T], loop: LoopRehearsal) -> Iterator[T]:
+def _rehearsed[T](
+    transaction: Transaction, visited: Iterable[T], loop: LoopRehearsal
+) -> Iterator[T]:
     transaction.loops[loop] = None
     try:
         for item in visited:

@@ -132,7 +132,7 @@ class _Rehearsal:
             self._running = None
             allowance.reads -= last.weight
             return [last.with_traceback(None)]
-        except (Exception, Abandoned):  # also StopIteration
+        except Exception, Abandoned:  # also StopIteration
             self._running = None
             return []
         allowance.reads -= self._scratch.suspended

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Literal, cast, overload
 
 from ...model.program_spec import Prop
 from ...model.query import Columns
@@ -14,10 +14,8 @@ from .slot import Slot
 if TYPE_CHECKING:
     from .async_slot import SharedSlot
 
-S = TypeVar("S", "Slot", "SharedSlot")
 
-
-class SlotDecl(SlotSpec, Generic[S]):
+class SlotDecl[S: ("Slot", "SharedSlot")](SlotSpec):
     """A descriptor that declares a slot. On a cell instance, it yields the bound slot."""
 
     @overload

@@ -50,7 +50,7 @@ class PostgresLoader(BulkLoader):
             return False
         return table.indexes.keys() >= {*indexes}
 
-    async def watched_pages(self, table: object) -> AsyncGenerator[list[Item], None]:
+    async def watched_pages(self, table: object) -> AsyncGenerator[list[Item]]:
         if not isinstance(table, PostgresTable):
             raise SomaError("a rule reads a slot that is not in the database")
         count = versions = 0  # each write gives a row a random version
@@ -59,9 +59,7 @@ class PostgresLoader(BulkLoader):
             yield page
         self._summaries[table] = count, versions
 
-    def write(
-        self, staged: StagedRows, tables: Sequence[PostgresTable]
-    ) -> Generator[int, None, None]:
+    def write(self, staged: StagedRows, tables: Sequence[PostgresTable]) -> Generator[int]:
         with connect(self._pool.url) as connection, connection.transaction():
             connection.execute(
                 f"""{NO_TIME_LIMITS};

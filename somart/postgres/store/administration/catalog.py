@@ -139,7 +139,7 @@ def register_process(connection: Blocking, committer: int, pinned: bool) -> bool
     try:
         with connection.transaction():
             RawCursor(connection).execute(ADD_COMMITTER, (committer, pinned))
-    except (ReadOnlySqlTransaction, DiskFull):
+    except ReadOnlySqlTransaction, DiskFull:
         return False
     return True
 

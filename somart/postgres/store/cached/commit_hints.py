@@ -65,7 +65,7 @@ class CommitHints:
         """Apply another node's message. Whatever this node does not understand is ignored."""
         try:
             database, rows, indexes = _DECODER.decode(message)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             return
         cache, tables = self._cache, self.databases.get(database, {})
         for name, key, version in rows:

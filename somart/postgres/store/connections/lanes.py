@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Awaitable, Callable, Collection, Hashable, Mapping
-from typing import Generic, TypeVar
 
 import trio
 
@@ -24,8 +23,6 @@ from ....core.base import limits
 from ....core.errors import STORAGE, SomaError
 from .connection import CANCELED, DatabaseError
 from .connection_limit import ConnectionLimit, Use
-
-T = TypeVar("T")
 
 ELAPSED = "date_part('epoch', clock_timestamp() - statement_timestamp())"
 """The seconds that a statement has taken so far. The node's own clock would add the network, the
@@ -68,7 +65,7 @@ class Timings:
         self._last_seconds[subject] = seconds
 
 
-class _Queue(Generic[T]):
+class _Queue[T]:
     """Requests that take connections for one `use`. Unless it `is_shared`, each runs alone."""
 
     def __init__(self, use: Use, is_shared: bool) -> None:
@@ -78,7 +75,7 @@ class _Queue(Generic[T]):
         self.workers = trio.lowlevel.ParkingLot()
 
 
-class Lanes(Generic[T]):
+class Lanes[T]:
     """Passes requests to `process`, and to `fail` if that raises SomaError.
 
     Slow requests that are waiting together and have the same `identity` need only one execution.

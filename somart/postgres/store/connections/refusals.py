@@ -66,7 +66,7 @@ def _try_host(conninfo: str) -> Refusal:
             stage = attempt.status
             try:
                 _wait_for_server(attempt, is_reading=polled == pq.PollingStatus.READING)
-            except (ConnectionResetError, BrokenPipeError):
+            except ConnectionResetError, BrokenPipeError:
                 return Refusal.NOT_READY
             except OSError:
                 return Refusal.UNREACHABLE if stage == pq.ConnStatus.STARTED else Refusal.NOT_READY

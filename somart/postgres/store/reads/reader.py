@@ -8,7 +8,7 @@ from copy import copy
 from functools import partial
 from itertools import count
 from random import randrange
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from trio.lowlevel import checkpoint
 
@@ -45,8 +45,6 @@ from ..layout.ids import Draw, IdCounter
 from ..layout.table import NEW_RECORDS, PostgresTable, RowId
 from .fetcher import Fetch, Fetcher
 
-T = TypeVar("T")
-R = TypeVar("R", bound=RangeRead)
 NodeTable = PostgresTable | Table
 """A table in the database, or one of the node's own."""
 Ranges = dict[Hashable, RangeRead]
@@ -157,7 +155,7 @@ class PostgresReader:
         is_reader = self.plan is not None and self.plan.read_only
         return bool(self.depends) or (is_reader and self.pending is not None)
 
-    async def _wait(self, response: Awaitable[T]) -> T:
+    async def _wait[T](self, response: Awaitable[T]) -> T:
         if self.holder is not None:
             self.holder.hold_updated_rows()
         try:
@@ -420,7 +418,7 @@ class PostgresReader:
         self._now = self._now or self.local.clock()
         return self._now
 
-    def _range(self, name: Hashable, make: Callable[[], R]) -> R:
+    def _range[R: RangeRead](self, name: Hashable, make: Callable[[], R]) -> R:
         found = self.fetched_ranges.get(name)
         if found is None:
             (found := make()).name = name
@@ -533,7 +531,7 @@ class PostgresReader:
         if self.pending is not None:
             self.depends.update(read.dependencies(self.pending()))
 
-    def record(self, read: R) -> R:
+    def record[R: RangeRead](self, read: R) -> R:
         """Have a read validated. Of a long scan, only the last pages stay in memory.
 
         A page that had to be fetched again stays too, so that a repeated operation can finish.
@@ -569,7 +567,7 @@ class PostgresReader:
         keys = sorted(read.seen)
         return read, [(key, read.entries[table, key]) for key in keys] if values else keys
 
-    def _recorded(self, read: RangeRead, result: T) -> T:
+    def _recorded[T](self, read: RangeRead, result: T) -> T:
         self.record(read)
         return result
 
@@ -726,6 +724,6 @@ class PostgresPreview(PostgresReader):
     def _may_assume(self, subject: RowId) -> bool:
         return not subject[0].doubts and super()._may_assume(subject)
 
-    def record(self, read: R) -> R:
+    def record[R: RangeRead](self, read: R) -> R:
         self._listed += 1 + len(read.seen)
         return read

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import sys
-from typing import NotRequired, TypeAlias, TypedDict
+from typing import NotRequired, TypedDict
 
 from ._somart.core.values import Value, Variant
 
-Role: TypeAlias = Variant
+Role = Variant
 
 
 class Draft(TypedDict):

@@ -32,7 +32,7 @@ cell Law [prefix: "/law", public] {
 class Button:
     """`name` is the last segment of its address, and `route` the cell and handler that it calls."""
 
-    page: "Page"
+    page: Page
     name: str
     route: tuple[str, str]
 
