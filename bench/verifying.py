@@ -18,6 +18,7 @@ import gc
 import importlib
 import os
 import pty
+import re
 import resource
 import shutil
 import statistics
@@ -222,6 +223,8 @@ def decide(size: int) -> bool:
 
 def against_pymodelchecking() -> None:
     """Check the same formula on the same ring with pyModelChecking."""
+    # Its parser imports these modules by the names that they had before Python 3.15.
+    sys.modules.update(sre_parse=re._parser, sre_constants=re._constants)
     try:
         peer = importlib.import_module("pyModelChecking")
         ctl = importlib.import_module("pyModelChecking.CTL")

@@ -89,7 +89,8 @@ def call(node, path, body=None, method=None, headers=None, timeout=60):
         with _open(request, timeout=timeout) as response:
             status, text = response.status, response.read().decode()
     except urllib.error.HTTPError as error:
-        status, text = error.code, error.read().decode()
+        with error:
+            status, text = error.code, error.read().decode()
     except OSError:
         return 0, None
     try:

@@ -54,7 +54,8 @@ def fetch(url, body=None, token=""):
         ) as reply:
             return reply.status, json.loads(reply.read() or "null")
     except urllib.error.HTTPError as error:
-        return error.code, None
+        with error:
+            return error.code, None
     except OSError:
         return 0, None
 

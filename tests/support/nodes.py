@@ -173,4 +173,5 @@ class Server(Node):
             with urllib.request.urlopen(request, timeout=self.patience) as response:
                 return json.loads(response.read())
         except urllib.error.HTTPError as error:
-            return error.code, json.loads(error.read())
+            with error:
+                return error.code, json.loads(error.read())

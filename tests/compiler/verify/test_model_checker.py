@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import random
+import re
+import sys
 
 import pytest
 
@@ -61,9 +63,11 @@ def random_constraints(rng: random.Random, graph: Kripke) -> list[FairnessConstr
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")  # raised by its parser's imports
-def test_checker_agrees_with_another_model_checker() -> None:
+def test_checker_agrees_with_another_model_checker(monkeypatch) -> None:
     """pyModelChecking supports only graphs in which every state has a successor."""
+    # Its parser imports these modules by the names that they had before Python 3.15.
+    monkeypatch.setitem(sys.modules, "sre_parse", re._parser)
+    monkeypatch.setitem(sys.modules, "sre_constants", re._constants)
     from pyModelChecking import CTL as ctl
     from pyModelChecking import Kripke as OtherKripke
 

@@ -102,8 +102,9 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hall]:
 
 @pytest.mark.slow
 def test_an_event_stream_requires_authorization(node: Hall) -> None:
-    with pytest.raises(urllib.error.HTTPError, match="401"):
+    with pytest.raises(urllib.error.HTTPError, match="401") as refused:
         node.ask("/listen")
+    refused.value.close()
     stream = node.ask("/listen", node.new_key("till"))
     assert b"".join(stream.readline() for _ in range(4)).endswith(b'{"status":"connected"}\n\n')
     ann = node.enter("ann")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import multiprocessing
 import os
 import threading
+import warnings
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
@@ -119,7 +120,8 @@ class _Worker[T, R]:
         forks = multiprocessing.get_context("fork")
         self.connection, other_end = forks.Pipe()
         self._process = forks.Process(target=self._serve, args=(other_end,), daemon=True)
-        with other_end:
+        # Python warns of any other thread, but `_usable_cores` has found them all to be harmless.
+        with other_end, warnings.catch_warnings(action="ignore", category=DeprecationWarning):
             self._process.start()
 
     def _serve(self, parent: Connection) -> None:

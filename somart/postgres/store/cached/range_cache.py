@@ -12,7 +12,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from operator import attrgetter
-from os.path import commonprefix
 from time import monotonic
 from typing import NamedTuple
 
@@ -203,7 +202,11 @@ class CachedIndex:
 
 
 def _prefix(bounds: Request | Page) -> bytes:
-    return commonprefix([bounds.low, bounds.high]) or b""  # noqa: RUF071
+    """Return the bytes with which both bounds begin."""
+    for length, (low, high) in enumerate(zip(bounds.low, bounds.high, strict=False)):
+        if low != high:
+            return bounds.low[:length]
+    return bounds.low[: len(bounds.high)]
 
 
 Applied = list[tuple[CachedIndex, Mapping[Key, Change]]]
