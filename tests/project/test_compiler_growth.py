@@ -39,7 +39,7 @@ def count_calls(work):
     result = profile.runcall(work)
     calls = Counter()
     for entry in profile.getstats():
-        if entry.code.co_filename.startswith(PACKAGES):
+        if not isinstance(entry.code, str) and entry.code.co_filename.startswith(PACKAGES):
             calls[f"{entry.code.co_filename}: {entry.code.co_qualname}"] += entry.callcount
     return result, calls
 

@@ -50,7 +50,8 @@ def output_of(code, folder):
 
 def test_the_client_imports_no_server_and_no_library(build, tmp_path):
     build()
-    before = output_of(LIST_MODULES, tmp_path)
+    # `traceback` imports a module that the distributor of Python may supply.
+    before = output_of(f"import traceback; {LIST_MODULES}", tmp_path)
     loaded = set(output_of(f"import app.client; {LIST_MODULES}", tmp_path)) - set(before)
     assert {name.partition(".")[0] for name in loaded} - sys.stdlib_module_names == {"app"}
     layers = {name.split(".")[3] for name in loaded if name.startswith("app._somart.core.")}
