@@ -19,9 +19,12 @@ from tests.system.examples.helpdesk_service import MAIN, Service
 
 pytestmark = pytest.mark.slow
 
-SHIFTED_CLOCK = """import runpy, time
+SHIFTED_CLOCK = """import datetime, jwt.api_jwt, runpy, time
 real = time.time_ns
 time.time_ns, time.time = lambda: real() + {} * 10**9, lambda: time.time_ns() / 10**9
+class Shifted(datetime.datetime):
+    now = classmethod(lambda cls, tz: cls.fromtimestamp(time.time(), tz))
+jwt.api_jwt.datetime = Shifted
 runpy.run_module("somac", run_name="__main__")
 """
 OUTCOMES = {
