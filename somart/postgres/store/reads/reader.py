@@ -323,7 +323,7 @@ class PostgresReader:
         if entry is _MISSING:
             if row[0].ids is not None:
                 return None
-            if self.holder is not None and self.holder.must_wait(row):
+            if self.holder is not None and self.holder.must_wait(row) and not self._has_seen(row):
                 held = Missing(self._queue_for, [(row[0], row[1])])
                 held.round_trips = 0
                 raise held
@@ -333,6 +333,10 @@ class PostgresReader:
         if entry is not None and entry.expires and entry.expires <= self.local.clock():
             return None
         return entry
+
+    def _has_seen(self, row: RowId) -> bool:
+        """Return whether a range has listed a row. Waiting for its holder would outdate that."""
+        return any(row[0] in read.tables and row[1] in read.seen for read in self.ranges.values())
 
     async def _queue_for(self, rows: list[RowId]) -> None:
         """Wait for rows that other runs hold."""
