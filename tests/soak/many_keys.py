@@ -21,7 +21,7 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -93,7 +93,7 @@ class MeasuredNode(Node):
 
     def keys(self) -> int:
         """The rows of the slot on this node's disk, once it has stopped."""
-        with sqlite3.connect(self.data / "soma.db") as database:
+        with closing(sqlite3.connect(self.data / "soma.db")) as database:
             name = dict(database.execute("SELECT name, tbl FROM soma_tables"))["Big.data"]
             found: int = database.execute(f'SELECT count(*) FROM "{name}"').fetchone()[0]
             return found

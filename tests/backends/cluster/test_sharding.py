@@ -6,6 +6,7 @@ import random
 import sqlite3
 import threading
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -130,7 +131,7 @@ def shows_all(node: ClusterNode, expected: dict[str, int]) -> None:
 
 def rows(node: ClusterNode) -> int:
     """The keys on a node's disk, once it has ended."""
-    with sqlite3.connect(node.data / "soma.db") as database:
+    with closing(sqlite3.connect(node.data / "soma.db")) as database:
         name = dict(database.execute("SELECT name, tbl FROM soma_tables"))["Shop.data"]
         found: int = database.execute(f'SELECT count(*) FROM "{name}"').fetchone()[0]
         return found

@@ -114,7 +114,8 @@ def statuses_and_warnings(folder, source):
         statuses = [httpx.get(f"{server.url}/search", headers=h).status_code for h in headers]
     finally:
         server.stop()
-    return statuses, [line for line in server.lines if "warning: " in line]
+    warnings = (line for line in server.lines if "warning: " in line)
+    return statuses, [line for line in warnings if "GET /__soma/ready" not in line]  # early polls
 
 
 @pytest.mark.slow
