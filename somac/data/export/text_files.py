@@ -6,10 +6,9 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
 from pathlib import Path
-from types import NoneType
 
 from somart.core.model.stored_types import ANY
-from somart.core.std.csv.csv_writer import escape_formula, escape_text
+from somart.core.std.csv.csv_writer import column_cells, escape_formula, escape_text
 from somart.core.values import Value, text
 from somart.core.values.json_codec import json_bytes, to_json
 
@@ -96,22 +95,12 @@ def _marked_fields(is_time: bool, values: Sequence[Value]) -> list[str]:
             return _field(json_text(value))
         return "" if value is None else _field(escape(text_cell(value) or ""))
 
-    return _converted(marked, values)
+    return column_cells(marked, values)
 
 
 def _plain_fields(column: Column, values: Sequence[Value]) -> list[str]:
     write = literal_writer(column)
-    return _converted(lambda value: "" if value is None else _field(write(value)), values)
-
-
-def _converted(convert: Callable[[Value], str], values: Sequence[Value]) -> list[str]:
-    """Return the fields of a column. Ints need no escaping, and repeated strings only one."""
-    classes = set(map(type, values))
-    if classes == {int}:
-        return list(map(text, values))
-    if classes <= {str, NoneType}:
-        convert = {value: convert(value) for value in set(values)}.__getitem__
-    return list(map(convert, values))
+    return column_cells(lambda value: "" if value is None else _field(write(value)), values)
 
 
 def literal_writer(column: Column) -> Callable[[Value], str]:

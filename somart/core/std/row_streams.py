@@ -19,6 +19,7 @@ from ..txn.slots.file_store import with_contents
 from ..txn.transaction import CURRENT, Transaction, fetched
 from ..validation.codecs import current_codecs
 from ..values.argument_checks import list_argument
+from ..values.file_references import referenced_files
 from ..values.json_codec import json_bytes
 from ..values.memory_size import memory_size
 from ..values.response_marker import STATUS
@@ -152,7 +153,7 @@ class _RowReader:
                 return header
         while page := await self._page(self._stream):
             page = [*map(self._known_part, page)]
-            if self._app.files is None:
+            if self._app.files is None or not any(referenced_files(page)):
                 page = self._converted(page)
             else:
                 page = [await fetched(self._with_contents, row) for row in page]

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
+from functools import partial
+from types import NoneType
 from typing import NamedTuple
 
 from ...errors import invalid_value
@@ -124,7 +126,6 @@ def write_rows(
     codecs = current_codecs()
     maps = [_fields(name, n, row) for n, row in enumerate(paced(rows), 1) if row is not None]
     maps = codecs.to_wire(maps)
-    maps = [{column: _readable(cell) for column, cell in row.items()} for row in paced(maps)]
     names = dict.fromkeys(column for row in paced(maps) for column in row)
     if header and (unknown := names.keys() - header):
         raise invalid_value(f"{name}: the first rows have no column {excerpt(min(unknown))}")
@@ -134,23 +135,38 @@ def write_rows(
         raise invalid_value(f"{name}: the rows lack more than {MAX_EMPTY_CELLS:,} fields")
     # Readers guess the separator from the first line, or from all lines if that one has none.
     special = _special(dialect.separator if len(names) > 1 else SEPARATORS)
-    if dialect.protects_text:
-        maps = [{column: _as_text(cell) for column, cell in row.items()} for row in paced(maps)]
-    if dialect.decimal != ".":
-        maps = [{column: _with_comma(cell) for column, cell in row.items()} for row in paced(maps)]
     in_names = _special(SEPARATORS)
     titles = [] if header else [_cell(column, in_names) for column in names]
     first_line = dialect.start + _line(titles, dialect) if titles else ""
     if header is not None:
         header.update(names)
-    lines = ([_cell(row[n], special) if n in row else "" for n in names] for row in paced(maps))
-    return first_line + "".join(_line(cells, dialect) for cells in lines)
+    write = partial(_written, dialect, special)
+    cells = [column_cells(write, [row.get(name) for row in paced(maps)]) for name in paced(names)]
+    return first_line + "".join([_line(row, dialect) for row in paced(zip(*cells, strict=True))])
 
 
-def _line(cells: list[str], dialect: Dialect) -> str:
-    if not any(cells):
-        cells[0] = '""'  # an empty line would be skipped
-    return dialect.separator.join(cells) + dialect.line_end
+def column_cells(write: Callable[[Value], str], values: Sequence[Value]) -> list[str]:
+    """Return `write` of each value. Ints need no escaping, and repeated Strings only one."""
+    classes = set(map(type, values))
+    if classes == {int}:
+        write = text
+    elif classes <= {str, NoneType}:
+        write = {value: write(value) for value in paced([*set(values)])}.__getitem__
+    return list(map(write, paced(values)))
+
+
+def _written(dialect: Dialect, special: re.Pattern[str], v: Value) -> str:
+    v = _readable(v)
+    if dialect.protects_text:
+        v = _as_text(v)
+    if dialect.decimal != ".":
+        v = _with_comma(v)
+    return _cell(v, special)
+
+
+def _line(cells: Sequence[str], dialect: Dialect) -> str:
+    start = "" if any(cells) else '""'  # an empty line would be skipped
+    return start + dialect.separator.join(cells) + dialect.line_end
 
 
 def _as_text(v: Value) -> Value:
