@@ -128,7 +128,7 @@ class _Load:
                 bound = getattr(cell, decl.attribute)
                 self._slots[name] = getattr(bound, "local", bound)
                 self._row_types[name] = decl.declared.row.text
-        self._checks = SetChecks(app, app.rules, [*self._slots.values()], loader.stores_entries)
+        self._checks = SetChecks(app, app.rules, [*self._slots.values()])
         self._steps: AsyncGenerator[str] | None = None
         self._is_truncated = False
         self.staged = StagedRows(self._staging_file(), self._checks.layouts)
@@ -163,7 +163,7 @@ class _Load:
             for name, slot in self._slots.items()
             if slot.is_bulk_loadable
             and not (self._app.workflows and self._app.workflows.is_awaited(slot.table))
-            and self._loader.accepts(slot.table, self._checks.layouts[slot.table].indexes)
+            and self._loader.accepts(slot.table)
             and all(map(self._can_stage, (slot.table, *self._checks.tables_read(slot.table))))
             and not CURRENT.get().keys(slot.table, KeyRange(limit=1))
         }

@@ -132,8 +132,10 @@ async def _dial(address: str, role: Role, protection: BusSecurity) -> Channel | 
     from ..core.protocols.wire.cluster_config import ClusterConfig
     from ..core.protocols.wire.cluster_options import address_of, bus_address_for
     from ..core.protocols.wire.handshake import Hello
-    from .http_commands import takes_http_commands
+    from .http_commands import is_connected, takes_http_commands
 
+    if is_connected(address):
+        return None
     if address != address_of(address):  # a URL, which may lead through a proxy or to a mount
         if takes_http_commands(address):
             return None

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 import re
+import ssl
 import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cache
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from select import select
@@ -93,6 +95,11 @@ def one_connection(address: str) -> Iterator[None]:
             connection.close()
 
 
+def is_connected(address: str) -> bool:
+    """Return whether the node at an address has taken a command within `one_connection`."""
+    return _kept.get(address) is not None
+
+
 def _post(address: str, body: bytes, headers: dict[str, str], seconds: float) -> tuple[int, str]:
     url, connection = urllib.request.Request(page_url(address, "command")), _kept.get(address)
     headers = dict(node_opener(address).addheaders) | {"Content-Type": "application/json"} | headers
@@ -132,8 +139,15 @@ def node_opener(address: str) -> urllib.request.OpenerDirector:
     from ..core.protocols.wire.cluster_options import address_of
     from ..core.protocols.wire.transport_security import is_loopback
 
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    https = urllib.request.HTTPSHandler(context=_tls_context())
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
     if is_loopback(address_of(address).rpartition(":")[0]):
         load_variables(None)  # the token may be in `.env`
         opener.addheaders.append((TOKEN_HEADER, dashboard_token()))
     return opener
+
+
+@cache
+def _tls_context() -> ssl.SSLContext:
+    """Load the certificates once. That takes longer than a batch of an import."""
+    return ssl.create_default_context()

@@ -7,7 +7,7 @@ negative positions. A *deferred* row is left to ordinary transactions, and is in
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Generator, Iterable, Iterator, Mapping, Sequence
-from itertools import chain, islice
+from itertools import chain
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
@@ -30,7 +30,7 @@ create table if not exists deferred(position integer primary key, is_invalid);
 
 
 class Layout(NamedTuple):
-    """The indexes of a table, and the number of values `v0`, `v1` … that its checks compare."""
+    """The indexes that a table's checks read, and how many values `v0`, `v1` … they compare."""
 
     indexes: Sequence[Index]
     values: int
@@ -50,11 +50,9 @@ class BulkLoader(Protocol):
     """Where the staging file belongs, or None for the temporary directory."""
     identity: str
     """Distinguishes the data of stores that have no `folder`."""
-    stores_entries: bool
-    """Whether `write` takes the index entries from the staged rows."""
 
-    def accepts(self, table: Any, indexes: Sequence[Index]) -> bool:
-        """Return whether it can fill a table, given the entries of these indexes."""
+    def accepts(self, table: Any) -> bool:
+        """Return whether it can fill a table."""
 
     def watched_pages(self, table: Any) -> AsyncGenerator[list[Item]]:
         """Yield the rows of another table. Nothing is published if they change afterwards."""
@@ -196,13 +194,6 @@ class StagedRows:
                 yield page
                 page, size = [], 0
         yield page
-
-    def entry_pages(self, table: TableHandle, index: Index) -> Iterator[list[bytes]]:
-        """Yield the entries of an index in their order."""
-        name = self._index_name(table, index)
-        entries = self._run(f"select entry from {name} where {_LIVE} order by entry")
-        while page := list(islice(entries, 4 * limits.BULK_PAGE_ROWS)):
-            yield [entry for (entry,) in page]
 
     # --- see `Reader` -----------------------------------------------------------------------------
 

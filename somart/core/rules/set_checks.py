@@ -112,12 +112,10 @@ def _reference(rule: RuleSpec, child: Slot, parent: Slot) -> Column:
 class SetChecks:
     """The checks of an app whose slots are `slots`. Its methods raise SomaError.
 
-    Without `all_entries`, only the tables that a rule may query get their index entries staged.
+    Only the tables that a rule may query get their index entries staged.
     """
 
-    def __init__(
-        self, app: TransactionHost, rules: Rules | None, slots: Sequence[Slot], all_entries: bool
-    ) -> None:
+    def __init__(self, app: TransactionHost, rules: Rules | None, slots: Sequence[Slot]) -> None:
         self._app = app
         self.encoders = {slot.table: TableEncoder(slot) for slot in slots}
         self.encoders |= {slot.log: TableEncoder(None) for slot in slots}
@@ -129,10 +127,9 @@ class SetChecks:
                         self._add_reference(check)
                     elif not isinstance(check, UniqueCheck | TypeCheck):
                         self._others.append((constraint.title, check, constraint.tables))
-        if not all_entries:
-            queried = {table for *_, read in self._others for table in read}
-            for table in self.encoders.keys() - queried:
-                self.encoders[table].indexes = []
+        queried = {table for *_, read in self._others for table in read}
+        for table in self.encoders.keys() - queried:
+            self.encoders[table].indexes = []
         self.layouts = {
             table: Layout(encoder.indexes, len(encoder.columns))
             for table, encoder in self.encoders.items()

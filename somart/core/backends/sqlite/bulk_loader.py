@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from ...errors import SomaError
 from ...storage.hints import pages
-from ...storage.indexes import Index
 from ...storage.rows import Item
 from ..staged_rows import BulkLoader, StagedRows
 from ..tables.durable_table import StoredTable
@@ -37,13 +36,12 @@ class EmbeddedLoader(BulkLoader):
     """The `BulkLoader` of an engine with a data directory."""
 
     identity = ""
-    stores_entries = False
 
     def __init__(self, engine: LoadedEngine) -> None:
         self._engine, self.folder = engine, engine.data_dir
         self._versions: dict[StoredTable, int] = {}
 
-    def accepts(self, table: StoredTable, indexes: Sequence[Index]) -> bool:
+    def accepts(self, table: StoredTable) -> bool:
         return table.durable
 
     async def watched_pages(self, table: StoredTable) -> AsyncGenerator[list[Item]]:

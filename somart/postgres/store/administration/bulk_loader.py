@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import AsyncGenerator, Generator, Iterable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Generator, Iterator, Mapping, Sequence
 from struct import Struct
 
 from ....core.backends.staged_rows import BulkLoader, StagedRows
 from ....core.base import limits
 from ....core.errors import SomaError
 from ....core.storage.hints import pages
-from ....core.storage.indexes import SEPARATOR, Index
+from ....core.storage.indexes import Index
 from ....core.storage.interface import AnyStore
-from ....core.storage.rows import Item
+from ....core.storage.rows import Item, TableEntry
+from ....core.storage.value_codec import decode
 from ..batches.locks import table_lock
 from ..connections.connection import NO_TIME_LIMITS, Blocking, Pool, connect
 from ..layout.index_schema import MAINTAINED
@@ -38,17 +39,14 @@ class PostgresLoader(BulkLoader):
     """The `BulkLoader` of a single database."""
 
     folder = None
-    stores_entries = True
 
     def __init__(self, store: AnyStore, pool: Pool) -> None:
         self._store, self._pool = store, pool
         self.identity = pool.guard.partition(",")[0]  # the instance, without this process
         self._summaries: dict[PostgresTable, tuple[int, int]] = {}
 
-    def accepts(self, table: object, indexes: Sequence[Index]) -> bool:
-        if not isinstance(table, PostgresTable):
-            return False
-        return table.indexes.keys() >= {*indexes}
+    def accepts(self, table: object) -> bool:
+        return isinstance(table, PostgresTable) and table.indexes.keys() >= {*table.declared}
 
     async def watched_pages(self, table: object) -> AsyncGenerator[list[Item]]:
         if not isinstance(table, PostgresTable):
@@ -68,17 +66,13 @@ class PostgresLoader(BulkLoader):
             )
             counts = [staged.count(table) for table in tables]
             for table in tables:
-                yield from _copy_rows(connection, staged, table)
-                for index in staged.layouts[table].indexes:
-                    for page in staged.entry_pages(table, index):
-                        yield copy_entries(connection, [(table.index_id(index.text), page)])
-            self._validate(connection, staged, tables)
+                for page in staged.row_pages(table):
+                    yield _copy_page(connection, table, page)
+            self._validate(connection, tables)
             ids = [table.id for table in tables]
             connection.execute("select soma.count(%s::int[], %s::int[])", (ids, counts))
 
-    def _validate(
-        self, connection: Blocking, staged: StagedRows, tables: Sequence[PostgresTable]
-    ) -> None:
+    def _validate(self, connection: Blocking, tables: Sequence[PostgresTable]) -> None:
         """Keep other writers out until the commit, and check that none has come first."""
         locks = sorted(map(table_lock, (*tables, *self._summaries)))
         connection.execute("select soma.lock(%s::bigint[], %s)", (locks, [True] * len(locks)))
@@ -87,7 +81,7 @@ class PostgresLoader(BulkLoader):
                 raise SomaError(f"the service has written to '{table.name}' meanwhile")
         for table in tables:
             ((rows, indexes),) = connection.execute(_STATE, (table.id,))
-            own = {table.index_id(index.text) for index in staged.layouts[table].indexes}
+            own = {table.index_id(index.text) for index in table.declared}
             if rows or own - {*indexes}:
                 raise SomaError(f"the service has written to '{table.name}' meanwhile")
             # The nodes of another version build their indexes again.
@@ -102,30 +96,42 @@ class PostgresLoader(BulkLoader):
         return iter(())
 
 
-def _copy_rows(connection: Blocking, staged: StagedRows, table: PostgresTable) -> Iterator[int]:
-    for page in staged.row_pages(table):
-        head = table.id, secrets.randbits(62) + 1, 0, 0
-        with connection.cursor().copy(_ROWS) as copy:
-            copy.set_types(_ROW_TYPES)
-            for row in page:
-                copy.write_row(head + row)
-        yield len(page)
+def _copy_page(connection: Blocking, table: PostgresTable, page: list[tuple[str, str, str]]) -> int:
+    """Store staged rows with their index entries, and return the number of both."""
+    head = table.id, secrets.randbits(62) + 1, 0, 0
+    with connection.cursor().copy(_ROWS) as copy:
+        copy.set_types(_ROW_TYPES)
+        for row in page:
+            copy.write_row(head + row)
+    if not table.declared:
+        return len(page)
+    rows = {key: TableEntry(decode(kind, content)) for key, kind, content in page}
+    return len(page) + copy_entries(connection, table, rows, {x: {} for x in table.declared})
 
 
-def copy_entries(connection: Blocking, pages: Iterable[tuple[bytes, list[bytes]]]) -> int:
-    """Store pages of entries, each given after the id of its index, and return their number."""
+def copy_entries(
+    connection: Blocking,
+    table: PostgresTable,
+    rows: Mapping[str, TableEntry],
+    states: Mapping[Index, Mapping[str, TableEntry]],
+) -> int:
+    """Store and count the entries of rows. `states` has each index, with the states it needs."""
     count = 0
     with connection.cursor().copy("copy soma.entries (entry, owner) from stdin binary") as copy:
+        # The driver takes twice as long to write this format.
         copy.write(_COPY_HEADER)
-        for index_id, entries in pages:
-            copy.write(b"".join([_entry_row(index_id, entry) for entry in entries]))
-            count += len(entries)
+        for index, own_states in states.items():
+            index_id = table.index_id(index.text)
+            start = len(index_id)
+            lines = []
+            for key, row in rows.items():
+                stored_key = key.encode()
+                owner = _NEXT_FIELD(start + len(stored_key), index_id) + stored_key
+                for entry in index.entries(key, row, own_states.get(key)):
+                    lines.append(
+                        _FIRST_OF_TWO_FIELDS(2, start + len(entry), index_id) + entry + owner
+                    )
+            copy.write(b"".join(lines))
+            count += len(lines)
         copy.write(_COPY_TRAILER)
     return count
-
-
-def _entry_row(index_id: bytes, entry: bytes) -> bytes:
-    """Return a row in the binary format of COPY, which takes the driver twice as long."""
-    key = entry.rpartition(SEPARATOR)[2]
-    first = _FIRST_OF_TWO_FIELDS(2, len(index_id) + len(entry), index_id)
-    return first + entry + _NEXT_FIELD(len(index_id) + len(key), index_id) + key

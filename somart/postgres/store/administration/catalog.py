@@ -52,9 +52,10 @@ LAYOUTS = r"""select name, id,
         where not retired and machine_id is not null and t.id in (table_id, machine_id)),
     (select coalesce(sum(rows), 0)::bigint from soma.counts where table_id = t.id),
     (select jsonb_agg(jsonb_build_array(encode(i.id, 'hex'), definition, next_key is null, (
-        select substr(entry, 1, 9) = i.id || '\x00'::bytea from soma.entries
-        where entry >= i.id order by entry limit 1
+        select true from soma.entries
+        where entry >= i.id and entry < i.id || '\x01'::bytea order by entry limit 1
     ))) from soma.indexes i where table_id = t.id and not retired) from soma.tables t"""
+"""Without its upper bound, the search for pending entries would pass over all uncommitted ones."""
 
 STORED_ROWS = """select count(*) from soma.rows where (expires = 0 or expires > soma.now())
     and table_id = (select id from soma.tables where name = $1)"""

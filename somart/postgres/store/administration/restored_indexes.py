@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from itertools import chain, groupby
+from itertools import groupby
 from operator import itemgetter
 from typing import Any
 
@@ -14,7 +14,6 @@ from ....core.backends.backup_file import Report
 from ....core.backends.backup_indexes import indexing_progress, restorable_indexes
 from ....core.errors import SomaError
 from ....core.model.slot_properties import SlotRules
-from ....core.storage.indexes import Index
 from ....core.storage.rows import TableEntry
 from ..connections.connection import Blocking
 from ..layout.table import PostgresTable
@@ -48,30 +47,30 @@ def build_indexes(connection: Blocking, header: Mapping[str, Any], report: Repor
                 initial = index.initial.encode() if index.machine else None
                 identity = table.index_id(index.text), table.id, index.text
                 connection.execute(_REGISTER, (*identity, ids.get(index.machine), initial))
-            for pages in _entry_pages(connection, table, indexes, ids):
-                total += copy_entries(connection, pages)
+            for rows in _row_pages(connection, table):
+                states = {x: _states(connection, ids.get(x.machine), rows) for x in indexes}
+                total += copy_entries(connection, table, rows, states)
                 report(indexing_progress(name, total))
     report(f"sorting {total:,} index entries")
     connection.execute(_CREATE_TREES)
 
 
-def _entry_pages(
-    connection: Blocking, table: PostgresTable, indexes: Sequence[Index], ids: Mapping[str, int]
-) -> Iterator[list[tuple[bytes, list[bytes]]]]:
-    """Yield each index's id and entries for one page of rows at a time, which it decodes once."""
+def _row_pages(connection: Blocking, table: PostgresTable) -> Iterator[dict[str, TableEntry]]:
+    """Yield the rows of a table by their keys, a page at a time."""
     cursor = RawCursor(connection)
     next_key = b""
     while page := cursor.execute(ROWS_FROM_KEY, (table.id, next_key), binary=True).fetchall():
-        stored_keys = [row[0] for row in page]
-        keys = list(map(table.decode_key, stored_keys))
-        rows = [table.decode(key, *row[2:]) for key, row in zip(keys, page, strict=True)]
-        pages = []
-        for index in indexes:
-            states = {}
-            if index.machine:
-                stored = cursor.execute(_STATES, (ids[index.machine], stored_keys), binary=True)
-                states = {key: TableEntry(state.decode()) for key, state in stored}
-            by_row = map(index.entries, keys, rows, map(states.get, stored_keys))
-            pages.append((table.index_id(index.text), list(chain.from_iterable(by_row))))
-        yield pages
-        next_key = stored_keys[-1] + b"\0"
+        keys = [table.decode_key(row[0]) for row in page]
+        yield {key: table.decode(key, *row[2:]) for key, row in zip(keys, page, strict=True)}
+        next_key = page[-1][0] + b"\0"
+
+
+def _states(
+    connection: Blocking, machine: int | None, keys: Iterable[str]
+) -> dict[str, TableEntry]:
+    """Return the states of some entities from the table `machine`, if there is one."""
+    if machine is None:
+        return {}
+    stored_keys = [key.encode() for key in keys]
+    stored = RawCursor(connection).execute(_STATES, (machine, stored_keys), binary=True)
+    return {key.decode(): TableEntry(state.decode()) for key, state in stored}
