@@ -180,7 +180,7 @@ class Meter:
         self._admin, self._node = rig.admin, node
         self._background = []
         self._session_seconds = {}  # it retains closed sessions, so that the sum never falls
-        wait_for(self._is_idle, "the indexes to be built", 600)
+        self.wait_until_idle()
         if node.url:
             rig.vacuum(node.url)
             self._admin.execute("select pg_stat_statements_reset()")
@@ -188,6 +188,9 @@ class Meter:
             polls = "select queryid from pg_stat_statements where query !~ %s"
             found = self._admin.execute(polls, ["soma[.](read|outdated|commit)[(]"])
             self._background = [row[0] for row in found]
+
+    def wait_until_idle(self):
+        wait_for(self._is_idle, "the indexes to be built", 600)
 
     def _is_idle(self):
         self._idle = self._during(lambda: time.sleep(2))

@@ -92,6 +92,12 @@ class Workload:
         self._stored += count
         return self._json("POST", "/orders", json.dumps(drafts(self._stored, count)))
 
+    def _fill(self, size):
+        """Store further orders, and wait for the background work that they cause."""
+        while self._stored < size:
+            self._insert(min(2000, size - self._stored))
+        self._meter.wait_until_idle()
+
     def _page(self, path):
         page = self._json("GET", path)
         if isinstance(page, list):
@@ -109,8 +115,7 @@ class Workload:
         for count in 100, 1000:
             self._time("Insert", count, self._insert, count, rounds=3)
         for size in rows // 10, rows:
-            while self._stored < size:
-                self._insert(min(2000, size - self._stored))
+            self._time("Inserts up to a size", size, self._fill, size)
             if self._node.url:
                 self._rig.vacuum(self._node.url)
             self._time("Groups with sums", size, self._report, rounds=3)
