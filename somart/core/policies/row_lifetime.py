@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from functools import partial
 
 from ..model.policy_spec import IDENTITY
@@ -61,9 +62,9 @@ class RowLifetime:
                 transaction.assume_absent(machine.table, state)
                 machine.discard(entity)
 
-    def end(self, key: Key) -> None:
-        """Note a deletion by the program. A migration that moves a row moves its state too."""
-        notes_of(CURRENT.get(), self)[key] = True
+    def end(self, keys: Iterable[Key]) -> None:
+        """Note deletions by the program. A migration that moves a row moves its state too."""
+        notes_of(CURRENT.get(), self).update(dict.fromkeys(keys, True))
 
     def before_commit(self) -> None:
         """End what belongs to the deleted rows, and let tokens expire with their rows."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import compress
 from operator import not_
@@ -324,8 +324,8 @@ class SlotPolicy:
             self._check(DELETE, key, row, None)
         return row is not None
 
-    def note_deletion(self, key: Key) -> None:
-        self.lifetime.end(key)
+    def note_deletions(self, keys: Iterable[Key]) -> None:
+        self.lifetime.end(keys)
 
     def _check(
         self, operation: str, key: Key, old: TableEntry | None, new: TableEntry | None

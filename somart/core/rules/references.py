@@ -9,6 +9,7 @@ from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
+from ..base import limits
 from ..model.index_spec import parse_index
 from ..model.rule_spec import RuleRead, RuleSpec
 from ..storage.fetching import gather
@@ -58,10 +59,25 @@ class Referrers:
             return None
         for wanted in self._ranges(target):
             with suppress(IndexUnusable):
-                page = CURRENT.get().read_index(self._source.table, wanted.reading("keys"))
-                if wanted.exact and not page.flags:
-                    return keys_of(entry for entry, _ in page.matches)
+                if wanted.exact:
+                    return self._keys_in(wanted)
         return None
+
+    def _keys_in(self, wanted: IndexRange) -> list[Key]:
+        """Return the keys of a range. Raises IndexUnusable if any row has an unexpected type."""
+        transaction, table = CURRENT.get(), self._source.table
+        # A database sends many keys faster as one set, and can then delete them as a range.
+        is_in_database = table.remote and table.strong
+        limit = limits.POSTGRES_KEY_LOCKS + 1 if is_in_database else None
+        page = transaction.read_index(table, wanted.reading("keys", limit))
+        keys = keys_of(entry for entry, _ in page.matches)
+        if len(keys) == limit:
+            page = transaction.search_index(table, wanted.reading("key_set"))
+            keys = sorted(page.key_set)
+            transaction.counted(table, keys[limit:])
+        if page.flags:
+            raise IndexUnusable
+        return keys
 
     def _ranges(self, target: Value) -> Iterator[IndexRange]:
         """Yield a range for each type that the column may have: the key "7" is also the Int 7."""

@@ -10,6 +10,7 @@ from operator import or_
 
 from sortedcontainers import SortedList  # type: ignore[import-untyped]
 
+from .deleted_runs import deleted_runs
 from .fetching import gather
 from .index_ranges import IndexPage, IndexRange, Match
 from .indexes import FIRST, flags_of, key_of
@@ -38,6 +39,16 @@ class SortedEntries:
                 self._sorted.add(entry)
             else:
                 self._markers[flags_of(entry)] += 1
+
+    def remove_runs(self, deleted: set[Key], entries_of: Callable[[Key], list[bytes]]) -> None:
+        """Remove the `deleted_runs` of some rows, which leaves the other keys in `deleted`."""
+        entries = self._sorted
+        for first, last in deleted_runs(deleted, entries_of, self._entries_from):
+            del entries[entries.bisect_left(first) : entries.bisect_right(last)]
+
+    def _entries_from(self, entry: bytes, backwards: bool) -> Iterable[bytes]:
+        bounds = (None, entry) if backwards else (entry, None)
+        return self._sorted.irange(*bounds, (True, False), backwards)  # type: ignore[no-any-return]
 
     def flags(self) -> int:
         if not self._markers:

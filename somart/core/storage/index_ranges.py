@@ -122,7 +122,7 @@ class IndexRange(NamedTuple):
         return self.intersection is not None and not self.index.has_items
 
     def item_ranges(self) -> list[ItemRange]:
-        """Return this range and those of its intersection. The last column must have the items."""
+        """Return this range and those of its intersection. Items must be in the last column."""
         is_whole = self.fixed == len(self.index.columns)
         whole = self.low.removesuffix(FIRST) + SEPARATOR if is_whole else b""
         ranges = [ItemRange(self.low, self.high, whole)]

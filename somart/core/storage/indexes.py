@@ -142,6 +142,7 @@ class Index:
     `machine` names the table of the states in its first column, if it has them, and `initial` is
     the state of an entity without a row there.
     `fields` are the fields of a row that it reads, or None if it reads more of a row.
+    If it `has_one_entry`, a row without a marker has exactly one, which only that row decides.
     Unless it `reads_values`, a `RowHeader` can stand for a row.
     Its first `ordering` columns and the rows' keys order its entries. The last `carried` ones
     serve only the tests of a range.
@@ -170,6 +171,7 @@ class Index:
         texts = tuple(column.text for column in self.columns)
         self.ordering, self.carried = len(ordering_columns(texts)), len(carried_columns(texts))
         self.has_items = ITEMS in names
+        self.has_one_entry = not (self.has_items or self.machine)
         self.is_computed = EXPRESSION in names
         last = spec.columns[-1]
         self.packing = packing_of(tree_of(last.steps[0])) if last.type == PACKED else None

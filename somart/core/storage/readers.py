@@ -33,7 +33,7 @@ class TableHandle(Protocol):
     """Whether concurrent additions on several nodes are summed (see `IncrementEntry`)."""
     many: int
     on_many: Callable[[int], None]
-    """Called for each write once a transaction has written `many` keys. May raise SomaError."""
+    """Gets the number of written keys after each write from `many` on. May raise SomaError."""
 
     @property
     def durable(self) -> bool:

@@ -6,7 +6,7 @@ written since its last use, so a loop that writes and asks takes linear time.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Collection, Hashable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -49,6 +49,14 @@ class TableWrites:
         self.data[key] = entry
         if self._summaries is not None:
             self._invalidate(key)
+
+    def erase(self, keys: Collection[Key]) -> None:
+        """Add or replace the writes of some keys with deletions."""
+        if self._summaries is None:
+            self.data.update(dict.fromkeys(keys))
+            return
+        for key in keys:
+            self.put(key, None)
 
     def discard(self, key: Key) -> None:
         """Remove the write of a key."""

@@ -121,7 +121,7 @@ class RowGuard(Protocol):
     def may_delete(self, key: Key) -> bool:
         """Check a deletion. A hidden row gives False."""
 
-    def note_deletion(self, key: Key) -> None:
+    def note_deletions(self, keys: Iterable[Key]) -> None:
         """Have the states of a deleted or evicted row end at commit."""
 
     def hides_entity(self, entity: str) -> bool: ...

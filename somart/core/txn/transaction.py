@@ -6,7 +6,7 @@ transaction's own writes, and the store applies the writes atomically after the 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Generator, Iterable
+from collections.abc import AsyncIterator, Callable, Collection, Generator, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -460,7 +460,7 @@ class Transaction(Overlay[TableHandle]):
         return page
 
     def search_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
-        """Read the keys of a search. Only the rows that it then loads add to `rows_read`."""
+        """Read keys without adding them to `rows_read`, as a search does before it loads rows."""
         return super().read_index(table, wanted)
 
     def _limited[R: (KeyRange, IndexRange)](self, wanted: R) -> R:
@@ -506,6 +506,17 @@ class Transaction(Overlay[TableHandle]):
         if entry is not None:
             entry.revision = -self.epoch  # marks it as journaled since the last savepoint
         pending.put(key, entry)
+        if len(pending.data) >= table.many:
+            table.on_many(len(pending.data))
+
+    def erase(self, table: TableHandle, keys: Collection[Key]) -> None:
+        """Buffer the deletions of any number of keys."""
+        pending = self.writes.get(table)
+        if pending is None:
+            pending = self.writes[table] = TableWrites()
+        if self.journaling:
+            self.journal += [(pending, key, pending.data.get(key, _MISSING)) for key in keys]
+        pending.erase(keys)
         if len(pending.data) >= table.many:
             table.on_many(len(pending.data))
 
@@ -591,6 +602,10 @@ class ReadOnlyTransaction(Transaction):
 
     def write(self, table: TableHandle, key: Key, entry: TableEntry | None) -> None:
         """Raise SomaError, because `[outside]` handlers cannot write."""
+        raise type_error(_NO_WRITES)
+
+    def erase(self, table: TableHandle, keys: Collection[Key]) -> None:
+        """Raise SomaError, because `[outside]` handlers cannot delete."""
         raise type_error(_NO_WRITES)
 
     def sign(self, entry: TableEntry | None) -> None:

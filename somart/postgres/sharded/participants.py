@@ -182,7 +182,7 @@ class DatabasePart:
         assert self._connection is not None
         locks, number = batch.locks(limits.POSTGRES_KEY_LOCKS), int(batch.has_effects)
         call = batch.call(self._committer_id, number, locks, limits.SHARD_LOCK_SECONDS)
-        ((outdated,),) = (await self._connection.run(BEGIN, call, seconds=batch.seconds))[-1]
+        ((outdated,),) = (await self._connection.run(BEGIN, *call, seconds=batch.seconds))[1]
         return list(outdated)
 
     async def prepare(self, transaction: TransactionId) -> None:

@@ -17,7 +17,7 @@ from ...core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable
 from ...core.storage.interface import ALL, KeyRange, NotFetched, RunPlan, TableHandle
 from ...core.storage.overlay import first_of_range
 from ...core.storage.rows import Item, Key, TableEntry
-from ...core.storage.table_writes import TableWrites
+from ...core.storage.table_writes import Changed, TableWrites
 from ...core.txn.transaction import CURRENT, ReadOnlyTransaction
 from ..store.cached.cached_read import CachedRead
 from ..store.cached.ranges import PageRead
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from .databases import Databases
 
 ShardedNodeTable = ShardedTable | NodeTable
-Changes = list[tuple[Key, TableEntry | None]]
 Lookup = Callable[[PostgresReader, PostgresTable, Key], TableEntry | None]
 
 
@@ -122,16 +121,16 @@ class ShardedReader:
         likely = [name for name in (*self.anchors, self.home, *holders) if name in holders]
         return (self._databases.available(likely) or likely)[0]
 
-    def route(self, table: ShardedTable, pending: TableWrites) -> dict[str, Changes]:
+    def route(self, table: ShardedTable, pending: TableWrites) -> dict[str, Changed]:
         """Return the changes that each database makes for the writes to a table."""
-        placement, found = self.placement, dict[str, Changes]()
+        placement, found = self.placement, dict[str, Changed]()
         for key, entry in pending.data.items():
             names = placement.destinations(table.name, key)
             for name in names:
-                found.setdefault(name, []).append((key, entry))
+                found.setdefault(name, {})[key] = entry
             if placement.target is not None and not self._has_arrived(table, key, names[0]):
                 for name in set(placement.sources(table.name, key)).difference(names):
-                    found.setdefault(name, []).append((key, None))
+                    found.setdefault(name, {})[key] = None
         self.anchors.update(dict.fromkeys(found))
         return found
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from ...core.backends.sqlite.engine import LocalCommit
@@ -14,12 +15,12 @@ from ..store.batches.size_limit import SizeMeter
 from ..store.layout.table import Write
 from ..store.receipts import add_receipt
 from ..store.transactions import (
+    EncodedChanges,
     add_node_effects,
     check_member,
     divide_writes,
     may_be_torn,
     member_of,
-    writes_of,
 )
 from .layout import in_order
 from .statement_reader import ShardStatementReader
@@ -46,11 +47,11 @@ class ShardedTransactions:
             raise outage
         stored, local_writes = divide_writes(reader.own, transaction.writes, ShardedTable)
         version, meter = node.new_version(), SizeMeter(node.size_limit, transaction)
-        writes: dict[str, list[Write]] = {}
+        encoded: dict[str, EncodedChanges] = defaultdict(lambda: EncodedChanges(version, meter))
         for table, pending in stored:
             for name, changes in reader.route(table, pending).items():
-                encoded = writes_of(reader.part(name), table.parts[name], changes, version)
-                writes.setdefault(name, []).extend(map(meter.counted, encoded))
+                encoded[name].add(reader.part(name), table.parts[name], changes)
+        writes = {name: changes.writes for name, changes in encoded.items()}
         has_writes = any(writes.values())
         if not (has_writes or local_writes or any(part.uses for part in reader.parts.values())):
             return self.confirm(reader)
@@ -60,7 +61,7 @@ class ShardedTransactions:
         if not members:
             return node.local.commit(LocalCommit(reader.local, local_writes))
         for name, member in members.items():
-            member.writes, member.version = writes.get(name, []), version
+            encoded[name].pass_to(member)
         add_node_effects(node, [*members.values()][-1], transaction, local_writes, has_writes)
         add_receipt(self._databases.get(decider := [*members][-1]), members[decider])
         outcome = self._submit(reader, members)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from ...core.backends.intents import Writes
@@ -11,10 +11,11 @@ from ...core.backends.tables.table import Table
 from ...core.base import limits
 from ...core.errors import UNKNOWN, SomaError
 from ...core.storage.interface import Busy, Commit, Conflict
-from ...core.storage.rows import Key, TableEntry
-from ...core.storage.table_writes import TableWrites
+from ...core.storage.rows import TableEntry
+from ...core.storage.table_writes import Changed, TableWrites
 from ...core.values.numbers import I64_MAX
 from .batches.member import Member, Outcome, Overtaken
+from .batches.range_deletions import DeletedRange, deleted_ranges
 from .batches.size_limit import SizeMeter
 from .cached.cache import version_of
 from .cached.cached_read import CachedRead
@@ -44,10 +45,10 @@ class Transactions:
             raise reader.outage
         claims = claims_of(reader, transaction.writes)
         stored, local_writes = divide_writes(reader, transaction.writes, PostgresTable)
-        version, meter = node.new_version(), SizeMeter(node.size_limit, transaction)
-        writes: list[Write] = []
+        changes = EncodedChanges(node.new_version(), SizeMeter(node.size_limit, transaction))
         for table, pending in stored:
-            writes += map(meter.counted, writes_of(reader, table, pending.data.items(), version))
+            changes.add(reader, table, pending.data)
+        writes = changes.writes
         if not (writes or reader.uses or local_writes or claims):
             return self.confirm(reader)
         if isinstance(reader, StatementReader):  # it has recorded no reads
@@ -57,7 +58,7 @@ class Transactions:
         if not (writes or reader.uses or reader.reads or reader.ranges or claims):
             return node.local.commit(LocalCommit(reader.local, local_writes))
         member = member_of(reader, local_ticket)
-        member.writes, member.version = writes, version
+        changes.pass_to(member)
         member.claims = claims
         add_node_effects(node, member, transaction, local_writes, has_writes=bool(writes))
         add_receipt(self._database, member)
@@ -142,16 +143,39 @@ def divide_writes[T, S: RemoteTable](
     return stored, local
 
 
-def writes_of(
-    reader: PostgresReader,
-    table: PostgresTable,
-    changes: Iterable[tuple[Key, TableEntry | None]],
-    version: int,
+class EncodedChanges:
+    """The `writes` and the deleted ranges of one transaction in one database."""
+
+    def __init__(self, version: int, meter: SizeMeter) -> None:
+        self._version = version
+        self._meter = meter
+        self._deleted_ranges: list[DeletedRange] = []
+        self.writes: list[Write] = []
+
+    def add(self, reader: PostgresReader, table: PostgresTable, changes: Changed) -> None:
+        """Add the changes of a table. Raises SomaError."""
+        # The caller of a nested call can tolerate only the writes that are pending.
+        is_nested = reader.plan is not None and reader.plan.nested
+        if not is_nested and (ranges := deleted_ranges(reader.ranges.values(), table, changes)):
+            self._deleted_ranges += ranges
+            keys = {key for deleted in ranges for key in deleted.keys}
+            keys.remove(min(keys))  # one write remains, so the table counts as written everywhere
+            self._meter.add_deletions(keys)
+            changes = {key: entry for key, entry in changes.items() if key not in keys}
+        self.writes += map(self._meter.counted, _writes_of(reader, table, changes, self._version))
+
+    def pass_to(self, member: Member) -> None:
+        member.writes, member.version = self.writes, self._version
+        member.deleted_ranges = self._deleted_ranges
+
+
+def _writes_of(
+    reader: PostgresReader, table: PostgresTable, changes: Changed, version: int
 ) -> Iterator[Write]:
     """Yield the changes of a table in their stored form. Raises SomaError."""
     ranges = (read for read in reader.ranges.values() if read.tables[0] is table)
     listed = dict(row for read in ranges for row in read.validated_rows())
-    for key, entry in changes:
+    for key, entry in changes.items():
         replaced = listed.get(key)
         existed = None if replaced is None else True
         if (table, key) in reader.reads:

@@ -5,10 +5,14 @@ from pathlib import Path
 
 import pytest
 
+from somart.core.base import limits
+from somart.postgres.store.batches.range_deletions import DeletedRange
 from somart.standalone.restore import _RestoreWriter
+from tests.backends.postgres.shop_nodes import counted
 from tests.support.postgres import needs_postgres
 from tests.system.model.features import CONSTANT_FEATURES, FEATURES, TYPED_FEATURES
 from tests.system.model.features.base import KEYS
+from tests.system.model.features.cascades import Cascades
 from tests.system.model.history_recorder import OK
 from tests.system.model.model_backends import BACKENDS
 from tests.system.model.model_trial import Trial
@@ -41,6 +45,23 @@ def test_the_model_explains_the_history(backend, seed):
         pytest.fail(trial.report(mismatch), pytrace=False)
     assert trial.history.forwarded or "forwarding" not in backend
     assert sum(call.status == OK for call in trial.history.calls) >= 20
+
+
+@pytest.mark.parametrize(
+    ("backend", "seed"),
+    [
+        pytest.param(name, seed, marks=needs_postgres if name.startswith("postgres") else ())
+        for name in ("memory", "sqlite", "raft-1", "postgres-1", "postgres-3", "postgres-sharded")
+        for seed in SEEDS.get(name, [10])[:1]
+    ],
+)
+def test_the_model_explains_cascades_by_range(backend, seed, monkeypatch):
+    monkeypatch.setattr(limits, "POSTGRES_KEY_LOCKS", 2)
+    statements = counted(monkeypatch, DeletedRange, "statement")
+    trial = Trial(BACKENDS[backend], seed, kinds=(Cascades,))
+    if mismatch := trial.mismatch():
+        pytest.fail(trial.report(mismatch), pytrace=False)
+    assert bool(statements) == backend.startswith("postgres")
 
 
 def test_an_append_is_ordered_by_its_commit_although_the_handler_waits():

@@ -8,10 +8,10 @@ entries suppresses that, so an older release or `sqlite3` cannot leave an index 
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Collection, Generator, Iterator, Mapping
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from itertools import islice, product
 from operator import itemgetter
 from typing import Any, Protocol
@@ -21,6 +21,7 @@ import apsw
 
 from ...base import limits
 from ...errors import SomaError
+from ...storage.deleted_runs import deleted_runs
 from ...storage.index_keys import successor
 from ...storage.index_ranges import IndexRange, IndexUnusable
 from ...storage.indexes import FIRST, FORMAT, MARKER, Index, flags_of, index_key_of, index_of
@@ -54,6 +55,9 @@ _REMOVED = "SELECT entry FROM soma_removed WHERE id = ? AND entry BETWEEN ? AND 
 _UNREADABLE = TableEntry(b"")
 """Stands for a corrupt or encrypted row. It has no fields, so it makes queries scan."""
 
+RowOf = Callable[[str, Key], TableEntry | None]
+"""Returns the row with a key in an SQL table."""
+
 
 class IndexedFile(Protocol):
     """See `Database`."""
@@ -78,7 +82,7 @@ class SqlIndex:
     def build_some(self) -> bool:
         return self.file.build_step(self) and not self.complete
 
-    def entries_of(self, key: Key, row: Callable[[str, Key], TableEntry | None]) -> list[bytes]:
+    def entries_of(self, key: Key, row: RowOf) -> list[bytes]:
         state = row(self.states, key) if self.states else None
         return self.index.entries(key, row(self.rows, key), state)
 
@@ -192,10 +196,9 @@ class IndexTables:
         for index, number in self.tables.items():
             rows, is_unaffected = index.rows, index.index.is_unaffected
             try:
+                remaining = self._delete_runs(index, written.get(rows, {}), old)
                 keys = {
-                    key
-                    for key in written.get(rows, ())
-                    if not is_unaffected(old(rows, key), new(rows, key))
+                    key for key in remaining if not is_unaffected(old(rows, key), new(rows, key))
                 }
                 keys.update(written.get(index.states, ()))
                 before = {entry for key in keys for entry in index.entries_of(key, old)}
@@ -208,6 +211,30 @@ class IndexTables:
             except apsw.CorruptError:
                 self._damaged.add(index)
                 raise
+
+    def _delete_runs(
+        self, index: SqlIndex, written: Mapping[Key, Any], old: RowOf
+    ) -> Iterable[Key]:
+        """Delete the `deleted_runs` of a bulk change, and return the other written keys."""
+        if len(written) <= limits.ROWS_PER_PAGE or not (
+            index.complete and index.index.has_one_entry
+        ):
+            return written
+        table = f"soma_index_{self.tables[index]}"
+        if self.run(f"SELECT 1 FROM {table} WHERE entry < ? LIMIT 1", (FIRST,)).fetchall():
+            return written  # a marker
+
+        def entries_from(entry: bytes, backwards: bool) -> Iterator[bytes]:
+            rest = "< ? ORDER BY entry DESC" if backwards else ">= ? ORDER BY entry"
+            with closing(
+                self.run(f"SELECT entry FROM {table} WHERE entry {rest}", (entry,))
+            ) as rows:
+                yield from map(itemgetter(0), rows)
+
+        deleted = {key for key, row in written.items() if row is None}
+        for run in deleted_runs(deleted, partial(index.entries_of, row=old), entries_from):
+            self.run(f"DELETE FROM {table} WHERE entry BETWEEN ? AND ?", run)
+        return [key for key, row in written.items() if row is not None or key in deleted]
 
     def _write(self, sql: str, entries: Collection[bytes]) -> None:
         if entries:

@@ -163,6 +163,11 @@ class SqlRows:
         """See `RowStore`."""
         return self._items(self._run(_keys_query(self.name, len(keys)), keys))
 
+    def present(self, keys: Sequence[Key]) -> list[Key]:
+        """See `RowStore`."""
+        rows = self._run(_keys_query(self.name, len(keys), keys_only=True), keys)
+        return [key for key, _ in rows]
+
     def _items(self, rows: list[tuple[Any, ...]]) -> Items:
         """Decode rows column by column, so that the loops run in builtins."""
         if not rows:
@@ -229,10 +234,11 @@ class SqlRows:
 
 
 @lru_cache(maxsize=1_024)
-def _keys_query(name: str, keys: int) -> CheckedSelect:
+def _keys_query(name: str, keys: int, keys_only: bool = False) -> CheckedSelect:
     """Return the query for the rows of this many keys. `IN` would first sort them into a tree."""
     listed = ", ".join(["(?)"] * keys)
-    return query(name, f"(VALUES {listed}) AS wanted CROSS JOIN {{}} ON key = wanted.column1")
+    source = f"(VALUES {listed}) AS wanted CROSS JOIN {{}} ON key = wanted.column1"
+    return query(name, source, keys_only)
 
 
 def row_count_script(name: str, ends: bool, known: StoredCounts | None = None) -> str:

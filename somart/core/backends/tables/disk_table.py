@@ -75,6 +75,9 @@ class RowStore(Protocol):
     def some(self, keys: Sequence[Key]) -> Items:
         """Return the rows for up to `limits.KEYS_AT_ONCE` keys, in any order."""
 
+    def present(self, keys: Sequence[Key]) -> list[Key]:
+        """Return those of up to `limits.KEYS_AT_ONCE` keys that have a row."""
+
     def has(self, key: Key, now: int = 0) -> bool:
         """Return whether `key` has a row that has not expired."""
 
@@ -219,6 +222,12 @@ class DiskTable:
             found.update(read)
         there = list(filter(itemgetter(1), found.items()))
         return [item for item in there if not _is_expired(item[1], self.now)] if self.now else there
+
+    def find_keys(self, keys: Sequence[Key]) -> None:
+        """Look up with one statement which keys have a row, before each of them is written."""
+        stored = [key for key in keys if key not in self._unstored]
+        if stored and not self.now:  # otherwise a row may have expired
+            self._listed = set(self._rows.present(stored))
 
     def has(self, key: Key) -> bool:
         """See `Table.has`."""

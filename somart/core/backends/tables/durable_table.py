@@ -272,22 +272,30 @@ class StoredTable(Table):
         return None
 
     def in_bulk(self, changes: Changed) -> Iterator[tuple[Key, TableEntry | None]]:
-        """See `Table.in_bulk`. On disk, the old rows that watchers need are read in batches."""
+        """See `Table.in_bulk`. On disk, the deleted rows or their keys are read in batches."""
         remaining = iter(super().in_bulk(changes))
         while batch := list(islice(remaining, limits.KEYS_AT_ONCE)):
-            if self._disk is not None and self.key_watchers < len(self.watchers):
+            if (disk := self._disk) is not None:
+                read = disk.entries if self._needs_old_rows else disk.find_keys
                 with suppress(SomaError):  # see `_previous_entry`
-                    self._disk.entries([key for key, entry in batch if entry is None])
+                    read([key for key, entry in batch if entry is None])
             yield from batch
+
+    @property
+    def _needs_old_rows(self) -> bool:
+        """Whether a watcher may use previous entries. An index does only while it is in memory."""
+        indexes = () if self.indexes is None else self.indexes.values()
+        if len(self.watchers) > len(indexes):
+            return True
+        return any(index.has_entries_in_memory for index in indexes)
 
     def _previous_entry(self, disk: DiskTable, key: Key) -> TableEntry | None:
         """Return a key's previous entry for the watchers, even if it has expired.
 
         A read error does not fail the commit; the watchers are reset instead.
         """
-        read = disk.header if self.key_watchers == len(self.watchers) else disk.entry
         try:
-            return read(key, True)
+            return disk.entry(key, True)
         except SomaError:
             self._notify_reset()
             return None
@@ -297,13 +305,14 @@ class StoredTable(Table):
             watcher(self, None, None, None)
 
     def _write(self, disk: DiskTable, key: Key, entry: TableEntry | None) -> None:
-        before = self._previous_entry(disk, key) if self.watchers else None
+        needs_old_rows = bool(self.watchers) and self._needs_old_rows
+        before = self._previous_entry(disk, key) if needs_old_rows else None
         self.version += 1
         if disk.write(key, entry):
             self.shape += 1
         if self.observer is not None:
             self.observer(self, key)
-        if before is not None or entry is not None:
+        if before is not None or entry is not None or not needs_old_rows:
             for watcher in self.watchers:
                 watcher(self, key, before, entry)
 

@@ -64,7 +64,6 @@ class IndexedTable(Protocol):
     loading: bool
     entry: Callable[[Key], TableEntry | None]
     watchers: tuple[Any, ...]
-    key_watchers: int
 
     @property
     def resident(self) -> bool: ...
@@ -137,7 +136,6 @@ class TableIndex[Indexed: IndexedTable]:
         self.reset()
         for source in self._sources:
             source.watchers += (self._changed,)
-        table.key_watchers += not index.reads_values
 
     def reset(self) -> None:
         """Discard everything that was derived from the tables."""
@@ -147,6 +145,12 @@ class TableIndex[Indexed: IndexedTable]:
         self._stored: StoredIndex | None = None
         self._recent: ChangedEntries | None = None
         self._paced_at = self.table.version
+        self._removed: set[Key] = set()
+        """The rows that are about to be deleted, and whose entries have left the memory already."""
+
+    @property
+    def has_entries_in_memory(self) -> bool:
+        return self._is_in_memory or self._built_to is not None
 
     def entries_of(self, key: Key) -> list[bytes]:
         """Return the current entries of a row, even if it has expired. Raises SomaError."""
@@ -166,6 +170,9 @@ class TableIndex[Indexed: IndexedTable]:
             if key is not None and table.total() == 1 and not table.loading:
                 self.build_some()  # the index of a new table is complete from the start
             return
+        if key in self._removed:
+            self._removed.remove(key)
+            return
         entries = self.index.entries
         try:
             if table is not self.table:
@@ -176,6 +183,16 @@ class TableIndex[Indexed: IndexedTable]:
                 self._memory.replace(entries(key, old, state), entries(key, new, state))
         except SomaError:  # the other table is corrupt, but the commit stands
             self.reset()
+
+    def before_deleting(self, keys: Collection[Key]) -> None:
+        """Remove the entries of many rows by range. Nothing else may happen before they go."""
+        if self._is_in_memory and self.index.has_one_entry and not self._memory.flags():
+            remaining = set(keys)
+            try:
+                self._memory.remove_runs(remaining, self.entries_of)
+                self._removed = set(keys) - remaining
+            except SomaError:  # a row is corrupt, but the commit stands
+                self.reset()
 
     # --- building ---------------------------------------------------------------------------------
 
@@ -305,6 +322,10 @@ class TableIndexes[Indexed: IndexedTable](dict[str, TableIndex[Indexed]]):
     def written(self) -> None:
         for one in self.values():
             one.written()
+
+    def before_deleting(self, keys: Collection[Key]) -> None:
+        for one in self.values():
+            one.before_deleting(keys)
 
     def size_of_items(self, row: TableEntry) -> int:
         """Estimate the memory for the entries of a row's items, which can exceed the row's own."""

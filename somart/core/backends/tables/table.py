@@ -14,7 +14,7 @@ from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import heapify, heappop, heappush
 from itertools import compress, islice
-from operator import attrgetter, countOf
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ...base import limits
@@ -165,7 +165,6 @@ class Table:
         "has",
         "has_headers",
         "indexes",
-        "key_watchers",
         "loading",
         "log",
         "many",
@@ -239,7 +238,6 @@ class Table:
         reloaded.
         """
         self.watchers: tuple[Watcher, ...] = ()
-        self.key_watchers = 0  # how many of them use no value of a previous entry
         """Called like `observer`, but also with the old and new entries. Used by indexes."""
         self.indexes: TableIndexes[Table] | None = None
         """The indexes that the program's queries need."""
@@ -476,8 +474,11 @@ class Table:
 
     def in_bulk(self, changes: Changed) -> Iterable[tuple[Key, TableEntry | None]]:
         """Return many changes, prepared for a `put` or `drop` of each in turn."""
-        if countOf(changes.values(), None) > limits.ROWS_PER_PAGE:
+        deleted = [key for key, entry in changes.items() if entry is None]
+        if len(deleted) > limits.ROWS_PER_PAGE:
             self._sorted = None  # sorting again costs less than closing so many gaps
+            if self.indexes is not None:
+                self.indexes.before_deleting(deleted)
         return changes.items()
 
     def _added(self, key: Key) -> None:

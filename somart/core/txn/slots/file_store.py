@@ -185,7 +185,7 @@ class FileStore(LoopExtension):
         self, transaction: Transaction, table: TableHandle, rows: dict[Key, TableEntry | None]
     ) -> None:
         """Record the files of written rows. This may be repeated, after a `NotFetched`."""
-        held = {key: files for key, row in rows.items() if (files := files_in(table, row))}
+        held = {key: files for key, row in rows.items() if row and (files := files_in(table, row))}
         pairs = [(file, key) for key, files in held.items() for file in sorted(files)]
         gather(partial(self._hold, file, table, key, rows[key]) for file, key in pairs)
         if not table.log and (table.name in self._holding or held):

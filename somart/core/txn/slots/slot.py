@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cached_property, partial
 from types import NoneType
 from typing import TYPE_CHECKING, Any
@@ -509,7 +509,7 @@ class Slot:
             if entry is not None:
                 self._reject_if_retained(entry, key)
                 self._save_version(transaction, key, entry, is_deletion=True)
-            self._erase(self._table, key)
+        self._erase(self._table, rows)
 
     def overwrite(self, key: str, value: Value) -> None:
         """Replace the row under a stored key whatever the policies say, as a part of `delete`."""
@@ -547,10 +547,10 @@ class Slot:
         """Return the slot's `unique` of exactly one field."""
         return self.unique[[*map(tuple, self._unique_fields)].index((field,))]
 
-    def _erase(self, table: TableHandle, key: Key) -> None:
-        CURRENT.get().write(table, key, None)
+    def _erase(self, table: TableHandle, keys: Collection[Key]) -> None:
+        CURRENT.get().erase(table, keys)
         if self.policy is not None:
-            self.policy.note_deletion(key)
+            self.policy.note_deletions(keys)
 
     def append(self, value: Value) -> Value:
         """Append a record to the slot's log and return unit."""
@@ -668,7 +668,7 @@ class Slot:
     def _evict_from(self, transaction: Transaction, table: TableHandle) -> bool:
         key = _eviction_cursor(transaction, table).take(transaction, self._retained)
         if key is not None:
-            self._erase(table, key)
+            self._erase(table, [key])
         return key is not None
 
     # --- invariants ------------------------------------------------------------------------------

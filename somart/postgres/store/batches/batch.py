@@ -22,13 +22,14 @@ from ..cached.cache import Cache, observe, version_of
 from ..cached.cached_read import CachedRead
 from ..cached.ranges import RangeRead
 from ..cached.write_log import WriteLog
-from ..connections.connection import GUARD, Array, Statement, bigints, byteas, ints, texts
+from ..connections.connection import BY_INDEX, GUARD, Array, Statement, bigints, byteas, ints, texts
 from ..layout.ids import Claim, IdCounter
 from ..layout.index_schema import MAINTAINED
 from ..layout.lock_schema import LOCKS_GROUPS
 from ..layout.table import PostgresTable, RowId, Write
 from .locks import Locks, table_lock
 from .member import ForeignConflict, Member, Overtaken
+from .range_deletions import DeletedRange
 
 _CALL = (
     "select soma.indexed(soma.commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, "
@@ -212,6 +213,7 @@ class Batch:
         self.losers: list[tuple[Member, Busy]] = []
         self.reads = Reads()
         self.writes: dict[PostgresTable, dict[Key, Write]] = {}
+        self.deleted_ranges: list[DeletedRange] = []
         self.claims: dict[IdCounter, Claim] = {}
         self.log = WriteLog(cache)
         for member in members:
@@ -228,6 +230,8 @@ class Batch:
         return member.range_conflict(self.log, CachedRead.agrees_with) if self.writes else None
 
     def _add(self, member: Member) -> None:
+        assert not self.deleted_ranges, "no later read could be checked against those deletions"
+        self.deleted_ranges += member.deleted_ranges
         self.members.append(member)
         self.reads.add(member, self.log)
         self.log.extend(member.writes)
@@ -241,6 +245,11 @@ class Batch:
         if self.writes or self.claims:
             return True
         return any(member.uses or member.events for member in self.members)
+
+    @property
+    def cleared_tables(self) -> set[PostgresTable]:
+        """The tables in which it deletes more rows than `writes` has."""
+        return {deleted.request.table for deleted in self.deleted_ranges}
 
     @property
     def size(self) -> int:
@@ -257,7 +266,7 @@ class Batch:
         rows.update((row, True) for member in self.members for row in member.uses)
         rows.update(((t, key), True) for t, keys in self.writes.items() for key in keys)
         ranges = (read for member in self.members for read in member.ranges)
-        locks = Locks(rows, ranges, self.log, most)
+        locks = Locks(rows, ranges, self.log, most, self.cleared_tables)
         if self.claims:  # `end_stalled_sessions` finds a session only by its advisory locks
             locks.modes[table_lock(None)] = False
         return locks
@@ -269,10 +278,11 @@ class Batch:
 
     def call(
         self, committer: int, number: int, locks: Locks, seconds: float, flags: Sequence[int] = ()
-    ) -> Statement:
-        """Return the call of `soma.commit`, which waits for each lock for some `seconds`.
+    ) -> list[Statement]:
+        """Return the call of `soma.commit`, and then the statements that delete ranges.
 
-        It does nothing and has no result if one of the `flags` of turns is taken.
+        The call waits for each lock for some `seconds`. It does nothing and has no result if one of
+        the `flags` of turns is taken.
         """
         rows = RowWrites(self.writes)
         arguments = (
@@ -293,7 +303,10 @@ class Batch:
             bigints(flags),
             *locks.group_arguments(),
         )
-        return Statement(_CALL, arguments)
+        statements = [Statement(_CALL, arguments)]
+        for deleted in self.deleted_ranges:
+            statements += BY_INDEX, deleted.statement(committer, number)
+        return statements
 
     def index_ids(self) -> list[bytes]:
         """Return the ids of the indexes that it maintains, in ascending order."""
@@ -340,11 +353,11 @@ class Batch:
 
     def feed_row(self) -> tuple[bytes | None, bytes | None]:
         """Return its changed keys and its events, or None for what it does not have."""
-        changes = {
-            table.name: list(writes) if len(writes) <= limits.POSTGRES_FEED_ROWS else [None]
-            for table, writes in self.writes.items()
-            if table.listeners or table.name.endswith(_WATCHED)
-        }
+        changes: dict[str, list[Key | None]] = {}
+        for table, writes in self.writes.items():
+            if table.listeners or table.name.endswith(_WATCHED):
+                has_many = len(writes) > limits.POSTGRES_FEED_ROWS or table in self.cleared_tables
+                changes[table.name] = [None] if has_many else list(writes)
         events = ",".join([event for member in self.members for event in member.events])
         return (
             json.dumps(changes).encode() if changes else None,
@@ -363,6 +376,10 @@ def notify_changes(batch: Batch) -> None:
         if table.listeners:
             for key in writes:
                 table.notify(key)
+    for request, keys in batch.deleted_ranges:
+        if request.table.listeners:
+            for key in keys:
+                request.table.notify(key)
 
 
 def _appended(table: PostgresTable, first: int, number: int) -> dict[str, int]:

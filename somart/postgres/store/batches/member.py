@@ -22,6 +22,7 @@ from ..cached.ranges import RangeRead
 from ..cached.write_log import WriteLog
 from ..layout.ids import Claim, IdCounter
 from ..layout.table import PostgresTable, RowId, Write
+from .range_deletions import DeletedRange
 
 if TYPE_CHECKING:
     from ....core.backends.tables.read_set import ReadSet
@@ -97,14 +98,16 @@ class Member:
     while it `is_held`, and `on_front` is called when no earlier one is in its way. `footprint` has
     the locks that decide this. `depends` are the versions of the pending writes that it has read,
     which it can do if it `speculates`. It has not read the `assumed` rows, only taken as absent.
-    Its `claims` are for the ids that it has guessed. The committer sets its `size`, its `route`
-    and `most_members`, which limits its batch.
+    Its `claims` are for the ids that it has guessed. The rows of its `deleted_ranges` need not be
+    among its `writes`. The committer sets its `size`, its `route` and `most_members`, which limits
+    its batch.
     """
 
     reads: dict[RowId, int]
     ranges: Sequence[RangeRead]
     outcome: Outcome
     writes: list[Write] = field(default_factory=list)
+    deleted_ranges: Sequence[DeletedRange] = ()
     version: int = -1
     uses: Sequence[RowId] = ()
     events: Sequence[str] = ()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from itertools import chain
 
 from ....core.base import limits
@@ -36,14 +36,15 @@ class SizeLimit:
 
     def check_running(self, table: RemoteTable, count: int) -> None:
         """See `TableHandle.on_many`. A loop must fail before its own rows fill the memory."""
-        transaction = None if count % SAMPLED_ROWS else CURRENT.get(None)
-        if transaction is None or not _is_limited(transaction) or is_history(table.name):
+        transaction = CURRENT.get(None)
+        pending = None if transaction is None else transaction.writes.get(table)
+        if pending is None or (added := count - pending.sampled_at) < SAMPLED_ROWS:
             return
-        pending = transaction.writes.get(table)
-        if pending and len(pending.data) == count != pending.sampled_at:
+        assert transaction is not None
+        if len(pending.data) == count and _is_limited(transaction) and not is_history(table.name):
             pending.sampled_at = count
             newest = next(reversed(pending.data.items()))
-            pending.estimated_bytes += SAMPLED_ROWS * _pending_size(table, *newest)
+            pending.estimated_bytes += added * _pending_size(table, *newest)
             if sum(other.estimated_bytes for other in transaction.writes.values()) > self.most:
                 self._measure(transaction)
 
@@ -65,11 +66,14 @@ class SizeMeter:
         self._limit, self._transaction = limit, transaction
         self.size = self._rows = 0
 
-    def add(self, size: int) -> None:
+    def add(self, size: int, rows: int = 1) -> None:
         self.size += size
-        self._rows += 1
+        self._rows += rows
         if self.size > self._limit.most and _is_limited(self._transaction):
             raise self._limit.error(self._rows)
+
+    def add_deletions(self, keys: Collection[str]) -> None:
+        self.add(len(keys) * limits.POSTGRES_ROW_OVERHEAD + sum(map(len, keys)), len(keys))
 
     def counted(self, write: Write) -> Write:
         """Add a row. Entries that stay are neither computed nor sent, so they do not count."""

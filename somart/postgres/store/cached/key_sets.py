@@ -1,4 +1,4 @@
-"""The SQL for the keys of the rows that have some items, such as words (design/storage.md).
+"""The SQL for the keys of a range, or of the rows that have some words (design/storage.md).
 
 `soma.query` runs it like any other range, so it shares their snapshot and their validation. It
 contains only numbers and hexadecimal digits besides its own words.
@@ -97,8 +97,11 @@ class _KeyQuery:
     def __init__(self, table: PostgresTable, wanted: IndexRange) -> None:
         self._id = table.indexes[wanted.index].id
         self._items = wanted.item_ranges()
-        start = len(self._id) + sum(map(len, wanted.index.parts(wanted.low)[:-1])) + 1
-        self._key = key_in_entry(str(start), wanted.index.columns[-1].room)
+        if wanted.index.has_items:
+            start = len(self._id) + sum(map(len, wanted.index.parts(wanted.low)[:-1])) + 1
+            self._key = key_in_entry(str(start), wanted.index.columns[-1].room)
+        else:  # any number of columns may follow the fixed ones
+            self._key = f"substr(owner, {len(self._id) + 1})"
 
     def intersection(self) -> str:
         """Read all ranges, unless one is so short that its rows can be looked up in the others."""

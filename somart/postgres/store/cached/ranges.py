@@ -424,6 +424,15 @@ class KeySetRead(IndexRead):
     def known_keys(self) -> Collection[Key]:
         return () if self.page is None or self.page.unlisted_keys else self.page.key_set
 
+    @property
+    def all_keys(self) -> frozenset[str]:
+        """Its keys if they match the stored entries of its range one to one, or else none."""
+        page = self.page
+        if page is None or page.flags or page.unlisted_keys or self.has_pending:
+            return frozenset()
+        hides_expired = self.request.table.rules.ttl is not None
+        return frozenset() if hides_expired or self._wanted.index.has_items else page.key_set
+
     def _matches_of_pending(self, key: str, entries: list[bytes]) -> list[tuple[bytes, int]]:
         if not self._wanted.is_in_key_set(entries):
             return []

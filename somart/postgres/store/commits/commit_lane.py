@@ -55,7 +55,7 @@ class CommitLane:
                 self._can_prepare = False
         call = batch.call(self.id, self.number if batch.has_effects else 0, locks, seconds, flags)
         async with self._pool.connection(self._use) as connection:
-            rows = await _commit(connection, [call], batch.seconds)
+            rows, *_ = await _commit(connection, call, batch.seconds)
         return list(rows[0][0]) if rows else None
 
     async def _send_plain(
@@ -71,7 +71,7 @@ class CommitLane:
             if prepare_write:  # that waits while a table is rewritten
                 timeout = f"set local lock_timeout = '{lock_timeout(seconds)}'"
                 statements.insert(0, Statement(timeout))
-            ((outdated, is_applied),) = await _commit(connection, statements, batch.seconds)
+            ((outdated, is_applied),) = (await _commit(connection, statements, batch.seconds))[-1]
         return outdated, is_applied
 
     async def fence(self) -> bool:
@@ -84,10 +84,12 @@ class CommitLane:
         return bool(await self._pool.execute(_IS_BEHIND, self.id, self.applied))
 
 
-async def _commit(connection: Connection, statements: list[Statement], seconds: float) -> Rows:
-    """Run statements as a transaction, and return the rows of the last."""
+async def _commit(
+    connection: Connection, statements: list[Statement], seconds: float
+) -> list[Rows]:
+    """Run statements as a transaction, and return the rows of each."""
     try:
-        return (await connection.run(BEGIN, *statements, COMMIT, seconds=seconds))[-2]
+        return (await connection.run(BEGIN, *statements, COMMIT, seconds=seconds))[1:-1]
     except DatabaseError as error:
         if error.rejected:
             raise

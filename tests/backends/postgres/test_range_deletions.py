@@ -1,0 +1,144 @@
+"""A large cascade deletes an index range in the database, and leaves no trace of its rows."""
+
+import pytest
+import trio
+
+from somart import SomaError
+from somart.core.base import limits
+from somart.postgres.store.batches.range_deletions import DeletedRange
+from somart.postgres.store.commits.committer import Committer
+from somart.postgres.store.layout.table import Write
+from tests.backends.postgres.held_locks import uncommitted
+from tests.backends.postgres.shop_nodes import counted, node, run, sql
+from tests.backends.postgres.test_postgres_indexes import build
+from tests.support.waiting import until
+
+pytestmark = pytest.mark.slow
+
+TASKS = limits.POSTGRES_KEY_LOCKS + 88
+TYPES = "cell type Task { project: Int, owner: Int, title: String }\n"
+BOARD = """
+memory {
+    projects: Map<Int, String>
+    tasks: Map<Int, Task> [
+        references(project -> projects, cascade), references(owner -> projects, cascade)
+    ]
+}
+on add(id: Int, project: Int, owner: Int) { tasks.set(id, { project, owner, title: "a b{id}" }) }
+on fill(project: Int, size: Int) {
+    projects.set(project, "p")
+    for id in range(project, project + size) { add(id, project, project) }
+}
+on remove(project: Int) { projects.delete(project) }
+on remove_but_keep(project: Int, id: Int, other: Int) {
+    projects.delete(project)
+    add(id, other, other)
+}
+on replace(project: Int, id: Int) {
+    projects.delete(project)
+    projects.set(project, "new")
+    add(id, project, project)
+}
+on title(id: Int) { tasks[id]?.title }
+on rename(id: Int) { if tasks.has(id) { tasks.set(id, { ...tasks[id], title: "new" }) } }
+on size() { tasks.len }
+"""
+SEARCH = 'on search(q: String) { tasks.values |> text_search(q, "title") |> take(9) }'
+STORED = """select count(*), (select sum(rows) from soma.counts where table_id = t.id), (
+        select count(distinct substr(owner, 9)) from soma.entries e join soma.indexes i
+        on i.id = substr(owner, 1, 8) where i.table_id = t.id
+    ) from soma.tables t join soma.rows r on r.table_id = t.id
+    where t.name = 'Shop.tasks' group by t.id"""
+"""The number of tasks by their rows, by the table's count and by the entries of all indexes."""
+
+
+async def fill(one):
+    await one("fill", 1000, TASKS)
+    await one("fill", 5000, 3)
+
+
+def test_the_work_of_a_commit_does_not_grow_with_the_rows(database_url, monkeypatch):
+    async def test():
+        async with node(database_url, BOARD + SEARCH, TYPES) as one:
+            await fill(one)
+            writes = counted(monkeypatch, Write, "__init__")
+            await one("remove", 1000)
+            assert len(writes) == 2
+            assert sql(database_url, STORED) == [(3, 3, 3)]
+            assert [await one("title", 1001), len(await one("search", "a"))] == [None, 3]
+
+    run(test)
+
+
+def test_an_index_that_the_node_does_not_know_loses_its_entries_too(database_url, monkeypatch):
+    monkeypatch.setattr(limits, "POSTGRES_REFRESH_SECONDS", 1000)
+
+    async def test():
+        async with node(database_url, BOARD, TYPES) as old:
+            await fill(old)
+            async with node(database_url, BOARD + SEARCH, TYPES) as new:
+                await build(new)
+                statements = counted(monkeypatch, DeletedRange, "statement")
+                await old("remove", 1000)
+                assert statements
+                assert sql(database_url, STORED) == [(3, 3, 3)]
+
+    run(test)
+
+
+def test_a_row_that_the_transaction_writes_again_stays(database_url):
+    async def test():
+        async with node(database_url, BOARD, TYPES) as one:
+            await fill(one)
+            await one("remove_but_keep", 1000, 1007, 5000)
+            assert sql(database_url, STORED) == [(4, 4, 4)]
+            assert await one("title", 1007) == "a b1007"
+
+    run(test)
+
+
+def test_a_row_that_the_transaction_adds_to_the_range_stays(database_url):
+    async def test():
+        async with node(database_url, BOARD, TYPES) as one:
+            await fill(one)
+            await one("replace", 1000, 9000)
+            assert sql(database_url, STORED) == [(4, 4, 4)]
+
+    run(test)
+
+
+def test_a_row_that_manual_sql_has_changed_is_deleted_too(database_url):
+    async def test():
+        async with node(database_url, BOARD, TYPES) as one:
+            await fill(one)
+            sql(database_url, "update soma.rows set version = 7 where key = '1599' returning 1")
+            await one("remove", 1000)
+            assert sql(database_url, STORED) == [(3, 3, 3)]
+
+    run(test)
+
+
+def test_a_call_that_has_a_cached_row_cannot_bring_it_back(database_url, monkeypatch):
+    async def test():
+        async with node(database_url, BOARD, TYPES) as one, trio.open_nursery() as nursery:
+            await fill(one)
+            async with uncommitted(monkeypatch, one, "remove", 1000):
+                queued = counted(monkeypatch, Committer, "add")
+                nursery.start_soon(one, "rename", 1300)
+                await until(lambda: queued)
+        assert sql(database_url, STORED) == [(3, 3, 3)]
+
+    run(test)
+
+
+def test_its_rows_count_towards_the_size_limit(database_url, monkeypatch):
+    async def test():
+        async with node(database_url, BOARD, TYPES) as one:
+            await fill(one)
+        monkeypatch.setenv("SOMA_TRANSACTION_SIZE", "0.25MiB")
+        async with node(database_url, BOARD, TYPES) as one:
+            with pytest.raises(SomaError, match="SOMA_TRANSACTION_SIZE"):
+                await one("remove", 1000)
+            assert await one("size") == TASKS + 3
+
+    run(test)

@@ -1,0 +1,65 @@
+"""A foreign key with `cascade`, whose children are many enough to be deleted by range."""
+
+from tests.system.model.features.base import Feature, operation
+
+BATCH = 8
+
+
+class Cascades(Feature):
+    """Cards on boards, with one index that begins with the board and one that does not."""
+
+    strong = True
+
+    def __init__(self, name, rng, backend):
+        super().__init__(name, rng, backend)
+        self.boards, self.cards = set(), {}
+
+    def declarations(self, event):
+        return """memory {
+            $_boards: Map<String, Int>
+            $: Map<Int, Card> [references(board -> $_boards, cascade)]
+        }"""
+
+    def other_cells(self):
+        return "cell type Card { id: Int, board: String, rank: Int }"
+
+    @operation(
+        f"""$_boards.set(k, v)
+        for id in range(v * {BATCH}, (v + 1) * {BATCH}) {{
+            $.set(id, {{ id, board: k, rank: id % 3 }})
+        }}""",
+        writes=True,
+    )
+    def deal(self, call):
+        self.boards.add(call.k)
+        for key in range(call.v * BATCH, (call.v + 1) * BATCH):
+            self.cards[key] = call.k, key % 3
+
+    @operation(
+        f"if $_boards.has(k) {{ $.set(v * {BATCH}, {{ id: v * {BATCH}, board: k, rank: v }}) }}",
+        writes=True,
+    )
+    def move(self, call):
+        if call.k in self.boards:
+            self.cards[call.v * BATCH] = call.k, call.v
+
+    @operation("$_boards.delete(k)", writes=True)
+    def close(self, call):
+        existed = call.k in self.boards
+        self.boards.discard(call.k)
+        self.cards = {key: card for key, card in self.cards.items() if card[0] != call.k}
+        return existed
+
+    @operation(f"[$.has(v * {BATCH}), $.len, $.values |> count(c => c.rank == 1)]")
+    def count(self, call):
+        ranks = [rank for _, rank in self.cards.values()]
+        return [call.v * BATCH in self.cards, len(ranks), ranks.count(1)]
+
+    @operation('$.values |> filter(c => c.board == k) |> sort_by("rank") |> take(3) |> pluck("id")')
+    def top(self, call):
+        ranked = [(rank, key) for key, (board, rank) in self.cards.items() if board == call.k]
+        return [key for _, key in sorted(ranked)[:3]]
+
+    @operation("[$_boards.keys, $.values |> map(c => [c.id, c.board, c.rank])]")
+    def contents(self, call):
+        return [sorted(self.boards), [[key, *card] for key, card in sorted(self.cards.items())]]
