@@ -17,6 +17,7 @@ from ..storage.index_ranges import IndexRange, IndexUnusable
 from ..storage.indexes import index_of, key_of, keys_of
 from ..storage.interface import TableHandle
 from ..storage.rows import Item, Key, TableEntry
+from ..txn.preempt import paced
 from ..txn.slots.unique_fields import unique_values
 from ..txn.transaction import CURRENT
 from ..values import Value, equal, text
@@ -34,6 +35,7 @@ class Referrers:
         self._source, self._components = source, read.components
         self._index = source.slot.declare(parse_index(read.via))
         self._columns = index_of(read.via).columns[: len(read.components) or 1]
+        self._is_in_database = source.table.remote and source.table.strong
 
     def page(
         self, target: Value, rest: IndexRange | None = None, limit: int | None = None
@@ -52,31 +54,45 @@ class Referrers:
 
     def keys(self, target: Value) -> list[Key] | None:
         """Return the keys of the rows that refer to `target`, or None if only the rows can tell."""
-        # In other columns, values that differ can have the same entry, as 7 and 7.0 do.
-        if any(column.spec.type not in ("Int", "String") for column in self._columns):
+        if not self._is_exact_for(self._parts(target)):
             return None
-        if not {*map(type, self._parts(target))} <= {int, str}:
-            return None
+        transaction, table = CURRENT.get(), self._source.table
+        limit = limits.POSTGRES_KEY_LOCKS + 1 if self._is_in_database else None
         for wanted in self._ranges(target):
             with suppress(IndexUnusable):
-                if wanted.exact:
-                    return self._keys_in(wanted)
+                page = transaction.read_index(table, wanted.reading("keys", limit))
+                if wanted.exact and not page.flags:
+                    if len(page.matches) == limit:
+                        return self._key_set(wanted, counted=limit)
+                    return keys_of(entry for entry, _ in page.matches)
         return None
 
-    def _keys_in(self, wanted: IndexRange) -> list[Key]:
-        """Return the keys of a range. Raises IndexUnusable if any row has an unexpected type."""
+    def keys_of_any(self, targets: list[Value]) -> list[Key] | None:
+        """Do what `keys` does for many targets in one read, or return None if that is no faster."""
+        if self._is_in_database and not self._components and self._is_exact_for(targets):
+            with suppress(IndexUnusable):
+                wanted = self._index.tested(self._index.select(), 0, "in", targets)
+                if wanted.exact:
+                    return self._key_set(wanted)
+        return None
+
+    def _is_exact_for(self, values: Sequence[Value]) -> bool:
+        # In other columns, values that differ can have the same entry, as 7 and 7.0 do.
+        if any(column.spec.type not in ("Int", "String") for column in self._columns):
+            return False
+        return {*map(type, values)} <= {int, str}
+
+    def _key_set(self, wanted: IndexRange, counted: int = 0) -> list[Key]:
+        """Read many keys as one set, which a database sends faster and can delete as a range.
+
+        The first `counted` are in `rows_read` already. Raises IndexUnusable.
+        """
         transaction, table = CURRENT.get(), self._source.table
-        # A database sends many keys faster as one set, and can then delete them as a range.
-        is_in_database = table.remote and table.strong
-        limit = limits.POSTGRES_KEY_LOCKS + 1 if is_in_database else None
-        page = transaction.read_index(table, wanted.reading("keys", limit))
-        keys = keys_of(entry for entry, _ in page.matches)
-        if len(keys) == limit:
-            page = transaction.search_index(table, wanted.reading("key_set"))
-            keys = sorted(page.key_set)
-            transaction.counted(table, keys[limit:])
+        page = transaction.search_index(table, wanted.reading("key_set"))
         if page.flags:
             raise IndexUnusable
+        keys = sorted(page.key_set)
+        transaction.counted(table, keys[counted:])
         return keys
 
     def _ranges(self, target: Value) -> Iterator[IndexRange]:
@@ -120,7 +136,7 @@ _Rows = dict[Key, TableEntry | None]
 
 
 class _Page(NamedTuple):
-    """The rows that refer to one row. If it `is_exact`, an index shows that no other row can."""
+    """The rows that refer to some rows. If it `is_exact`, an index shows that no other row can."""
 
     rows: _Rows
     is_exact: bool = False
@@ -193,20 +209,31 @@ class Cascades:
         cascade = _Cascade()
         while level:
             edges = [
-                (child, source, key, entry)
+                (child, source, rows)
                 for source, rows in level.items()
                 for child in self._children[source.table]
-                for key, entry in rows.items()
             ]
-            pages, level = gather(partial(self._referring, *edge) for edge in edges), {}
-            for ((source, _, rule), _, parent_key, _), page in zip(edges, pages, strict=True):
+            pages, level = gather(partial(self._referring_to_any, *edge) for edge in edges), {}
+            for ((source, _, rule), _, parents), page in zip(edges, pages, strict=True):
                 if page.is_exact and not rule.target_field:
-                    cascade.settled.add((source.table, rule.name, parent_key))
+                    cascade.settled.update((source.table, rule.name, key) for key in parents)
                 if rule.sets_null:
                     cascade.clear(source, page.rows, rule.referring_path)
                 elif new := cascade.delete(source, page.rows):
                     level.setdefault(source, {}).update(new)
         return cascade
+
+    def _referring_to_any(self, child: _Child, parent: Source, rows: _Rows) -> _Page:
+        # Fewer rows are looked up one by one, because that locks only their own ranges.
+        has_many = len(rows) > limits.POSTGRES_KEY_LOCKS and not child.rule.target_field
+        if has_many and child.referrers is not None and not self._needs_rows(child):
+            keys = child.referrers.keys_of_any(list(map(parent.key, rows)))
+            if keys is not None:
+                return _Page(dict.fromkeys(keys), is_exact=True)
+        referring = partial(self._referring, child, parent)
+        pages = gather(partial(referring, key, rows[key]) for key in paced(rows))
+        merged = {key: entry for page in pages for key, entry in page.rows.items()}
+        return _Page(merged, all(page.is_exact for page in pages))
 
     def _referring(
         self, child: _Child, parent: Source, key: Key, deleted: TableEntry | None

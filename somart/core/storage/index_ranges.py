@@ -79,7 +79,8 @@ class IndexRange(NamedTuple):
     * `among`: restricts `keys` to the entries of these rows, which come from a `key_set`.
     * `matching`: does the same for a `key_set` of which the store has given only the size.
     * `ranking`: restricts a `fold` to its first groups.
-    * `tests`: restrict `rows`, `keys` and a `count` to the entries that pass them.
+    * `tests`: restrict `rows`, `keys` and a `count` to the entries that pass them. The `key_set` of
+      a whole index without items may have one, of its first column.
     """
 
     index: Index  # type: ignore[assignment]
@@ -122,7 +123,7 @@ class IndexRange(NamedTuple):
         return self.intersection is not None and not self.index.has_items
 
     def item_ranges(self) -> list[ItemRange]:
-        """Return this range and those of its intersection. Items must be in the last column."""
+        """Return this range and those of its intersection. The last column must have the items."""
         is_whole = self.fixed == len(self.index.columns)
         whole = self.low.removesuffix(FIRST) + SEPARATOR if is_whole else b""
         ranges = [ItemRange(self.low, self.high, whole)]
@@ -132,8 +133,18 @@ class IndexRange(NamedTuple):
                 ranges.append(ItemRange(start, successor(start), whole))
         return ranges
 
+    def intervals(self) -> list[tuple[bytes, bytes]]:
+        """Return the bounds of the entries in the `key_set` of an index without items."""
+        if not self.tests:
+            return [(self.low, self.high)]
+        (test,) = self.tests
+        assert test.column == 0
+        return list(zip(test.edges[::2], test.edges[1::2], strict=True))
+
     def is_in_key_set(self, entries: Sequence[bytes]) -> bool:
         """Return whether a row with these entries belongs to the range's `key_set`."""
+        if not self.index.has_items:
+            return any(map(self.has, entries))
         return all(any(x.low <= entry < x.high for entry in entries) for x in self.item_ranges())
 
     def after(self, entry: bytes) -> IndexRange:

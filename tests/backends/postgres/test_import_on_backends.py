@@ -5,6 +5,8 @@ from contextlib import ExitStack
 import pytest
 
 from somac.cli import run_command
+from somart.operator_commands import http_commands
+from tests.backends.postgres.shop_nodes import counted
 from tests.support.nodes import ServedNode
 from tests.support.ports import free_port
 from tests.support.postgres import PASSWORD
@@ -58,6 +60,18 @@ def test_rows_states_and_ids_reach_every_node(databases, request, tmp_path, caps
             cause, outcome = capsys.readouterr().err.splitlines()
             assert "--database URL" in cause
             assert outcome == "error: the import is incomplete"
+
+
+def test_an_import_finds_out_only_once_how_to_reach_its_node(database_url, tmp_path, monkeypatch):
+    program, file = tmp_path / "app.cell", tmp_path / "users.csv"
+    program.write_text(SOURCE.replace("SHARD", ""))
+    file.write_text("id,name\n" + "".join(f"{n},user {n}\n" for n in range(1, 701)))
+    with ServedNode(tmp_path, "a", database_url, program=program) as node:
+        node.wait_ready()
+        probes = counted(monkeypatch, http_commands, "takes_http_commands")
+        assert run_command(["import", node.address, str(file), "--database", database_url]) == 0
+        assert probes == [True]
+        assert node.call("look")[0] == 700
 
 
 @pytest.mark.parametrize("is_dry_run", [False, True])

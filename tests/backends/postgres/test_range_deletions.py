@@ -6,6 +6,7 @@ import trio
 from somart import SomaError
 from somart.core.base import limits
 from somart.postgres.store.batches.range_deletions import DeletedRange
+from somart.postgres.store.cached.ranges import RangeRead
 from somart.postgres.store.commits.committer import Committer
 from somart.postgres.store.layout.table import Write
 from tests.backends.postgres.held_locks import uncommitted
@@ -16,14 +17,17 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.slow
 
 TASKS = limits.POSTGRES_KEY_LOCKS + 88
-TYPES = "cell type Task { project: Int, owner: Int, title: String }\n"
+TYPES = "cell type Task { project: Int, owner: Int, title: String }\ncell type Note { task: Int }\n"
 BOARD = """
 memory {
     projects: Map<Int, String>
     tasks: Map<Int, Task> [
         references(project -> projects, cascade), references(owner -> projects, cascade)
     ]
+    notes: Map<Int, Note> [references(task -> tasks, cascade)]
 }
+on annotate() { for id in tasks.keys { notes.set(id, { task: id }) } }
+on annotated() { notes.keys }
 on add(id: Int, project: Int, owner: Int) { tasks.set(id, { project, owner, title: "a b{id}" }) }
 on fill(project: Int, size: Int) {
     projects.set(project, "p")
@@ -66,6 +70,23 @@ def test_the_work_of_a_commit_does_not_grow_with_the_rows(database_url, monkeypa
             assert len(writes) == 2
             assert sql(database_url, STORED) == [(3, 3, 3)]
             assert [await one("title", 1001), len(await one("search", "a"))] == [None, 3]
+
+    run(test)
+
+
+def test_the_children_of_many_rows_are_found_with_one_read(database_url, monkeypatch):
+    async def test():
+        async with node(database_url, BOARD, TYPES) as one:
+            await one("fill", 5000, 3)
+            await one("fill", 1000, TASKS)
+            await one("add", 1300, 5000, 5000)  # between the tasks that go
+            await one("annotate")
+            reads = counted(monkeypatch, RangeRead, "__init__")
+            writes = counted(monkeypatch, Write, "__init__")
+            await one("remove", 1000)
+            assert len(reads) < 30
+            assert len(writes) == 3
+            assert await one("annotated") == [1300, 5000, 5001, 5002]
 
     run(test)
 

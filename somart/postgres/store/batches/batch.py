@@ -249,7 +249,7 @@ class Batch:
     @property
     def cleared_tables(self) -> set[PostgresTable]:
         """The tables in which it deletes more rows than `writes` has."""
-        return {deleted.request.table for deleted in self.deleted_ranges}
+        return {deleted.table for deleted in self.deleted_ranges}
 
     @property
     def size(self) -> int:
@@ -376,10 +376,10 @@ def notify_changes(batch: Batch) -> None:
         if table.listeners:
             for key in writes:
                 table.notify(key)
-    for request, keys in batch.deleted_ranges:
-        if request.table.listeners:
-            for key in keys:
-                request.table.notify(key)
+    for deleted in batch.deleted_ranges:
+        if deleted.table.listeners:
+            for key in deleted.keys:
+                deleted.table.notify(key)
 
 
 def _appended(table: PostgresTable, first: int, number: int) -> dict[str, int]:

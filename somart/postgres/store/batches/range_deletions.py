@@ -11,33 +11,37 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from ....core.base import limits
+from ....core.storage.index_ranges import IndexRange
 from ....core.storage.table_writes import Changed
-from ..cached.ranges import KeySetRead, RangeRead, Request
+from ..cached.key_sets import entries_within
+from ..cached.ranges import KeySetRead, RangeRead
 from ..connections.connection import Statement
 from ..layout.table import PostgresTable
 
 # An index that this node does not know has entries of these rows too, so the server lists them.
 _DELETE = """with listed as (
-    delete from soma.entries where entry >= $3 and entry < $4
+    delete from soma.entries where ctid = any(array(select ctid from {entries}))
         and exists (select from soma.committers where id = $1::bigint and applied = $2::bigint)
     returning substr(owner, 9) as key
 ), deleted as (
     delete from soma.rows where ctid = any(array(
-        select (select ctid from soma.rows where table_id = $5::int and key = listed.key)
+        select (select ctid from soma.rows where table_id = $3::int and key = listed.key)
         from listed
     )) returning 1
 ), cleared as (
     delete from soma.entries where owner = any(array(
         select id || key from soma.indexes, listed
-        where table_id = $5::int and id <> $6 and not retired
+        where table_id = $3::int and id <> $4 and not retired
     ))
-) select soma.count(array[$5::int], array[-count(*)::int]) from deleted"""
+) select soma.count(array[$3::int], array[-count(*)::int]) from deleted"""
 
 
 class DeletedRange(NamedTuple):
     """A range of an index, and the `keys` of all its rows."""
 
-    request: Request
+    table: PostgresTable
+    index_id: bytes
+    wanted: IndexRange
     keys: frozenset[str]
 
     def is_emptied_by(self, changes: Changed) -> bool:
@@ -45,16 +49,13 @@ class DeletedRange(NamedTuple):
         stored = {key: row for key, row in changes.items() if row is not None}
         if not (self.keys <= changes.keys() and self.keys.isdisjoint(stored)):
             return False
-        index = self.request.index
-        assert index is not None
-        entries = (entry for key, row in stored.items() for entry in index.entries(key, row))
-        return not any(map(self.request.has, entries))
+        entries_of = self.wanted.index.entries
+        return not any(self.wanted.is_in_key_set(entries_of(*row)) for row in stored.items())
 
     def statement(self, committer: int, number: int) -> Statement:
         """Return the statement that follows the commit of a batch, and deletes if that applied."""
-        index_id, table = self.request.index_id, self.request.table
-        bounds = index_id + self.request.low, index_id + self.request.high
-        return Statement(_DELETE, (committer, number, *bounds, table.id, index_id))
+        sql = _DELETE.format(entries=entries_within(self.index_id, self.wanted.intervals()))
+        return Statement(sql, (committer, number, self.table.id, self.index_id))
 
 
 def deleted_ranges(
@@ -65,7 +66,7 @@ def deleted_ranges(
     if len(changes) <= limits.POSTGRES_KEY_LOCKS or table.has_server_entries:
         return []
     ranges = [
-        DeletedRange(read.request, keys)
+        DeletedRange(table, read.request.index_id, read.wanted, keys)
         for read in reads
         if isinstance(read, KeySetRead) and read.request.table is table
         if len(keys := read.all_keys) > limits.POSTGRES_KEY_LOCKS

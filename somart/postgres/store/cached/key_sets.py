@@ -6,6 +6,8 @@ contains only numbers and hexadecimal digits besides its own words.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from ....core.base import limits
 from ....core.storage.index_ranges import IndexRange, ItemRange
 from ....core.storage.indexes import FIRST, HASH_BYTES, MARKER, SEPARATOR
@@ -23,7 +25,12 @@ def key_set_query(table: PostgresTable, wanted: IndexRange, now: int, empty_rang
     Reading `empty_range` first gives the index's markers and pending rows. The last result has the
     number of keys and, within the limit, the keys. Sorting them makes its digest repeatable.
     """
-    keys = _KeyQuery(table, wanted).intersection()
+    if wanted.index.has_items:
+        keys = _KeyQuery(table, wanted).intersection()
+    else:
+        index_id = table.indexes[wanted.index].id
+        entries = entries_within(index_id, wanted.intervals())
+        keys = f"select substr(owner, {len(index_id) + 1}) as key from {entries}"
     if table.rules.ttl is not None:
         keys = f"({keys}) except {_expired_keys(table, now)}"
     separator = bytes_literal(SEPARATOR)
@@ -33,6 +40,17 @@ def key_set_query(table: PostgresTable, wanted: IndexRange, now: int, empty_rang
         select * from soma.query('{empty_range}', true) union all
         select {bytes_literal(FIRST)} || coalesce({listed}, ''), count(*), {NO_VALUE}
         from matches"""
+
+
+def entries_within(index_id: bytes, intervals: Sequence[tuple[bytes, bytes]]) -> str:
+    """Return the `from` list for the `ctid` and the `owner` of the entries in some intervals."""
+    lows, highs = (
+        ",".join([bytes_literal(index_id + end) for end in ends])
+        for ends in zip(*intervals, strict=True)
+    )
+    return f"""unnest(array[{lows}], array[{highs}]) intervals(low, high), lateral (
+        select ctid, owner from soma.entries where entry >= low and entry < high offset 0
+    ) entries"""
 
 
 def decode_key_set(joined: bytes, count: int) -> frozenset[str] | int:
@@ -97,11 +115,8 @@ class _KeyQuery:
     def __init__(self, table: PostgresTable, wanted: IndexRange) -> None:
         self._id = table.indexes[wanted.index].id
         self._items = wanted.item_ranges()
-        if wanted.index.has_items:
-            start = len(self._id) + sum(map(len, wanted.index.parts(wanted.low)[:-1])) + 1
-            self._key = key_in_entry(str(start), wanted.index.columns[-1].room)
-        else:  # any number of columns may follow the fixed ones
-            self._key = f"substr(owner, {len(self._id) + 1})"
+        start = len(self._id) + sum(map(len, wanted.index.parts(wanted.low)[:-1])) + 1
+        self._key = key_in_entry(str(start), wanted.index.columns[-1].room)
 
     def intersection(self) -> str:
         """Read all ranges, unless one is so short that its rows can be looked up in the others."""

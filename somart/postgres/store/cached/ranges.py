@@ -115,7 +115,9 @@ def index_request(table: PostgresTable, wanted: IndexRange, now: int) -> Request
     if wanted.form == "fold":
         return request._replace(ranking=wanted.ranking)
     if wanted.form == "key_set":
-        return request._replace(index=wanted.index, intersection=wanted.intersection)
+        return request._replace(
+            index=wanted.index, intersection=wanted.intersection, tests=wanted.tests
+        )
     if wanted.matching is not None:  # the values of conditions need not be hashable
         return request._replace(matching=wanted.matching._replace(conditions=()))
     if wanted.among is not None:
@@ -283,7 +285,7 @@ class IndexRead(PageRead):
     def __init__(self, request: Request, wanted: IndexRange) -> None:
         table, self.index = request.table, wanted.index
         super().__init__((table, wanted.machine) if wanted.machine else (table,), request)
-        self._wanted = wanted.reading(cast("Form", request.form), request.limit, request.backwards)
+        self.wanted = wanted.reading(cast("Form", request.form), request.limit, request.backwards)
         self.page: IndexPage | None = None
         if request.form == "fold":
             empty_range = str(request._replace(form="rows", high=request.low))
@@ -295,7 +297,7 @@ class IndexRead(PageRead):
             self._receive_plain(rows, decode)
             return
         self._decode(rows, decode)
-        self.page, wanted = None, self._wanted
+        self.page, wanted = None, self.wanted
         pending = [key_of(entry) for entry, _ in self.found if entry[:1] == _PENDING]
         if self.found[:1] == [(_INCOMPLETE, 0)] or len(pending) >= limits.POSTGRES_PENDING_ROWS:
             return
@@ -331,13 +333,13 @@ class IndexRead(PageRead):
 
     def _is_plain(self, rows: Sequence[tuple[Any, ...]]) -> bool:
         """Return whether a result has only its count or its rows. Other results precede those."""
-        if self._wanted.form == "count":
+        if self.wanted.form == "count":
             return bool(rows[0][1] == b"")
-        has_only_rows = self._wanted.form == "rows" and self._wanted.machine is None
+        has_only_rows = self.wanted.form == "rows" and self.wanted.machine is None
         return has_only_rows and bool(rows) and FIRST <= rows[0][1] != _INCOMPLETE
 
     def _receive_plain(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
-        if self._wanted.form == "count":
+        if self.wanted.form == "count":
             self.entries, self.page = {}, IndexPage(list(self.found), 0)
             return
         table, keys = self.tables[0], [key_of(row[1]) for row in rows]
@@ -361,7 +363,7 @@ class IndexRead(PageRead):
                 self.entries[table, key] = decode((table, key), row)
 
     def _page(self, found: list[tuple[bytes, int]]) -> IndexPage:
-        wanted, matches, flags = self._wanted, list[Match](), 0
+        wanted, matches, flags = self.wanted, list[Match](), 0
         for entry, number in found:
             if entry[:1] == MARKER:
                 flags |= flags_of(entry)
@@ -370,9 +372,9 @@ class IndexRead(PageRead):
         return wanted.page(matches, flags)
 
     def _match(self, entry: bytes, number: int) -> Match:
-        if not self._wanted.lists_entries:
+        if not self.wanted.lists_entries:
             return entry, number
-        return self._wanted.match(entry, self.entries.get((self.tables[0], key_of(entry))))
+        return self.wanted.match(entry, self.entries.get((self.tables[0], key_of(entry))))
 
     def _trim(self) -> None:
         has = self.request.has
@@ -385,7 +387,7 @@ class IndexRead(PageRead):
         return ((key, row) for key in keys if (row := self.entries.get((self.tables[0], key))))
 
     def is_changed_by(self, write: Write) -> bool:
-        wanted, state = self._wanted, None
+        wanted, state = self.wanted, None
         if write.key in self.seen or self.page is None or wanted.intersects_links:
             return True
         if wanted.machine is not None:
@@ -431,10 +433,10 @@ class KeySetRead(IndexRead):
         if page is None or page.flags or page.unlisted_keys or self.has_pending:
             return frozenset()
         hides_expired = self.request.table.rules.ttl is not None
-        return frozenset() if hides_expired or self._wanted.index.has_items else page.key_set
+        return frozenset() if hides_expired or self.wanted.index.has_items else page.key_set
 
     def _matches_of_pending(self, key: str, entries: list[bytes]) -> list[tuple[bytes, int]]:
-        if not self._wanted.is_in_key_set(entries):
+        if not self.wanted.is_in_key_set(entries):
             return []
         return [(FIRST + SEPARATOR + self.request.table.encode_key(key), 1)]
 
@@ -444,14 +446,14 @@ class KeySetRead(IndexRead):
     def is_changed_by(self, write: Write) -> bool:
         if self.page is None:
             return True
-        entries = write.entries(self._wanted.index)
+        entries = write.entries(self.wanted.index)
         has_marker = bool(entries) and entries[-1] < FIRST
-        if has_marker or self._wanted.is_in_key_set(entries):
+        if has_marker or self.wanted.is_in_key_set(entries):
             return True
         if not self.page.unlisted_keys:
             return write.key in self.page.key_set
-        index = self._wanted.index
-        return not write.knows_replaced(index.reads_values) or self._wanted.is_in_key_set(
+        index = self.wanted.index
+        return not write.knows_replaced(index.reads_values) or self.wanted.is_in_key_set(
             index.entries(write.key, write.replaced)
         )
 

@@ -6,27 +6,30 @@ BATCH = 8
 
 
 class Cascades(Feature):
-    """Cards on boards, with one index that begins with the board and one that does not."""
+    """Notes on cards on boards. One index of the cards begins with the board, and one does not."""
 
     strong = True
 
     def __init__(self, name, rng, backend):
         super().__init__(name, rng, backend)
-        self.boards, self.cards = set(), {}
+        self.boards, self.cards, self.notes = set(), {}, {}
 
     def declarations(self, event):
         return """memory {
             $_boards: Map<String, Int>
             $: Map<Int, Card> [references(board -> $_boards, cascade)]
+            $_notes: Map<Int, Note> [references(card -> $, cascade)]
         }"""
 
     def other_cells(self):
-        return "cell type Card { id: Int, board: String, rank: Int }"
+        return """cell type Card { id: Int, board: String, rank: Int }
+            cell type Note { card: Int }"""
 
     @operation(
         f"""$_boards.set(k, v)
         for id in range(v * {BATCH}, (v + 1) * {BATCH}) {{
             $.set(id, {{ id, board: k, rank: id % 3 }})
+            if id % 2 == 0 {{ $_notes.set(id, {{ card: id }}) }}
         }}""",
         writes=True,
     )
@@ -34,6 +37,15 @@ class Cascades(Feature):
         self.boards.add(call.k)
         for key in range(call.v * BATCH, (call.v + 1) * BATCH):
             self.cards[key] = call.k, key % 3
+            if key % 2 == 0:
+                self.notes[key] = key
+
+    @operation(
+        f"if $.has(v * {BATCH}) {{ $_notes.set(n % 40, {{ card: v * {BATCH} }}) }}", writes=True
+    )
+    def annotate(self, call):
+        if call.v * BATCH in self.cards:
+            self.notes[call.n % 40] = call.v * BATCH
 
     @operation(
         f"if $_boards.has(k) {{ $.set(v * {BATCH}, {{ id: v * {BATCH}, board: k, rank: v }}) }}",
@@ -48,6 +60,7 @@ class Cascades(Feature):
         existed = call.k in self.boards
         self.boards.discard(call.k)
         self.cards = {key: card for key, card in self.cards.items() if card[0] != call.k}
+        self.notes = {key: card for key, card in self.notes.items() if card in self.cards}
         return existed
 
     @operation(f"[$.has(v * {BATCH}), $.len, $.values |> count(c => c.rank == 1)]")
@@ -60,6 +73,7 @@ class Cascades(Feature):
         ranked = [(rank, key) for key, (board, rank) in self.cards.items() if board == call.k]
         return [key for _, key in sorted(ranked)[:3]]
 
-    @operation("[$_boards.keys, $.values |> map(c => [c.id, c.board, c.rank])]")
+    @operation("[$_boards.keys, $.values |> map(c => [c.id, c.board, c.rank]), $_notes.keys]")
     def contents(self, call):
-        return [sorted(self.boards), [[key, *card] for key, card in sorted(self.cards.items())]]
+        cards = [[key, *card] for key, card in sorted(self.cards.items())]
+        return [sorted(self.boards), cards, sorted(self.notes)]
