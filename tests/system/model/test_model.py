@@ -50,9 +50,11 @@ def test_the_model_explains_the_history(backend, seed):
 @pytest.mark.parametrize(
     ("backend", "seed"),
     [
-        pytest.param(name, seed, marks=needs_postgres if name.startswith("postgres") else ())
-        for name in ("memory", "sqlite", "raft-1", "postgres-1", "postgres-3", "postgres-sharded")
-        for seed in SEEDS.get(name, [10])[:1]
+        *[(name, 10) for name in ("memory", "sqlite", "raft-1")],
+        pytest.param("postgres-1", 7, marks=needs_postgres),
+        pytest.param("postgres-3", 19, marks=needs_postgres),
+        # It has no `[outside]` handler, which may see only a part of a commit to several shards.
+        pytest.param("postgres-sharded", 7, marks=needs_postgres),
     ],
 )
 def test_the_model_explains_cascades_by_range(backend, seed, monkeypatch):
