@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from ...frontend import nodes as n
 from ...frontend.source import Span
 from ..analysis.effect_analysis import EffectAnalysis
+from ..analysis.ownership import HelperSummaries
 from ..analysis.straight_line import StraightLineCode
 from ..analysis.type_inference import TypeInference
 from ..descriptions.plan_file import PlanFileWriter
@@ -31,6 +32,7 @@ class ModuleContext:
     annotations: set[str] = field(default_factory=set)  # of the handlers so far
     key_methods: dict[int, dict[str, Method]] = field(default_factory=dict)  # by id of the cell
     in_place_helpers: dict[int, dict[str, tuple[Span, Method]]] = field(default_factory=dict)
+    helper_summaries: dict[int, HelperSummaries] = field(default_factory=dict)  # likewise
     query_methods: dict[int, QueryMethods] = field(default_factory=dict)  # likewise
     plans: PlanFileWriter = field(default_factory=PlanFileWriter)
 

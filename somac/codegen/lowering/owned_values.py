@@ -3,7 +3,7 @@
                                     _xs_writer = std.CopyOnWrite()
 for x in ys {                       for x in ys:
     xs = [...xs, x]         →           xs = _xs_writer.add(xs, [x])
-    xs = _add(xs, x)                    xs = self.soma_in_place_1_0__add(_xs_writer, xs, x)
+    xs = _add(xs, x)                    xs = self.soma_in_place_0__add(_xs_writer, xs, x)
 }
 
 See `analysis/ownership.py`.
@@ -18,7 +18,7 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...resolve.code.scopes import Var
 from ..analysis import type_inference as k
-from ..analysis.ownership import Ownership
+from ..analysis.ownership import Check, Ownership
 from ..python.py_expr import PyExpr, argument_list
 from .state import Lowering
 
@@ -29,9 +29,9 @@ def owning(lowering: Lowering, region: n.For | n.While | n.Call) -> Iterator[Non
     outer = lowering.writers
     lowering.writers = dict(outer)
     if _may_have_writers(lowering, region):
-        owned = {ownership.var for ownership in outer}
-        for ownership in lowering.ownership.of_region(region):
-            if ownership.var not in owned and not _is_fresh(lowering, ownership, region):
+        owned = {var for ownership in outer for var in ownership.holders}
+        for ownership in lowering.ownership.of_region(region, owned):
+            if not _is_fresh(lowering, ownership, region):
                 name = lowering.temp(f"{lowering.py(ownership.var).strip('_')}_writer")
                 lowering.writers[ownership] = name
                 lowering.out.add(new_writer(lowering, name))
@@ -77,28 +77,40 @@ def _is_fresh(lowering: Lowering, ownership: Ownership, region: n.Node) -> bool:
 
 
 def update(lowering: Lowering, node: n.Node) -> PyExpr | None:
-    """Lower an update by its variable's `CopyOnWrite`, or return None if there is none."""
-    ownership = next((x for x in lowering.writers if id(node) in x.updates), None)
-    if ownership is None or lowering.key_methods.is_lowering:
+    """Lower an update by a `CopyOnWrite`, or return None if there is none."""
+    if (found := _writer_of(lowering, node)) is None:
         return None
-    writer, how = lowering.writers[ownership], ownership.updates[id(node)]
-    waits = isinstance(how, Ownership) and how.routine.is_async
-    if waits and lowering.is_straight:  # it calls the helper's straight-line code, which copies
-        return None
+    writer, how = found
     kind = lowering.kinds.by_rule(lowering.routine, node)
+    kind = k.ANY if kind in (k.UNIT, k.NONE) else kind
     if isinstance(node, n.Assign):
-        values = [PyExpr(lowering.py(ownership.var)), lowering.expr(node.value)]
+        var = lowering.routine.scopes.variables[id(node)]
+        values = [PyExpr(lowering.py(var)), lowering.expr(node.value)]
     elif isinstance(node, n.Binary):
         values = lowering.operands((node.left, node.right))
     else:
         assert isinstance(node, n.Call)
         values = lowering.operands(node.args)
     if isinstance(how, Ownership):
-        text = f"self.{lowering.in_place_helper(how)}({writer}, {argument_list(values)})"
-    else:
-        text = f"{writer}.{how}({argument_list(values)})"
-    kind = k.ANY if kind in (k.UNIT, k.NONE) else kind
-    return lowering.awaited(text, waits, kind)._replace(static="Value")
+        call = lowering.in_place_call(how, f"{writer}, {argument_list(values)}", kind)
+        return call._replace(static="Value")
+    return PyExpr(f"{writer}.{how}({argument_list(values)})", kind, static="Value")
+
+
+def _writer_of(lowering: Lowering, node: n.Node) -> tuple[str, str | Ownership] | None:
+    """Return the `CopyOnWrite` of an update, and its method or the helper that it is passed to."""
+    if lowering.key_methods.is_lowering:
+        return None
+    for ownership, writer in lowering.writers.items():
+        if id(node) in ownership.updates:
+            return writer, ownership.updates[id(node)]
+    # A recursion is a region too. Its first call makes the copies, and the deeper ones share them.
+    may_recur = (
+        lowering.first_recursion and not lowering.routine.native and lowering.host is lowering
+    )
+    if may_recur and isinstance(node, n.Call) and (helper := lowering.ownership.of_recursion(node)):
+        return f"{lowering.use('std')}.CopyOnWrite()", helper
+    return None
 
 
 def writers_in(lowering: Lowering, root: n.Node) -> Iterator[str]:
@@ -110,7 +122,9 @@ def writers_in(lowering: Lowering, root: n.Node) -> Iterator[str]:
             yield name
 
 
-def checking_writer(lowering: Lowering, node: n.Node) -> str:
-    """Return the `CopyOnWrite` that knows which items of a node's value are checked, or ""."""
-    names = (name for ownership, name in lowering.writers.items() if id(node) in ownership.checks)
-    return "" if lowering.key_methods.is_lowering else next(names, "")
+def partial_check(lowering: Lowering, node: n.Node) -> tuple[str, Check] | None:
+    """Return the `CopyOnWrite` that knows which items of a node's value are checked, if any."""
+    for ownership, writer in lowering.writers.items():
+        if id(node) in ownership.checks and not lowering.key_methods.is_lowering:
+            return writer, ownership.checks[id(node)]
+    return None

@@ -6,6 +6,8 @@ from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import assert_never
 
+from somart.core.model.program_spec import STRAIGHT_METHOD, in_place_method
+
 from ...frontend import nodes as n
 from ...plan.pipelines import Instance
 from ...resolve.code.bodies import Body
@@ -44,6 +46,7 @@ from . import (
     variables,
 )
 from .files import file_read
+from .query_methods import SNAPSHOT
 from .state import Lowering
 from .syntax import located_part
 from .typed_values import converted, is_evident
@@ -57,34 +60,46 @@ class RoutineLowering(Lowering):
         inner = RoutineLowering(self.module, self.routines.of(body.root), self.out)
         return inner.hosted_by(self.host)
 
-    def in_place_helper(self, ownership: Ownership) -> str:
-        helper, module = ownership.routine, self.module
-        assert helper.handler is not None
+    def in_place_call(self, ownership: Ownership, listed: str, kind: str) -> PyExpr:
+        helper = ownership.routine
         position = helper.scopes.function.variables.index(ownership.var)
-        original = self.routines.names.of(helper.cell).handlers[helper.name]
-        name = f"soma_in_place_{ownership.depth}_{position}_{original}"
+        names = self.routines.names.of(helper.cell)
+        name = in_place_method(names.handlers[helper.name], position)
         if helper.cell is not self.home:
-            name = f"soma_{self.routines.names.of(helper.cell).class_name}_{name}"
+            name = f"soma_{names.class_name}_{name}"
+            self._add_copy(name, ownership, RoutineLowering)
+            return PyExpr(f"self.{name}({listed})", kind)
+        if self.is_straight and helper.is_async:
+            self._add_copy(STRAIGHT_METHOD + name, ownership, type(self))
+        else:
+            self._add_copy(name, ownership, RoutineLowering)
+        return self.method_call(helper, name, listed, kind)
+
+    def _add_copy(self, name: str, ownership: Ownership, lowering: type[RoutineLowering]) -> None:
+        helper, module = ownership.routine, self.general_module
+        assert helper.handler is not None
         methods = module.in_place_helpers.setdefault(id(self.home), {})
-        if name not in methods:
-            methods[name] = helper.handler.span, Method(name, (), ())  # it may call itself
-            free_temporaries = helper.names.checkpoint()
-            inner = RoutineLowering(module, helper, CodeWriter(helper.handler.span))
-            inner.home = self.home
-            inner.has_typed_result = False
-            inner.statics = dict.fromkeys(inner.statics, self.use("Value"))
-            inner.writers[ownership] = writer = inner.temp("writer")
-            inner.begin()
-            inner.convert_parameters()
+        if name in methods:
+            return
+        methods[name] = helper.handler.span, Method(name, (), ())  # it may call itself
+        free_temporaries = helper.names.checkpoint()
+        inner = lowering(module, helper, CodeWriter(helper.handler.span))
+        inner.home = self.home
+        inner.has_typed_result = False
+        inner.statics = dict.fromkeys(inner.statics, self.use("Value"))
+        inner.writers[ownership] = writer = inner.temp("writer")
+        params = [f"{writer}: {self.use('std')}.CopyOnWrite"]
+        params += module.parameters.of(helper, self.use, is_typed=False)
+        inner.begin()
+        inner.convert_parameters()
+        if inner.is_straight:
+            params.insert(0, f"{SNAPSHOT}: std.Snapshot")
+        else:
             inner.key_methods.begin_handler()
-            inner.block(helper.handler.body.statements, RETURN)
-            mark_unused(inner.out.lines, helper)
-            free_temporaries()
-            params = [f"{writer}: {self.use('std')}.CopyOnWrite"]
-            params += module.parameters.of(helper, self.use, is_typed=False)
-            method = Method(name, params, inner.out.lines, helper.is_async)
-            methods[name] = helper.handler.span, method
-        return name
+        inner.block(helper.handler.body.statements, RETURN)
+        mark_unused(inner.out.lines, helper)
+        free_temporaries()
+        methods[name] = helper.handler.span, Method(name, params, inner.out.lines, inner.in_async)
 
     def expr(self, node: n.Node) -> PyExpr:
         receiver = self._receivers.get(id(node))
@@ -128,8 +143,8 @@ class RoutineLowering(Lowering):
         if ex.error:
             return ex
         if how is not None:
-            writer = owned_values.checking_writer(self, node)
-            return converted(ex, how, self.routine.name, self.use, writer)
+            check = owned_values.partial_check(self, node)
+            return converted(ex, how, self.routine.name, self.use, check)
         kind = refined(self.kinds.checked.of(self.routine, node), ex.kind)
         if kind != ex.kind:
             return ex._replace(kind=kind)
@@ -138,7 +153,13 @@ class RoutineLowering(Lowering):
     def _unconverted(self, node: n.Node) -> PyExpr:
         if id(node) in self.substitutes:
             return self.substitutes[id(node)]
-        ex = self.queries.lower(node) if node in self.queries else self.unplanned(node)
+        if node not in self.queries:
+            ex = self.unplanned(node)
+        elif isinstance(node, n.Call) and self.ownership.folds_query(node):
+            with owned_values.owning(self, node):
+                ex = self.queries.lower(node)
+        else:
+            ex = self.queries.lower(node)
         field = self._outcome_reads.get(id(node))
         return ex if field is None else failures.tested(ex, field)
 
@@ -150,7 +171,7 @@ class RoutineLowering(Lowering):
         assert isinstance(node, n.Expr)
         if (read := file_read(self, node)) is not None:
             return read
-        if self.writers and (update := owned_values.update(self, node)) is not None:
+        if (update := owned_values.update(self, node)) is not None:
             return update
         match node:
             case n.Int() | n.Float() | n.Duration() | n.Percent() | n.Bool() | n.Unit():

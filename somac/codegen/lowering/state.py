@@ -20,7 +20,7 @@ from ...resolve.stored.backfills import backfills_of
 from ..analysis import type_inference as k
 from ..analysis.counter_increments import increments_of
 from ..analysis.escape_analysis import EscapeAnalysis
-from ..analysis.ownership import Ownership, OwnershipAnalysis
+from ..analysis.ownership import HelperSummaries, Ownership, OwnershipAnalysis
 from ..analysis.type_inference import INTS
 from ..naming.routines import Routine
 from ..naming.value_names import value_name
@@ -66,7 +66,7 @@ class Lowering(ABC):
         writer: CodeWriter,
         instance: Instance | None = None,
     ) -> None:
-        self.module = module
+        self.module = self.general_module = module  # straight-line code has a `module` of its own
         self.routines = module.routines
         self.effects = module.effects
         self.kinds = module.kinds
@@ -82,7 +82,7 @@ class Lowering(ABC):
         self.copy_name = "" if instance is None else self.routines.copies.get(instance, "")
         instance = instance or pipelines_of(self.routines.program).of(routine.source)
         self.queries = QueryLowering(self, instance)
-        self.ownership = OwnershipAnalysis(self.routines, instance)
+        self._instance = instance
         self.writers: dict[Ownership, str] = {}  # the names of the `CopyOnWrite`s in use
         self.deferred = instance.deferred
         self.host: Lowering = self  # the lowering of the method that gets the code; see `inlining`
@@ -102,6 +102,12 @@ class Lowering(ABC):
     @cached_property
     def each_sources(self) -> EachSources:
         return EachSources(self.routines.graph, self.routine.source)
+
+    @cached_property
+    def ownership(self) -> OwnershipAnalysis:
+        summaries = self.module.helper_summaries
+        helpers = summaries.setdefault(id(self.home), HelperSummaries(self.routines))
+        return OwnershipAnalysis(self.routines, self._instance, helpers)
 
     @cached_property
     def key_methods(self) -> KeyMethods:
@@ -327,8 +333,8 @@ class Lowering(ABC):
         """Return a lowering for expressions of a helper that are evaluated in this routine."""
 
     @abstractmethod
-    def in_place_helper(self, ownership: Ownership) -> str:
-        """Return the name of the copy of a helper that updates a parameter in place."""
+    def in_place_call(self, ownership: Ownership, listed: str, kind: str) -> PyExpr:
+        """Return a call of the copy of a helper that updates a parameter in place."""
 
     @abstractmethod
     def expr(self, node: n.Node) -> PyExpr:

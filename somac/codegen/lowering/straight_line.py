@@ -65,12 +65,12 @@ class StraightLineLowering(RoutineLowering):
     def __init__(
         self, module: ModuleContext, routine: Routine, out: CodeWriter, copy: Instance | None = None
     ) -> None:
-        self._general = module
         super().__init__(replace(module, effects=_WithoutWaits(module.effects)), routine, out, copy)
+        self.general_module = module
         self.in_async = self.has_typed_result = False
 
     def inlining(self, body: Body) -> StraightLineLowering:
-        inner = StraightLineLowering(self._general, self.routines.of(body.root), self.out)
+        inner = StraightLineLowering(self.general_module, self.routines.of(body.root), self.out)
         return inner.hosted_by(self.host)
 
     def read_ahead(self, loop: n.For, items: str, rehearsal: RehearsedLoop | None) -> str:

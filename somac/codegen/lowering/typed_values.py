@@ -7,6 +7,7 @@ from collections.abc import Callable
 from ...frontend import nodes as n
 from ...typecheck.conversions import Action, Conversion
 from ..analysis import type_inference as k
+from ..analysis.ownership import Check
 from ..python.literals import literal
 from ..python.py_expr import Form, PyExpr
 
@@ -16,10 +17,12 @@ Use = Callable[[str], str]
 """Imports a name of the runtime into the generated module, and returns it."""
 
 
-def converted(ex: PyExpr, how: Conversion, handler: str, use: Use, writer: str = "") -> PyExpr:
+def converted(
+    ex: PyExpr, how: Conversion, handler: str, use: Use, check: tuple[str, Check] | None = None
+) -> PyExpr:
     """Return an expression that applies a conversion to `ex`, in the handler of that name.
 
-    `writer` names a `CopyOnWrite` that limits a check to the items which have changed.
+    `check` names a `CopyOnWrite` that limits a check to the items which have changed.
     """
     if how.first is not None:
         ex = converted(ex, how.first, handler, use)
@@ -28,7 +31,11 @@ def converted(ex: PyExpr, how: Conversion, handler: str, use: Use, writer: str =
     owner = "self.app.codecs" if owner == "codecs" else use(owner)
     callee = f"{use('std')}.miscalled({owner}.{name})" if how.always_fails else f"{owner}.{name}"
     listed = ", ".join([ex.text, *map(literal, args)])
-    text = f"{writer}.checked({callee}, {listed})" if writer else f"{callee}({listed})"
+    text = f"{callee}({listed})"
+    if check is not None:
+        writer, (shape, in_place) = check
+        option = ", in_place=True" if in_place else ""
+        text = f"{writer}.checked({callee}, {listed}, {literal(shape)}{option})"
     if how.action is Action.CONDITION:
         return PyExpr(text, k.BOOL, static="bool")
     return PyExpr(text, static="Value")

@@ -223,7 +223,7 @@ def _update(
     """Lower an update such as `x = push(x, a)`, in place if the value has no aliases."""
     kind = lowering.kinds.variable(var)
     # A `CopyOnWrite` must know of each change to its variable.
-    has_writer = any(ownership.var is var for ownership in lowering.writers)
+    has_writer = any(var in ownership.holders for ownership in lowering.writers)
     in_place = lowering.fresh.allows(node) and not has_writer
     in_place = in_place and not lowering.ownership.needs_old_value(node)
     if name == "with":
@@ -257,9 +257,9 @@ def _convert_variable(
 ) -> None:
     how = lowering.types.conversion(node)
     if how is not None and var is not None and var.reads:
-        writer = owned_values.checking_writer(lowering, node)
+        check = owned_values.partial_check(lowering, node)
         value = PyExpr(source or lowering.py(var))
-        value = converted(value, how, lowering.routine.name, lowering.use, writer)
+        value = converted(value, how, lowering.routine.name, lowering.use, check)
         lowering.out.add(f"{lowering.py(var)} = {value.text}")
 
 

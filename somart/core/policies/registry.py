@@ -19,7 +19,7 @@ from ..context.call_context import (
     tenant_of,
 )
 from ..model.policy_spec import AudienceSpec
-from ..model.program_spec import HandlerInfo
+from ..model.program_spec import HandlerInfo, in_place_method
 from ..model.rule_spec import FOREIGN_KEY
 from ..ops import rejected
 from ..storage.fetching import gather
@@ -71,7 +71,7 @@ class Policies(LoopExtension):
         for cell in self._cells:
             handlers = [one for one in cell.soma_handlers.values() if one.runs_as == "system"]
             self._bypassing.update((cell.soma_path, one.name) for one in handlers)
-            _grant(cell, SYSTEM, (one.method for one in handlers))
+            _grant(cell, SYSTEM, (name for one in handlers for name in _methods_of(cell, one)))
             parts = [part for rule in cell.soma_rules for part in rule.parts]
             _grant(cell, CHECKER, (method for part in parts for method in part.methods))
             _grant(cell, CHECKER, cell.soma_invariants)
@@ -180,6 +180,12 @@ class Policies(LoopExtension):
             return row is not None and not policy.readable(current_caller(), [(key, row)])
 
         return gather(partial(is_hidden, *row) for row in rows)
+
+
+def _methods_of(cell: Cell, info: HandlerInfo) -> list[str]:
+    """Return the method of a handler, and those of its copies that the compiler has generated."""
+    copies = (in_place_method(info.method, position) for position in range(len(info.params)))
+    return [info.method, *(name for name in copies if hasattr(cell, name))]
 
 
 def _grant(cell: Cell, identity: Identity, methods: Iterable[str]) -> None:

@@ -9,6 +9,7 @@ from somac.codegen import generate, load_in_memory
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError, StandaloneEngine, ops
+from somart.core.context.call_context import SYSTEM, Identity
 from somart.core.validation.declared_types import ListType, MapType
 
 ITERATIONS = 200
@@ -51,6 +52,40 @@ LOOPS = {
     "a Map in a field": ("{ seen: {} }", 'acc = { seen: { ...acc.seen, "{i}": i } }'),
     "a Map in a helper": ("{}", 'acc = _put(acc, "{i}", i)'),
     "a Map that a helper reads": ("{}", 'acc = { ...acc, "{i}": _lookup(acc, "{i}") + 1 }'),
+    "a Map that a recursion reads": ("{}", 'acc = { ...acc, "{i}": _chase(acc, "{i}", 2) }'),
+    "plus an untyped value": ("[]", 'acc = acc + from_json("[1]")'),
+    "plus and assign an untyped value": ("[]", 'acc += from_json("[1]")'),
+    "a next value": ("[]", "let next = push(acc, i)  acc = next"),
+    "a local name": ("[]", "let before = acc  acc = push(before, len(before))"),
+    "a named group": (
+        "{}",
+        'let k = "{i % 3}" let ids = acc[k] ?? [] acc = with(acc, k, ids + [i])',
+    ),
+    "an updated group": ("{}", "let ids = push(acc[i % 3] ?? [], i) acc = with(acc, i % 3, ids)"),
+    "a matched group": ("{ a: [0] }", "acc = match acc.a { () -> acc  xs -> { a: push(xs, i) } }"),
+    "a computed key": ("{}", "acc = with(acc, trim(piece), push(acc[trim(piece)] ?? [], i))"),
+    "nested counters": (
+        "{}",
+        "acc = with(acc, piece, with(acc[piece] ?? {}, i, (acc[piece]?[i] ?? 0) + 1))",
+    ),
+    "a Map of records": (
+        "{}",
+        """let bag = acc[piece] ?? Bag { items: [] }
+        acc = with(acc, piece, Bag { ...bag, items: push(bag.items, i) })""",
+    ),
+    "a record taken apart": ("{ items: [] }", "let { items } = acc  acc = { items: items + [i] }"),
+    "a copy beside it": (
+        "{ items: [], tags: [] }",
+        "let more = push(acc.tags, i)  acc = { items: push(acc.items, len(more)), tags: acc.tags }",
+    ),
+    "a reduce": ("[]", "acc = reduce([i], acc, (xs, x) => push(xs, x))"),
+    "a helper with variables": ("[]", "acc = _add_twice(acc, i)"),
+    "a helper for one user": ("[]", "acc = _add_own(acc, i)"),
+    "a recursive helper": ("[]", "acc = _walk(1, acc)"),
+    "groups that a helper reads": (
+        "{}",
+        "acc = with(acc, piece, push(acc[piece] ?? [], _count(acc, piece)))",
+    ),
 }
 WHOLE_BODIES = {
     "reduce": "range(0, n) |> reduce([], (acc, i) => [...acc, i])",
@@ -82,6 +117,22 @@ WHOLE_BODIES = {
         for i in range(0, n) { _lookup(acc, "{i}") } acc""",
     "a finished Map in a lambda": """let acc = {} for i in range(0, n) { acc = with(acc, "{i}", i) }
         range(0, n) |> map(i => _lookup(acc, "{i}"))""",
+    "reduce with a tuple": """let (xs, total) = reduce(range(0, n), ([], 0), (pair, i) => {
+        let (acc, sum) = pair  return (push(acc, i), sum + i) }) xs""",
+    "reduce over a slot": """for i in range(0, n) { numbers.set(i, i) }
+        numbers.values |> reduce([], (acc, i) => push(acc, i))""",
+    "a tree walk": "_walk(7, [])",
+    "a tree walk without a loop": "_in_order(0, n, [])",
+    "a tree walk with reduce": "_fold(7, {})",
+    "a mutual recursion": "_node(7, Bag { items: [] })",
+    "entries that are widened": """let acc: Map<String, Float> = {}
+        for i in range(0, n) { acc = with(acc, i, i) } acc""",
+    "items that get defaults": """let acc: List<Line> = []
+        for i in range(0, n) { acc = push(acc, { qty: i }) } acc""",
+    "a field whose items get defaults": """let acc: Cart = { lines: [] }
+        for i in range(0, n) { acc = { ...acc, lines: push(acc.lines, { qty: i }) } } acc""",
+    "groups whose items get defaults": """let acc: Map<String, List<Line>> = {}
+        for i in range(0, n) { acc = with(acc, i % 2, push(acc[i % 2] ?? [], { qty: i })) } acc""",
 }
 HELPERS = """
     on _add(xs: List<Int>, x: Int) -> List<Int> { push(xs, x) }
@@ -93,6 +144,29 @@ HELPERS = """
     on _put(m: Map<String, Int>, k: String, x: Int) -> Map<String, Int> { { ...m, "{k}": x } }
     on _lookup(m: Map<String, Int [ge(0)]>, k: String) -> Int { m[k] ?? 0 }
     on _size(m: Map<String, Int> [max_length(3)]) -> Int { len(m) }
+    on _count(m: Map<String, List<Int [ge(0)]>>, k: String) -> Int { len(m[k] ?? []) }
+    on _chase(m: Any, k: String, n: Int) { if n == 0 { m[k] } else { _chase(m, k, n - 1) } }
+    on _add_twice(xs: List<Int>, x: Int) { let out = _add(xs, x)  out = _add(out, x)  out }
+    on _add_own(xs: List<Int>, x: Int) -> List<Int> [per_user] { push(xs, x) }
+    on _walk(depth: Int, acc: List<Int>) -> List<Int> {
+        acc = push(acc, depth)
+        if depth > 0 { for child in [depth - 1, depth - 1] { acc = _walk(child, acc) } }
+        acc
+    }
+    on _in_order(low: Int, high: Int, acc: List<Int>) -> List<Int> {
+        if low >= high { return acc }
+        let middle = idiv(low + high, 2)
+        _in_order(middle + 1, high, push(_in_order(low, middle, acc), middle))
+    }
+    on _fold(depth: Int, acc: Map<String, Int>) -> Map<String, Int> {
+        let key = len(acc)
+        let children = if depth > 0 { [depth - 1, depth - 1] } else { [] }
+        children |> reduce(with(acc, key, depth), (seen, child) => _fold(child, seen))
+    }
+    on _node(depth: Int, acc: Bag) -> Bag { _children(depth, _collect(acc, depth)) }
+    on _children(depth: Int, acc: Bag) -> Bag {
+        if depth == 0 { acc } else { _node(depth - 1, _node(depth - 1, acc)) }
+    }
 """
 OTHER_CELL = """cell Lists {
     memory { added: Map<String, Int> }
@@ -112,10 +186,13 @@ def app_of(start, step, piece_type="String"):
     return app_with(loop(start, step), piece_type)
 
 
-def app_with(body, piece_type="String"):
+def app_with(body, piece_type="String", members=""):
     text = f"""cell type Bag {{ items: List<Int> }}
+    cell type Line {{ qty: Int, note: String = "" }}
+    cell type Cart {{ lines: List<Line> }}
     {OTHER_CELL}
-    cell A {{ {HELPERS}
+    cell A {{ {HELPERS} {members}
+        memory {{ numbers: Map<Int, Int> }}
         on _next(x: Int) -> Int {{ -1 }}
         on run(n: Int, piece: {piece_type}) {{ {body} }}
     }}"""
@@ -139,6 +216,7 @@ def size_of(value):
 def copied_items(app):
     """Run the loop, and return how many items or characters of `acc` were copied or checked."""
     copied, seen = 0, {}
+    package = type(app.A).__module__.partition(".")[0]
 
     def trace(frame, event, arg):
         nonlocal copied
@@ -150,7 +228,7 @@ def copied_items(app):
             MapType.convert.__code__,
         ):
             copied += len(frame.f_locals["value"])
-        if frame.f_code.co_filename != type(app.A).run.__code__.co_filename:
+        if not frame.f_globals.get("__name__", "").startswith(package):
             return None
         # Python extends a string in place, but not while it is traced.
         for collection in collections_in(frame.f_locals.get("acc")):
@@ -162,7 +240,7 @@ def copied_items(app):
     outer = sys.gettrace()
     sys.settrace(trace)
     try:
-        result = app.A.run(ITERATIONS, "p")
+        result = app.call("A", "run", [ITERATIONS, "p"], Identity("guest"))
     finally:
         sys.settrace(outer)
     assert max(map(size_of, [result, *seen.values()])) >= ITERATIONS
@@ -174,6 +252,60 @@ def test_accumulation_is_linear(name):
     # Each iteration may build a small record, and check the item that it has added.
     with app_with(WHOLE_BODIES.get(name) or loop(*LOOPS[name])) as app:
         assert copied_items(app) <= 3 * ITERATIONS
+
+
+POLICY = """
+    policy "hidden" for number in numbers { caller.user == "owner" }
+    on store() { numbers.set(0, 7) }
+    on _add_stored(xs: List<Int>) -> List<Int> [per_user] { push(xs, numbers[0] ?? 0) }
+    on _add_hidden(xs: List<Int>) -> List<Int> [bypass_policies] { _add_stored(xs) }
+"""
+
+
+def test_a_helper_that_bypasses_policies_is_linear_and_keeps_its_rights_to_itself():
+    with app_with(loop("[]", "acc = _add_stored(_add_hidden(acc))"), members=POLICY) as app:
+        app.call("A", "store", [], SYSTEM)
+        assert copied_items(app) <= ITERATIONS
+        assert app.call("A", "run", [2, ""], Identity("guest")) == [7, 0, 7, 0]
+
+
+@pytest.mark.parametrize(
+    ("declared", "step", "problem"),
+    [
+        ("Cart = { lines: [] }", "{ lines: push(acc.lines, VALUE) }", r"lines\[3\].qty"),
+        ("Map<String, List<Line>> = {}", "{ ...acc, a: push(acc.a ?? [], VALUE) }", r"a\[3\].qty"),
+    ],
+)
+def test_a_nested_item_is_completed_and_checked_at_its_position(declared, step, problem):
+    step = step.replace("VALUE", "{ qty: if i == 3 { piece } else { i } }")
+    body = f"let acc: {declared} for i in range(0, n) {{ acc = {step} }} acc"
+    with app_with(body, "Any") as app:
+        (lines,) = app.A.run(5, 3).values()
+        assert lines == [{"qty": number, "note": ""} for number in range(5)]
+        with pytest.raises(SomaError, match=problem):
+            app.A.run(5, "text")
+
+
+def test_a_second_spelling_of_a_key_is_rejected():
+    body = "let acc: Map<UUID, Int> = {} for more in take(piece, n) { acc = merge(acc, more) } acc"
+    key = "6b86b273-ff34-4fce-819d-00000000000a"
+    entries = [{key: 1}, {key: 2}, {key.upper(): 3}]
+    with app_with(body, "Any") as app:
+        assert app.A.run(2, entries) == {key: 2}
+        with pytest.raises(SomaError, match="two spellings"):
+            app.A.run(3, entries)
+
+
+def test_a_check_sees_what_another_one_has_converted():
+    members = """
+    on _ints(m: Map<String, List<Int>>) -> Int { len(m) }
+    on _floats(m: Any) -> Map<String, List<Float>> { with(m, "other", []) }
+    on _untyped(m: Any) -> Any { m }"""
+    step = """acc = with(acc, "a", push(acc.a ?? [], 1))  _ints(acc)
+    acc = _untyped(_floats(acc))  acc = with(acc, "b", [])  _ints(acc)"""
+    app = app_with(loop("_untyped({})", step), members=members)
+    with app, pytest.raises(SomaError, match=r"a\[0\]: expected Int"):
+        app.A.run(1, "")
 
 
 @pytest.mark.parametrize(
@@ -219,7 +351,7 @@ def test_copies_that_the_loop_drops_are_freed():
 
 
 def test_an_aliased_list_is_copied():
-    with app_of("list()", "let before = acc  acc = push(acc, len(before))") as app:
+    with app_of("list()", "let before = acc  acc = push(acc, i)  len(before)") as app:
         assert copied_items(app) > ITERATIONS**2 / 4
 
 

@@ -68,6 +68,13 @@ cell A {
     on hidden(name: String) {
         _of(name) |> map(r => [own[r.id + 1]?.id, _peek(r.id + 1), own.has(r.id), brief[r.id]])
     }
+    on _add_own(ids: List<Int>, id: Int) -> List<Int> { push(ids, own[id]?.id ?? 0) }
+    on _add_any(ids: List<Int>, id: Int) -> List<Int> [bypass_policies] { _add_own(ids, id) }
+    on collected(name: String) {
+        let ids = []
+        for r in _of(name) { ids = _add_own(_add_any(ids, r.id + 1), r.id + 1) }
+        ids
+    }
     on states(name: String) { _of(name) |> map(r => [get_status(r.id), get_status(r.id + 1)]) }
     on kinded(name: String) { _of(name) |> map(r => [kinds[r.id], kinds[r.id] == Note]) }
     on failing(name: String) { _of(name) |> map(r => r.note ?? fail(404, "{r.id} has no note")) }
@@ -81,6 +88,7 @@ PAGES = (
     "undeclared",
     "merged",
     "hidden",
+    "collected",
     "states",
     "failing",
     "kinded",

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Collection
+from contextlib import suppress
+from copy import deepcopy
 from dataclasses import dataclass, field
 from functools import partial
 from operator import is_
@@ -22,22 +24,25 @@ from . import lists, maps
 Check = Callable[[Value, str, str], Value]
 """`Codecs.typed` or `Codecs.returned`."""
 
-_FEW_COPIES = 8
+type Shape = tuple[Shape] | dict[str, Shape] | None
+"""Where a type has Lists and Maps that constrain only their items and keys.
+
+A tuple is such a collection, with the shape of its items. A dict is a record, by its fields.
+"""
+
+_Place = tuple[str | None, ...]
+"""The type and the subject of a check, followed by the fields that lead to a part of its shape."""
+
+_FLAT: Shape = (None,)
+_FEW_VALUES = 8
 
 
 @dataclass(slots=True)
 class _Checked:
-    """A List or Map that passed a type check when it had `length` items."""
+    """Says that a List or Map passed a type check when it had `length` items."""
 
-    value: Value
     length: int
     changed_keys: set[str] = field(default_factory=set)
-
-    def changes(self) -> Value:
-        """Return the items that have been appended, or the entries that have been set, since."""
-        if type(self.value) is list:
-            return self.value[self.length :]
-        return {key: self.value[key] for key in self.changed_keys if key in self.value}
 
 
 class CopyOnWrite:
@@ -46,12 +51,14 @@ class CopyOnWrite:
     The updates in a `with` block are undone if it fails, since a `try` may go on with the variable.
     """
 
-    __slots__ = ("_checked", "_copies", "_sweep_at", "_undo")
+    __slots__ = ("_checked", "_copies", "_rewrites", "_sweep_at", "_undo", "_values")
 
     def __init__(self) -> None:
-        self._copies: dict[int, Value] = {}  # by id, which cannot be reused while they are here
-        self._checked: dict[tuple[str, str], _Checked] = {}
-        self._sweep_at = _FEW_COPIES
+        self._values: dict[int, Value] = {}  # by id, which cannot be reused while they are here
+        self._copies: set[int] = set()
+        self._checked: dict[int, dict[_Place, _Checked]] = {}
+        self._rewrites = 0  # how often a check has converted the items of a value
+        self._sweep_at = _FEW_VALUES
         self._undo: list[Callable[[], object]] | None = None
 
     def __enter__(self) -> None:
@@ -108,24 +115,94 @@ class CopyOnWrite:
             return maps.without(entries, *keys)
         return maps.remove_entries(self.with_(entries), keys)
 
-    def checked(self, check: Check, value: Value, declared: str, what: str) -> Value:
-        """Return `check(value, declared, what)`. Items that passed the last time are skipped.
+    def checked(
+        self,
+        check: Check,
+        value: Value,
+        declared: str,
+        what: str,
+        shape: Shape,
+        in_place: bool = False,
+    ) -> Value:
+        """Return `check(value, declared, what)`. Items that have passed before are skipped.
 
-        `declared` is a List or Map that constrains only its items and keys.
+        With `in_place`, `value` is not used again, and so may take the converted items.
         """
-        last = self._checked.get((declared, what))
-        if last is None or last.value is not value or not _passes(check, last, declared, what):
-            converted = check(value, declared, what)
-            if not _has_same_items(converted, value):
-                return converted
-        self._checked[declared, what] = _Checked(value, len(value))
+        if not is_response(value):  # of a response, only the body is checked
+            place = declared, what
+            changes = self._changes(value, shape, place)
+            with suppress(SomaError, _ConvertedKey):
+                converted = check(changes, declared, what)
+                return self._accept(value, changes, converted, shape, place, in_place)
+        return check(value, declared, what)  # which reports each problem at its real position
+
+    def _changes(self, value: Value, shape: Shape, place: _Place) -> Value:
+        """Return a value without the items that have passed the check of `place`."""
+        if shape is None or type(value) not in (list, dict):
+            return value
+        if last := self._checked.get(id(value), {}).get(place):
+            if type(value) is list:
+                return value[last.length :]
+            value = {key: value[key] for key in last.changed_keys if key in value}
+        if type(value) is list or shape == _FLAT:
+            return value
+        return {key: self._changes(value[key], *_part(shape, place, key)) for key in value}
+
+    def _accept(
+        self,
+        value: Value,
+        changes: Value,
+        converted: Value,
+        shape: Shape,
+        place: _Place,
+        in_place: bool,
+    ) -> Value:
+        """Return a value with `converted` instead of its `changes`, and record it as checked."""
+        if shape is None or type(value) not in (list, dict):
+            return converted
+        may_write = in_place and id(value) in self._copies
+        if type(value) is list:
+            if converted is not changes and not all(map(is_, converted, changes)):
+                start = len(value) - len(changes)
+                value = self._truncate(value, start) if may_write else value[:start]
+                value += converted
+        else:
+            rewrites = self._rewrites
+            if shape != _FLAT:
+                converted = {
+                    key: self._accept(
+                        value.get(key), changes.get(key), part, *_part(shape, place, key), in_place
+                    )
+                    for key, part in converted.items()
+                }
+            if isinstance(shape, dict):
+                is_same = [*converted] == [*value] and _are_entries(converted, value)
+                return value if is_same else converted
+            if converted.keys() != changes.keys():
+                raise _ConvertedKey
+            if self._rewrites > rewrites:  # other checks may have passed those entries before
+                self._record_changes(value, converted)
+            if not _are_entries(converted, value):
+                self._rewrites += 1
+                value = self.merge(value, converted) if may_write else value | converted
+        self._hold(value)
+        self._checked.setdefault(id(value), {})[place] = _Checked(len(value))
         return value
+
+    def _truncate(self, items: Value, length: int) -> Value:
+        """Remove the last items of a copy, which converted ones are about to replace."""
+        self._rewrites += 1
+        for checked in self._checked.get(id(items), {}).values():
+            checked.length = min(checked.length, length)
+        if self._undo is not None:
+            self._undo.append(partial(items.__setitem__, slice(length, None), items[length:]))
+        del items[length:]
+        return items
 
     def _record_changes(self, entries: Value, keys: Collection[str]) -> None:
         """Record the keys that are about to be set."""
-        for checked in self._checked.values():
-            if checked.value is entries:
-                checked.changed_keys.update(keys)
+        for checked in self._checked.get(id(entries), {}).values():
+            checked.changed_keys.update(keys)
         if self._undo is not None:
             for key in keys:
                 if key in entries:
@@ -134,35 +211,39 @@ class CopyOnWrite:
                     self._undo.append(partial(entries.pop, key, None))
 
     def _copy(self, value: Value) -> Value:
-        if len(self._copies) >= self._sweep_at:
-            self._sweep()
         copy = value.copy()
-        self._copies[id(copy)] = copy
+        self._hold(copy)
+        self._copies.add(id(copy))
+        if id(value) in self._checked:
+            self._checked[id(copy)] = deepcopy(self._checked[id(value)])
         return copy
 
+    def _hold(self, value: Value) -> None:
+        if len(self._values) >= self._sweep_at:
+            self._sweep()
+        self._values[id(value)] = value
+
     def _sweep(self) -> None:
-        """Free the copies that the program has dropped. To forget one is always safe."""
-        self._copies[0] = []  # shows the reference count of a dropped copy
-        counts = {key: sys.getrefcount(self._copies[key]) for key in self._copies}
-        self._copies = {key: self._copies[key] for key in counts if counts[key] > counts[0]}
-        self._sweep_at = 2 * len(self._copies) + _FEW_COPIES
+        """Free the values that the program has dropped. To forget one is always safe."""
+        self._values[0] = []  # shows the reference count of a dropped value
+        counts = {key: sys.getrefcount(self._values[key]) for key in self._values}
+        self._values = {key: self._values[key] for key in counts if counts[key] > counts[0]}
+        self._copies &= self._values.keys()
+        self._checked = {key: x for key, x in self._checked.items() if key in self._values}
+        self._sweep_at = 2 * len(self._values) + _FEW_VALUES
 
 
-def _passes(check: Check, last: _Checked, declared: str, what: str) -> bool:
-    """Return whether all that has changed since the `last` check has the declared type as it is."""
-    changes = last.changes()
-    try:
-        return _has_same_items(check(changes, declared, what), changes)
-    except SomaError:
-        return False  # the full check reports each problem at its real position
+class _ConvertedKey(Exception):
+    """A check has changed the spelling of a key, which may then clash with one that it skipped."""
 
 
-def _has_same_items(converted: Value, value: Value) -> bool:
-    """Return whether a check has found a List or Map, and has converted nothing in it."""
-    if type(value) is list:
-        return converted is value or all(map(is_, converted, value))
-    if type(value) is not dict or is_response(value):  # of a response, only the body is checked
-        return False
-    return converted is value or (
-        converted.keys() == value.keys() and all(map(is_, converted.values(), value.values()))
-    )
+def _are_entries(entries: Value, value: Value) -> bool:
+    """Return whether a Map has these very entries, and not only equal ones."""
+    return entries is value or all(map(is_, entries.values(), map(value.get, entries)))
+
+
+def _part(shape: tuple[Shape] | dict[str, Shape], place: _Place, key: str) -> tuple[Shape, _Place]:
+    """Return the shape and the place of a record's field or a Map's entry."""
+    if isinstance(shape, dict):
+        return shape.get(key), (*place, key)
+    return shape[0], (*place, None)
