@@ -21,6 +21,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from types import EllipsisType
 from typing import TYPE_CHECKING, NamedTuple
 
 from ...frontend import nodes as n
@@ -51,9 +52,12 @@ class Computed(NamedTuple):
     variables: tuple[Var | None, ...]
 
 
-Key = str | int | Computed | None
+Key = str | int | Computed | EllipsisType | None
 Path = tuple[Key, ...]
-"""The keys that lead from a variable to a part of its value. None stands for any key."""
+"""The keys that lead from a variable to a part of its value. None stands for any key.
+
+A last `...` stands for all the copies below a path, whose items a type check may convert.
+"""
 
 Retention = Sequence[Path]
 """The parts of a value of which its consumer may keep an alias."""
@@ -100,8 +104,9 @@ class Ownership:
     @property
     def is_exclusive(self) -> bool:
         """Whether no code can tell that the updates are in place."""
+        copied = [path for path in self.updated if ... not in path]  # a check makes no copies
         return not self.sees_old_value and not any(
-            _contains(alias, path) for alias in self.retained for path in self.updated
+            _contains(alias, path) for alias in self.retained for path in copied
         )
 
     @property
@@ -130,7 +135,7 @@ def _overlap(first: Path, second: Path) -> bool:
 
 def _contains(outer: Path, inner: Path) -> bool:
     """Return whether `outer` may be a prefix of `inner`."""
-    return len(outer) <= len(inner) and _overlap(outer, inner)
+    return (len(outer) <= len(inner) or ... in inner) and _overlap(outer, inner)
 
 
 def _forgetting(path: Path, variables: Collection[Var | None]) -> Path:
@@ -691,7 +696,7 @@ class _Tracer:
             self._hold(var, path)
             self._statements(code, is_result=True)
             self._stale = before
-            self._invalidate([_forgetting(x, local) for x in self._updated[first_update:]])
+            self._invalidate({_forgetting(x, local) for x in self._updated[first_update:]})
         self._result, self._target, self._attempts, self.ownership.is_returned = outer
         return True
 
@@ -717,10 +722,10 @@ class _Tracer:
 
     def _record_update(self, node: n.Node, how: str | Ownership, paths: list[Path]) -> None:
         self.ownership.updates[id(node)] = how
-        self._updated += paths
         self._invalidate(paths)
 
-    def _invalidate(self, paths: list[Path]) -> None:
+    def _invalidate(self, paths: Collection[Path]) -> None:
+        self._updated += paths
         holders = self._holders.items()
         self._stale |= {(var, x) for var, held in holders for x in paths if _contains(held, x)}
 
@@ -739,8 +744,7 @@ class _Tracer:
         if len(self._updated) == first_update:
             self._record_check(node)
         elif self._record_check(node, in_place=True):
-            inside = (held for held in self._holders.values() if _contains(path, held))
-            self._invalidate([path, *inside])
+            self._invalidate([(*path, ...)])
 
     def _is_transparent(self, node: n.Node) -> bool:
         """Return whether a node is evaluated at once, and no conversion moves its parts."""

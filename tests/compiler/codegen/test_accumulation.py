@@ -296,16 +296,27 @@ def test_a_second_spelling_of_a_key_is_rejected():
             app.A.run(3, entries)
 
 
-def test_a_check_sees_what_another_one_has_converted():
-    members = """
+CONVERSIONS = """
     on _ints(m: Map<String, List<Int>>) -> Int { len(m) }
     on _floats(m: Any) -> Map<String, List<Float>> { with(m, "other", []) }
-    on _untyped(m: Any) -> Any { m }"""
+    on _untyped(m: Any) -> Any { m }
+"""
+
+
+def test_a_check_sees_what_another_one_has_converted():
     step = """acc = with(acc, "a", push(acc.a ?? [], 1))  _ints(acc)
     acc = _untyped(_floats(acc))  acc = with(acc, "b", [])  _ints(acc)"""
-    app = app_with(loop("_untyped({})", step), members=members)
+    app = app_with(loop("_untyped({})", step), members=CONVERSIONS)
     with app, pytest.raises(SomaError, match=r"a\[0\]: expected Int"):
         app.A.run(1, "")
+
+
+@pytest.mark.parametrize("converted", ["_floats(acc)", "reduce([0], acc, (m, x) => _floats(m))"])
+def test_a_local_variable_does_not_see_a_conversion(converted):
+    step = f"""acc = with(acc, "a", push(acc.a ?? [], 1))
+    let before = acc.a  acc = _untyped({converted})  return to_json(before)"""
+    with app_with(loop("_untyped({})", step), members=CONVERSIONS) as app:
+        assert app.A.run(1, "") == "[1]"
 
 
 @pytest.mark.parametrize(

@@ -39,6 +39,12 @@ cell A {
         if depth <= 0 { with(tree, "n", len(tree)) }
         else { { ...tree, k0: _grow(tree.k0 ?? {}, depth - 1) } }
     }
+    on _add_sizes(xs: List<Int>, ys: List<Int>) { xs = push(xs, 0) push(xs, len(ys)) }
+    on _backtrack(xs: List<Int>, d: Int) -> List<Int> {
+        if d <= 0 { return xs }
+        let deeper = _backtrack(xs, d - 1)
+        push(push(xs, 0), len(deeper))
+    }
     on _short(r: Short) -> Int { len(r.items) }
     on _int_groups(g: Map<String, List<Int [le(6)]>>) -> Int { len(g) }
     on _float_groups(g: Map<String, List<Float>>) -> String { to_json(g) }
@@ -230,6 +236,35 @@ if len(xs) == 3 { rows.set("walked", xs) }
 require len(xs) != 7 else Seven
 xs = (try { WALK(xs, d - 1) }).value ?? xs
 """
+OWNING = """xs = push(xs, i)
+    r = { ...r, items: push(r.items, i) }
+    g = with(g, "k0", push(g["k0"] ?? [], i))
+    m = with(m, k, 0)
+"""
+HAZARDS = (
+    "ys = [] ys = push(ys, i) let t = push(ys, 0)",
+    "let t = push(xs, 0) try { if n > 0 { require i != 1 else First xs = t } else { xs = t } }",
+    """let t = xs try { if n > 0 { xs = push(xs, 0) return idiv(1, 0) } else { return 0 } }
+    log += [len(t)]""",
+    """for j in ["k0", "k1"] {
+        g = with(g, j, [0]) g = with(g, j, push(g[j] ?? [], 1)) log += [to_json(g)]
+        let t = push(g[j] ?? [], 2)
+    }
+    g = {}""",
+    "r = { items: r.items, more: if n > 0 { let t = push(r.items, 0) start } else { [] } }",
+    'let j = "k0" let t = g[j] ?? [] j = "k{i + 1}" g = with(g, j, t)',
+    'let j = "k0" let t = g t = { "{j}": push(t[j] ?? [], 0) } j = "k1" g = with(g, j, [])',
+    "xs = reduce([1, 2], xs, (a, x) => push(a, len(xs)))",
+    "xs = reduce(xs, xs, (a, x) => if len(a) < 20 { push(a, 0) } else { a })",
+    "xs = _backtrack(xs, 1)",
+    "xs = _add_sizes(xs, xs)",
+    """let t = with(m, k, 1) try { if n > 0 { t = with(t, "z", i * 2) } else { () } }
+    m = t _small(m, k)""",
+    'try { if n > 0 { g = with(_same(_widened(g, k)), "z", [idiv(1, 0)]) } else { () } }',
+    "_float_groups(g)",
+    'g = _same(_widened(with(g, "given", start), k))',
+)
+"""Statements that would see an update in place after `OWNING`, each in another way."""
 VALUES = "xs\nys\nr\nr.items\ng\ng[k]\nm\nany\nany[0]\npair\npair[0]\nfloats\ncart\ncart.lines"
 STARTS = (" = start", " = [0]", ": List<Int [le(4)]> = [0]", ' = rows["seed"]')
 LISTS = "xs\nys\nr.items\nr.more\nstart"
@@ -384,6 +419,11 @@ def test_updates_in_place_are_invisible(seed, monkeypatch):
 
 def appending(statements):
     return re.sub(LIST, r"push(\1, i)", statements)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_updates_copy_where_they_would_be_seen(seed, monkeypatch):
+    compare(seed, monkeypatch, [OWNING + body for body in HAZARDS])
 
 
 @pytest.mark.slow
