@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Collection
-from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass, field
 from functools import partial
@@ -128,13 +127,15 @@ class CopyOnWrite:
 
         With `in_place`, `value` is not used again, and so may take the converted items.
         """
-        if not is_response(value):  # of a response, only the body is checked
-            place = declared, what
-            changes = self._changes(value, shape, place)
-            with suppress(SomaError, _ConvertedKey):
-                converted = check(changes, declared, what)
-                return self._accept(value, changes, converted, shape, place, in_place)
-        return check(value, declared, what)  # which reports each problem at its real position
+        if is_response(value):  # of a response, only the body is checked
+            return check(value, declared, what)
+        place = declared, what
+        changes = self._changes(value, shape, place)
+        try:
+            converted = check(changes, declared, what)
+            return self._accept(value, changes, converted, shape, place, in_place)
+        except SomaError, _ConvertedKey:
+            return check(value, declared, what)  # which reports each problem at its real position
 
     def _changes(self, value: Value, shape: Shape, place: _Place) -> Value:
         """Return a value without the items that have passed the check of `place`."""
@@ -178,7 +179,7 @@ class CopyOnWrite:
             if isinstance(shape, dict):
                 is_same = [*converted] == [*value] and _are_entries(converted, value)
                 return value if is_same else converted
-            if converted.keys() != changes.keys():
+            if converted is not changes and converted.keys() != changes.keys():
                 raise _ConvertedKey
             if self._rewrites > rewrites:  # other checks may have passed those entries before
                 self._record_changes(value, converted)
