@@ -421,6 +421,7 @@ def appending(statements):
     return re.sub(LIST, r"push(\1, i)", statements)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_updates_copy_where_they_would_be_seen(seed, monkeypatch):
     compare(seed, monkeypatch, [OWNING + body for body in HAZARDS])
