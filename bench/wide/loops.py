@@ -45,6 +45,9 @@ LISTS = ("push", "spread", "push_last", "push_if", "reduce", "helper", "in_recor
 MAPS = ("spread", "count", "reduce", "passed")
 PLAIN = {
     **{f"list_{name}": each(int) for name in LISTS},
+    "list_recursive": each(int),
+    "list_completed": each(lambda i: {"qty": i, "note": ""}),
+    "map_groups": lambda n: {"all": each(int)(n)},
     **{f"map_{name}": lambda n: {f"{i}": i for i in range(n)} for name in MAPS},
     "string_plus": lambda n: "".join("a line of thirty characters..\n" for _ in range(n)),
     "string_builtins": each(
