@@ -1,6 +1,7 @@
 """The operators that generated code calls when operand types are known only at run time.
 
-See docs/reference/language.md for the rules. Each operator tests its common case first.
+See docs/reference/language.md for the rules. Each operator tests its common case first. Those that
+walk a List or Map may pause.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from decimal import Decimal
 from inspect import iscoroutinefunction
 from typing import NoReturn
 
+from .base.pacing import walked
 from .base.secret_text import without_settings
 from .errors import (
     CONSTRAINT_VIOLATED,
@@ -24,7 +26,7 @@ from .errors import (
     undefined_function,
     wrong_arity,
 )
-from .values import I64_MAX, I64_MIN, debug, text
+from .values import I64_MAX, I64_MIN, debug, string_format
 from .values.arithmetic import (
     add_slow,
     divide_ints,
@@ -97,6 +99,20 @@ __all__ = [
     "within",
     "within_async",
 ]
+
+
+def text(v: Value) -> str:
+    """Return the printed form of a value. Unlike `values.text`, this may pause."""
+    kind = type(v)
+    if kind is str:
+        return v  # type: ignore[no-any-return]
+    if kind is int:
+        try:
+            return str(v)
+        except ValueError:
+            return string_format.int_text(v)
+    return string_format.text(v, walked)
+
 
 # --- arithmetic ----------------------------------------------------------------------------------
 
@@ -181,7 +197,7 @@ def eq(a: Value, b: Value) -> bool:
     if kind is list is type(b) and not b:
         return not a
     if comparable(a, b):
-        return equal(a, b)
+        return equal(a, b, walked)
     raise incomparable(a, b)
 
 
@@ -191,7 +207,7 @@ def ne(a: Value, b: Value) -> bool:
     if kind is type(b) and (kind is int or kind is str or kind is bool or kind is float):
         return a != b  # type: ignore[no-any-return]
     if comparable(a, b):
-        return not equal(a, b)
+        return not equal(a, b, walked)
     raise incomparable(a, b)
 
 
@@ -241,7 +257,7 @@ def _by_component(compare: Callable[[Value, Value], bool]) -> Callable[[Value, V
     def compare_tuples(a: Value, b: Value) -> bool:
         if type(a) is not list or type(b) is not list:
             return compare(a, b)
-        differing = ((x, y) for x, y in zip(a, b, strict=False) if ne(x, y))
+        differing = ((x, y) for x, y in zip(walked(a), b, strict=False) if ne(x, y))
         return compare_tuples(*deciding_pair(differing, a, b))
 
     return compare_tuples
@@ -252,12 +268,12 @@ tuple_lt, tuple_gt, tuple_le, tuple_ge = map(_by_component, (lt, gt, le, ge))
 
 def loose_eq(a: Value, b: Value) -> bool:
     """Evaluate `==` in a transition guard, where values of incompatible types are unequal."""
-    return equal(a, b)
+    return equal(a, b, walked)
 
 
 def loose_ne(a: Value, b: Value) -> bool:
     """Evaluate `!=` in a transition guard."""
-    return not equal(a, b)
+    return not equal(a, b, walked)
 
 
 # --- truth values ---------------------------------------------------------------------------------
@@ -332,7 +348,7 @@ def as_float(v: Value) -> Value:
 
 def by_int_keys(v: Value) -> Value:
     """Return the entries of a `Map<Int, T>` under Int keys in numeric order, to list them."""
-    return {int(key): v[key] for key in sorted(v, key=int)}
+    return {int(key): v[key] for key in walked(sorted(v, key=int))}
 
 
 # --- control flow ---------------------------------------------------------------------------------
@@ -344,10 +360,10 @@ def iterate(v: Value) -> Iterable[Value]:
     if kind is list:
         return v  # type: ignore[no-any-return]
     if kind is dict:
-        return [{"key": key, "value": value} for key, value in v.items()]
+        return [{"key": key, "value": value} for key, value in walked(v.items())]
     if kind is str and "\n" in v:
-        lines = [line.removesuffix("\r") for line in v.split("\n")]
-        return [line for line in lines if line]
+        lines = [line.removesuffix("\r") for line in walked(v.split("\n"))]
+        return [line for line in walked(lines) if line]
     return (v,)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ..core.base import limits
+from ..core.base.pacing import walked
 from ..core.base.url_credentials import redacted
 from ..core.errors import type_error
 from ..core.std.web.client_sockets import CONNECT_SECONDS
@@ -47,7 +48,7 @@ async def http_post(*args: Value) -> Value:
     check_final("http_post")
     if len(args) < 2 or type(args[0]) is not str:
         raise type_error("http_post(url, body)")
-    return await _fetch(args[0], json_or_text(current_codecs().to_wire(args[1])).encode())
+    return await _fetch(args[0], json_or_text(current_codecs().to_wire(args[1]), walked).encode())
 
 
 def _option(options: Value, name: str) -> int | None:

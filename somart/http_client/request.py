@@ -12,10 +12,12 @@ from contextlib import nullcontext
 from typing import Any
 
 from ..core.base import limits
+from ..core.base.pacing import walked
 from ..core.base.url_credentials import redacted
 from ..core.context.external_effects import SAFE_METHODS
 from ..core.errors import type_error
 from ..core.model.http_options import REQUEST_OPTIONS, STREAM_OPTIONS
+from ..core.ops import text
 from ..core.std.streamed_files import safe_media_type
 from ..core.txn.outcomes.error_values import returned_error
 from ..core.txn.outcomes.failed_requests import failed_request
@@ -27,7 +29,6 @@ from ..core.values.file_references import is_file_value
 from ..core.values.form_fields import form_fields
 from ..core.values.json_codec import InvalidJSON, parse_if_json, parse_json, to_json
 from ..core.values.media_types import is_json
-from ..core.values.string_format import text
 from ..core.values.value_types import Value
 from .attempts import interruptible, note_body
 from .client import Cause, ClientRequest, HTTPFailure, Reach, send
@@ -172,7 +173,7 @@ def _stream(given: Mapping[str, Any]) -> StreamSink | None:
 
 def _body(given: Mapping[str, Any], kind: str) -> bytes:
     if kind == "json":
-        return to_json(current_codecs().to_wire(given["json"])).encode()
+        return to_json(current_codecs().to_wire(given["json"]), walked).encode()
     if kind == "form":
         from urllib.parse import urlencode
 

@@ -26,7 +26,6 @@ from ...resolve.code.scopes import Scopes
 from ...resolve.data_flow.rule_checks import checked_rules
 from ...resolve.stored.backfills import backfills_of
 from ...typecheck import infer
-from ...typecheck.model import SCALARS
 from .names import ProgramNames
 from .variable_names import VariableNames
 
@@ -185,7 +184,7 @@ class Routines:
 
     @cached_property
     def looping(self) -> set[Routine]:
-        """The routines that may run a loop, a recursion or a builtin that polls."""
+        """The routines that may run a loop, a recursion or anything else that polls."""
         found = self.graph.reaching(one.source for one in self if self._has_loop(one))
         return {self.of(body.root) for body in found}
 
@@ -193,18 +192,37 @@ class Routines:
         return self.first_recursion(routine) is not None or any(
             isinstance(node, n.For | n.While | n.Lambda)
             or (isinstance(node, n.Call) and node.name in HIGHER_ORDER and node.name != "map")
-            or (isinstance(node, n.Call) and self.polls(node))
+            or self._polls(node)
             for node in routine.nodes
         )
 
-    def polls(self, call: n.Call) -> bool:
-        """Return whether a call of a builtin may let other requests run."""
-        if not (has_trait(call.name, "polls-on-items") and call.args):
-            return has_trait(call.name, "polls")
-        operand = call.args[0]
-        if isinstance(operand, n.ListLit) and all(isinstance(x, n.Str) for x in operand.items):
-            return False  # as in `contains(["draft", "sent"], status)`
-        return infer(self.program).of(operand).kind not in SCALARS
+    def _polls(self, node: n.Node) -> bool:
+        """Return whether a builtin or an operator may let other requests run."""
+        match node:
+            case n.Call() if has_trait(node.name, "polls-on-items"):
+                return any(map(self._may_have_items, node.args))
+            case n.Call():
+                return has_trait(node.name, "polls")
+            case n.Binary(op="==" | "!="):
+                return self._may_have_items(node.left) and self._may_have_items(node.right)
+            case n.Hole() if node.expr is not None:
+                return self._may_have_items(node.expr)
+        return False
+
+    def _may_have_items(self, operand: n.Expr) -> bool:
+        """Return whether a value may be or contain a List or Map of any length."""
+        if isinstance(operand, n.ListLit):  # as in `contains(["draft", "sent"], status)`
+            return any(map(self._may_have_items, operand.items))
+        types = infer(self.program)
+        pending, records = [types.of(operand)], set[str]()  # records may be recursive
+        while pending:
+            for part in pending.pop().options:
+                if part.kind in ("Any", "List", "Map"):
+                    return True
+                if part.kind == "Shape" or part.name not in records:
+                    records.add(part.name)
+                    pending += (types.declarations.fields(part) or {}).values()
+        return False
 
     # --- calls ---
 

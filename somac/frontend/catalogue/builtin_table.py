@@ -54,7 +54,7 @@ to_json(value: Any) -> String
 from_json(text: as String) -> Any
 from_json(text: maybe PlainString | Bytes, type: Type) -> Any
 also from_json(parsed: maybe Number | Bool | List | Map | Variant | Lambda | (), type: Type)
-    -     --C-- --- validates
+    -     --C-- --- validates polls
 type_of(value: Any) -> String
     -     --C-- --- borrows pathless
 is_type(value: Any, name: as String) -> Bool
@@ -62,7 +62,7 @@ is_type(value: Any, name: as String) -> Bool
 decimal(value: Number | PlainString, places: Int?, rounding: PlainString? = "half_up") -> Decimal
     -     -IC-- --- late validates
 print(value: Any…) -> Unit
-    -     ----- T-- PRINT borrows prints
+    -     ----- T-- PRINT borrows prints polls-on-items
 next_id() -> Int
     -     ----- --- NEXT_ID context unique
 
@@ -89,17 +89,17 @@ also pow(base: Number)
 min(a: Number, b: Number) -> Number
 min(a: Date | DateTime, b: Date | DateTime) -> Date | DateTime
 also min(a: Number)
-    -     EIC-- --- native returns=Any orders
+    -     EIC-- --- native returns=Any orders polls-on-items
 max(a: Number, b: Number) -> Number
 max(a: Date | DateTime, b: Date | DateTime) -> Date | DateTime
 also max(a: Number)
-    -     EIC-- --- native returns=Any orders
+    -     EIC-- --- native returns=Any orders polls-on-items
 clamp(number: Number, least: Number, most: Number) -> Number
     -     EIC-- --- min_args=0 returns=Any
 idiv(a: Number, b: Number) -> Int
     -     EIC-- --- min_args=0
 sum(numbers: List) -> Number
-    -     -IC-- --- late returns=Any
+    -     -IC-- --- late returns=Any polls-on-items
 
 [bits]
 band(a: Int, b: Int) -> Int
@@ -158,7 +158,7 @@ pad_start(text: String | Int, width: Int, fill: String = " ") -> String
 pad_end(text: String | Int, width: Int, fill: String = " ") -> String
     -     -IC-- --- late joins leads orders
 index_of(where: List | Map | String | Bytes, what: as Data) -> Int
-    -     EIC-- T-- min_args=0 borrows orders searches
+    -     EIC-- T-- min_args=0 borrows orders searches polls-on-items
 substring(text: String | Bytes, start: Int, end: Int) -> String | Bytes
     -     EIC-- --- min_args=0 returns=Any orders
 join(items: List, separator: as String = "") -> String
@@ -212,7 +212,7 @@ reverse(items: List) -> List
 sort(items: List, order: PlainString = "asc") -> List
     some  -IC-- --- borrows orders prints sorts updates polls
 flatten(items: List) -> List
-    -     -IC-- --- rearranges
+    -     -IC-- --- rearranges polls-on-items
 zip(left: List, right: List) -> List
     each  --C-- --- min_args=0 polls
 enumerate(items: List) -> List
@@ -240,7 +240,7 @@ also map(key: Any…, value: Any…)
 with(entries: Map, key: as Key…, value: Any…) -> Map
     -     --C-- --- min_args=0 borrows copies-fields fresh passes-files updates
 without(entries: Map, key: as Key | List<Key>…) -> Map
-    -     --C-- --- min_args=0 borrows copies-fields passes-files updates
+    -     --C-- --- min_args=0 borrows copies-fields passes-files updates polls-on-items
 merge(a: Map | (), b: Map | ()) -> Map
     -     --C-- --- min_args=0 returns=Any copies-fields passes-files updates
 
@@ -384,7 +384,7 @@ join_files(parts: List<Map>) -> Map
 
 [forms]
 new_form(record: Type, values: Map?, zone: PlainString? = "UTC") -> Map
-    -     ----- --- late
+    -     ----- --- late polls-on-items
 bind_form(form: Map, row: Map | ()) -> Map
     -     ----- --- late
 error_code(field: Map) -> String?
@@ -394,15 +394,15 @@ with_error(form: Map, message: String, field: as Map?) -> Map
 hidden_fields(form: Map?) -> Any
     -     ----- --- RANDOM late escapes
 display(value: Any, zone: PlainString? = "UTC", words: Map?) -> Any
-    -     ----- --- late passes-files
+    -     ----- --- late passes-files polls-on-items
 
 [templates]
 render(template: maybe String, key: as Text…, value: as Data…) -> String
-    -     --C-- --- rare min_args=0 joins
+    -     --C-- --- rare min_args=0 joins polls-on-items
 render_each(rows: maybe List<Map | String>, template: maybe String) -> String
     -     --C-- --- min_args=0 joins polls
 load_template(path: maybe String, key: as Text…, value: as Data…) -> String
-    -     ----- --- READ_FILE rare min_args=0
+    -     ----- --- READ_FILE rare min_args=0 polls-on-items
 
 [randomness]
 random() -> Float
@@ -425,7 +425,7 @@ read_csv(path: String, options: maybe Map | PlainString?) -> List
 read_csv(path: String, row: Type, options: maybe Map | PlainString?) -> List
     -     ----- --- READ_FILE min_args=0 returns=Any polls
 write_file(path: String, content: as Data) -> Bool
-    -     ----- --- WRITE_FILE min_args=0 returns=Any
+    -     ----- --- WRITE_FILE min_args=0 returns=Any polls-on-items
 write_csv(path: maybe String, rows: maybe List<Map | String>) -> Bool
     -     ----- --- WRITE_FILE min_args=0 returns=Any sends serializes polls
 read_files(folder: maybe String, most: maybe Int) -> List
@@ -442,11 +442,11 @@ forget(id: Id, machine: as Machine?) -> Bool
     -     ----- --- FORGET context late
 hand_over(id: Id, workflow: String, user: maybe String, roles: maybe List<String> | String? = [],
           claims: maybe Map? = {}) -> Bool
-    -     ----- --- ENQUEUE async late
+    -     ----- --- ENQUEUE async late polls-on-items
 
 [events]
 publish(name: as Text, data: as Data) -> Unit
-    -     ----- --- PUBLISH context min_args=0 sends serializes
+    -     ----- --- PUBLISH context min_args=0 sends serializes polls-on-items
 delegate(cell: maybe PlainString | Variant, handler: maybe PlainString,
          argument: Any…) -> Any
     -     ----- --- DELEGATE context min_args=0
@@ -458,13 +458,13 @@ subscribe(url: maybe String) -> Map
     -     ----- --- NETWORK SUBSCRIBE async no-pipe rare min_args=0
 ws_send(message: as Data) -> Unit
 also ws_send()
-    -     ----- --- NETWORK SEND async no-pipe sends
+    -     ----- --- NETWORK SEND async no-pipe sends polls-on-items
 
 [background jobs]
 job_status(key: as Data) -> Map?
     -     ----- --- READ_JOBS context late returns=Any
 progress(stream: as Key, value: as Data) -> Unit
-    -     ----- --- WRITE_STREAM context late sends serializes
+    -     ----- --- WRITE_STREAM context late sends serializes polls-on-items
 sse_progress(stream: as Key) -> Response
     -     ----- --- READ_STREAM context late
 call_key() -> String?
@@ -474,14 +474,14 @@ call_key() -> String?
 http_get(url: String, options: as Map?) -> Any
     -     ----- --- NETWORK async min_args=0 superseded
 http_post(url: String, body: as Data) -> Any
-    -     ----- --- NETWORK SEND async min_args=0 sends serializes superseded
+    -     ----- --- NETWORK SEND async min_args=0 sends serializes superseded polls-on-items
 http_request(method: PlainString, url: String, options: maybe Map?) -> Map
-    -     ----- --- NETWORK SEND async late sends
+    -     ----- --- NETWORK SEND async late sends polls-on-items
 
 [authentication]
 sign_in(user: String [Number | Variant], roles: maybe List<String> | String? = [],
         claims: maybe Map = {}) -> Unit
-    -     ----- --- SIGN_IN late
+    -     ----- --- SIGN_IN late polls-on-items
 sign_out() -> Unit
 sign_out(user: maybe String) -> Unit
     -     ----- --- SIGN_OUT late
@@ -489,7 +489,7 @@ reset_rate_limit(owner: PlainString, keys: Map) -> Unit
     -     ----- --- RESET_LIMIT async late
 issue_token(user: maybe String, roles: maybe List<String> | String? = [],
             claims: maybe Map = {}) -> String
-    -     ----- --- CLOCK ENVIRONMENT late sends
+    -     ----- --- CLOCK ENVIRONMENT late sends polls-on-items
 hash_password(password: String) -> String
     -     ----- --- RANDOM WORKER async late one-way
 check_password(password: String, hash: maybe PlainString | ()) -> Bool

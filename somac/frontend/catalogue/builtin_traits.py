@@ -13,7 +13,7 @@ Trait = Literal[
     "copies-fields",  # the result has the fields of the arguments, but may not have their type
     "orders",  # it may tell ids apart by their order or their characters
     "polls",  # it lets other requests run while it loops over a long input
-    "polls-on-items",  # the same, but only over the Lists and Maps in its first argument
+    "polls-on-items",  # the same, but only over the Lists and Maps in its arguments
     "prints",  # it needs a value as text, and so the content of any file in it
     "rearranges",  # the result has whole items of the first argument, beyond what `items` says
     "sends",  # the arguments leave the program, with the wire names of their types

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 
 from .lazy_pattern import lazy_pattern
+from .pacing import paced_matches, paced_sub
 
 MASK = "••••••"
 SECRETS: list[str] = []
@@ -62,7 +63,7 @@ def without_settings(text: str) -> str:
     return text
 
 
-def mask_text(text: str, secrets: Iterable[str] = ()) -> str:
+def mask_text(text: str, secrets: Iterable[str] = (), may_pause: bool = False) -> str:
     """Return a message for operators, without the secrets that it quotes or the given `secrets`.
 
     `no field 'x' in {"password": "abc"}` becomes `no field 'x' in {"password": "••••••"}`.
@@ -71,7 +72,9 @@ def mask_text(text: str, secrets: Iterable[str] = ()) -> str:
     for secret in secrets:
         text = text.replace(secret, MASK)
     # Every log line comes by here, and most have none of these characters.
-    if '"' in text:
+    if '"' in text and may_pause:
+        text = paced_sub(_NAMED_STRING, _mask_if_secret, text)
+    elif '"' in text:
         text = _NAMED_STRING.sub(_mask_if_secret, text)
     if "@" in text:
         text = _URL_PASSWORD.sub(rf"\1{MASK}@", text)
@@ -83,15 +86,16 @@ def _mask_if_secret(named: re.Match[str]) -> str:
     return f'{name}{separator}"{MASK}"' if is_secret_name(name) else named[0]
 
 
-def mask_printed(text: str) -> str:
+def mask_printed(text: str, may_pause: bool = False) -> str:
     """Return what a program prints without the values that follow a secret's name.
 
     The runtime's own messages would lose words by this, as in "password: a value is required".
     """
     parts: list[str] = []
     end = 0
-    for named in _PRINTED_VALUE.finditer(text):
+    matches = paced_matches(_PRINTED_VALUE, text) if may_pause else _PRINTED_VALUE.finditer(text)
+    for named in matches:
         if named.start() >= end and is_secret_name(named[1]):
             parts += text[end : named.start(3)], MASK
             end = named.end(3)
-    return mask_text("".join([*parts, text[end:]]))
+    return mask_text("".join([*parts, text[end:]]), (), may_pause)

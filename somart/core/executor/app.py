@@ -159,6 +159,7 @@ class App:
         """The `Links` to other programs, once there are any."""
         self.loop = TransactionLoop(self, self.engine, self.call_metrics, self.calls)
         self.slicer: TimeSlicer | None = None
+        self._may_slice = False
         self.each_progress: tuple[int, int] | None = None  # stored and all items of an `each`
         self.persistent: bool = any(map(has_durable_data, spec.all_cells))
         """Whether the program stores anything. If not, it needs no data directory."""
@@ -691,10 +692,18 @@ class App:
         """Keep the event loop running during long computations. This is not deterministic."""
         if (debugging.has_debugger or debugging.has_profiler) and not always:
             return  # the tool's own CPU time would restart handlers and pause them
+        self._may_slice = True
         if self.slicer is None and (always or any(c.soma_loops for c in self.cells.values())):
             from .time_slicer import TimeSlicer
 
             self.slicer = self.loop.attach(TimeSlicer(self.cells.values(), self.loop.waiting))
+
+    def expect_long_input(self, cell: Cell, handler: str) -> None:
+        """Let a handler pause although it has no loop, since its arguments may be large."""
+        if self._may_slice:
+            self.enable_time_slicing(always=True)
+        if self.slicer is not None:
+            self.slicer.expect_polls((cell.soma_path, handler))
 
 
 def _print_error(text: str) -> None:

@@ -42,7 +42,6 @@ from ..storage.interface import QUICK_MODES, RunPlan
 from ..txn import preempt
 from ..txn.loop_extension import Execution, LoopExtension, Stage
 from ..txn.transaction import Preempted, Transaction
-from ..validation.work_budget import PAUSE
 from ..values import Value
 
 if TYPE_CHECKING:
@@ -50,6 +49,8 @@ if TYPE_CHECKING:
 
 _LEAST_SECONDS = 0.001
 """How long a run may compute although the event loop is overdue, so that short ones never queue."""
+_UNTIMED_SLICE_SECONDS = 0.005
+"""The CPU time between two pauses of `in_slices`."""
 _NEXT_STEP = object()
 
 
@@ -110,11 +111,17 @@ class Step:
             raise error
 
 
-async def validate_in_slices[R, Result](validate: Callable[[], R]) -> R:
-    """Return the result of `validate`, and let other tasks run wherever it offers to `PAUSE`."""
+async def in_slices[R](work: Callable[[], R]) -> R:
+    """Return the result of work outside a transaction, and let other tasks run where it polls."""
     context = copy_context()
-    step = Step(partial(context.run, validate))
-    context.run(PAUSE.set, step.pause)
+    step = Step(partial(context.run, work))
+
+    def pause_if_long() -> None:
+        # The timer's thread would set its flag too late for the poll that follows a long C call.
+        if thread_time() - step.resumed_at >= _UNTIMED_SLICE_SECONDS:
+            step.pause()
+
+    context.run(preempt.PAUSE.set, pause_if_long)
     outcome = step.start()
     while outcome is None:
         try:
@@ -123,7 +130,7 @@ async def validate_in_slices[R, Result](validate: Callable[[], R]) -> R:
             outcome = step.resume(error)
         else:
             outcome = step.resume(None)
-    context.run(PAUSE.set, None)  # a cycle would keep the body until the next collection
+    context.run(preempt.PAUSE.set, None)  # a cycle would keep the body until the next collection
     try:
         if outcome.error is not None:
             raise outcome.error
@@ -183,6 +190,10 @@ class TimeSlicer(LoopExtension):
         """Return False for a handler that is known to reach no poll."""
         return name not in self._loop_free
 
+    def expect_polls(self, name: Hashable) -> None:
+        """Treat a handler from now on like one that has a loop."""
+        self._loop_free.discard(name)
+
     def _take_printed(self, name: Hashable, args: Sequence[Value]) -> int:
         """Return the number of lines that this call printed before it was preempted."""
         given, printed = self.long.get(name, ((), 0))
@@ -195,6 +206,8 @@ class TimeSlicer(LoopExtension):
 
     def poll(self, transaction: Transaction) -> None:
         """Pause a `SlicedRun` whose slice is over, or raise Preempted in a run that is too long."""
+        if not trio.lowlevel.in_trio_run():  # a worker thread has the context of its handler
+            return
         now, run = thread_time(), self.runs.get(transaction)
         if self.is_overdue() and run and run.step:
             if now - run.step.resumed_at >= _LEAST_SECONDS:

@@ -223,6 +223,7 @@ class TransactionLoop:
     def _commit(self, transaction: Transaction, result: Value) -> Ended:
         """Commit a run whose body has returned. Raises Conflict."""
         assert CURRENT.get() is transaction, "only the running transaction commits"
+        transaction.preemptible = False  # whatever the store calls, no poll may interrupt it
         try:
             # `Store.commit` never suspends, so this node's commits reach the store in one order.
             # Events and the response wait for the ticket, because the commit can still fail.
@@ -243,6 +244,7 @@ class TransactionLoop:
 
     def _abort(self, transaction: Transaction, error: Exception) -> Ended:
         """End a run that has failed. Raises Conflict if it may have failed for outdated reads."""
+        transaction.preemptible = False
         transaction.restart()
         failure = as_soma_error(self._without_commit(transaction) or error)
         if failure.form is None:

@@ -20,6 +20,7 @@ from ..values.string_order import sortable
 from ..values.value_types import Value
 
 Key = Callable[[Value], Any]
+Sort = Callable[..., list[Value]]
 Numbered = Iterable[tuple[int, Value]]
 """Rows, or the values of a field, with their row numbers."""
 
@@ -168,11 +169,11 @@ class FieldSort:
                 rows[:] = self._first(key)
             rows += page
 
-    def rows(self) -> list[Value]:
+    def rows(self, sort: Sort = sorted) -> list[Value]:
         """Return the sorted rows."""
-        return self._first(self._order.sort_key())
+        return self._first(self._order.sort_key(), sort)
 
-    def _first(self, key: Key) -> list[Value]:
+    def _first(self, key: Key, sort: Sort = sorted) -> list[Value]:
         rows, field = self._rows[key], self._field
-        rows.sort(key=lambda row: key(cell(row, field)), reverse=self._descending)
+        rows = sort(rows, key=lambda row: key(cell(row, field)), reverse=self._descending)
         return rows[: self._most]

@@ -51,6 +51,8 @@ def _zone_names() -> list[str]:
 def _suggestion(name: str) -> str:
     """Return a "did you mean" hint. Most mistakes omit the continent or a capital letter."""
     known = _zone_names()
+    if len(name) > 3 * max(map(len, known), default=0):  # none is close, and comparing is slow
+        return ""
     wanted = name.casefold().replace(" ", "_")
     for zone in known:
         if wanted in (zone.casefold(), zone.casefold().rsplit("/", 1)[-1]):

@@ -14,10 +14,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from ..base.pacing import walked
 from ..values import Value, Variant
 from ..values.file_references import VARIANT_NAME
 from ..values.response_marker import STATUS
-from ..values.string_format import Pace
 from ..values.value_types import FILE_TYPE
 from .stored_types import SUBMISSION, StoredRecord, StoredTypes, parse_type
 
@@ -47,6 +47,7 @@ class WireForm:
     """Prepares values for JSON, URLs and CSV: `renamed` converts records, and a call variants.
 
     A call also replaces the reference to a streamed file by what `read_file` returns for it.
+    Both may pause.
     """
 
     def __init__(self, types: StoredTypes, read_file: Callable[[Value], Value]) -> None:
@@ -69,11 +70,11 @@ class WireForm:
             self._names[FILE_TYPE, VARIANT_NAME] = _CONTENT
         self.is_needed = bool(self._names)
 
-    def __call__(self, value: Value, paced: Pace = iter) -> Value:
+    def __call__(self, value: Value) -> Value:
         """Return a value in which each variant has its wire form."""
         if type(value) is SignalArgument:
             value = value.renamed
-        return self._converted(value, paced) if self.is_needed else value
+        return self._converted(value) if self.is_needed else value
 
     # --- variants ---------------------------------------------------------------------------------
 
@@ -84,18 +85,18 @@ class WireForm:
             return int(variant.wire)
         return variant.wire_name if options.tag else Variant("", variant.wire_name)
 
-    def _converted(self, value: Value, paced: Pace) -> Value:
+    def _converted(self, value: Value) -> Value:
         kind, convert = type(value), self._converted
         if kind is dict:
             converted = value.copy()
-            for key, item in value.items():
+            for key, item in walked(value.items()):
                 if type(item) in _NESTED:
-                    converted[key] = convert(item, paced)
+                    converted[key] = convert(item)
             return converted
         if kind is list:
             if _NESTED.isdisjoint(map(type, value)):
                 return value
-            return [convert(x, paced) if type(x) in _NESTED else x for x in paced(value)]
+            return [convert(x) if type(x) in _NESTED else x for x in walked(value)]
         if kind is not Variant or (wire := self._names.get((value.type_name, value.name))) is None:
             return value
         if wire is _CONTENT:
@@ -104,7 +105,7 @@ class WireForm:
         if not (value.items or value.fields):
             return {options.tag: wire} if options.tag else wire
         layout = self._payloads.get((value.type_name, value.name), "")
-        content = convert(self.renamed(value.payload, layout), paced)
+        content = convert(self.renamed(value.payload, layout))
         if value.items:
             content = list(content.values()) if value.items[1:] else content["0"]
         is_other = value.name == options.other  # it may hold the name that it was sent with
@@ -127,8 +128,8 @@ class WireForm:
             is_tuple = type(value) is list and len(value) == len(layout) - 1
             return list(map(self.renamed, value, layout[1:])) if is_tuple else value
         if type(value) is list:
-            return [self.renamed(item, inner) for item in value]
-        return {key: self.renamed(item, inner) for key, item in value.items()}
+            return [self.renamed(item, inner) for item in walked(value)]
+        return {key: self.renamed(item, inner) for key, item in walked(value.items())}
 
     def signal_argument(self, value: Value, layout: Layout) -> Value:
         """Return what `emit` takes for a value with wire names."""
@@ -142,7 +143,7 @@ class WireForm:
 
     def _renamed_fields(self, record: dict[str, Value], fields: Mapping[str, Any]) -> Value:
         renamed: dict[str, Value] = {}
-        for name, item in record.items():
+        for name, item in walked(record.items()):
             wire, omits_null, layout = fields.get(name) or (name, False, "")
             if not (omits_null and (item is None or name == SUBMISSION)):
                 renamed[wire] = self.renamed(item, layout)

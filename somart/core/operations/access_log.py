@@ -9,6 +9,7 @@ import sys
 import time
 import traceback
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, TextIO
@@ -16,6 +17,7 @@ from typing import Any, TextIO
 from ..base.error_tracking import NODE
 from ..base.exception_summary import stand_in, summarize
 from ..base.log_escaping import printable
+from ..base.pacing import walked
 from ..base.secret_text import mask_printed, mask_text
 from ..base.url_credentials import without_secret_parameters, without_url_paths
 from ..context import trace_context
@@ -247,13 +249,19 @@ class HandlerStdout:
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
 
-    def write(self, text: str) -> int:
-        try:
-            written = self._stream.write(mask_printed(text))
+    def write(self, text: str, may_pause: bool = False) -> int:
+        shown = self._shown(text, may_pause)
+        with suppress(OSError, ValueError):
+            self._stream.write(shown)
             self._stream.flush()  # a file or a pipe would get the line only when its buffer is full
-        except OSError, ValueError:
-            return len(text)
-        return written
+        return len(text)
+
+    def write_paced(self, text: str) -> int:
+        """Write for `print`. Every poll comes before the output, so a restart repeats none."""
+        return self.write(text, may_pause=True)
+
+    def _shown(self, text: str, may_pause: bool) -> str:
+        return mask_printed(text, may_pause)
 
     def flush(self) -> None:
         try:
@@ -273,8 +281,8 @@ class JsonStdout(HandlerStdout):
         self._log = log
         self._begun = ""
 
-    def write(self, text: str) -> int:
+    def _shown(self, text: str, may_pause: bool) -> str:
         *lines, self._begun = (self._begun + text).split("\n")
-        for line in lines:
-            super().write(self._log.shaped(INFO, line, {"printed": True}))
-        return len(text)
+        paced = walked(lines) if may_pause else lines
+        records = (self._log.shaped(INFO, line, {"printed": True}) for line in paced)
+        return "".join([mask_printed(record, may_pause) for record in records])

@@ -283,4 +283,7 @@ _IN_INDEXES = """
 index_expressions.FUNCTIONS.update(
     (name, preempt.uninterrupted(globals()[name])) for name in _IN_INDEXES.split()
 )
+for _operator in ("==", "!="):  # they too may pause within a List
+    _compare = index_expressions.FUNCTIONS[_operator]
+    index_expressions.FUNCTIONS[_operator] = preempt.uninterrupted(_compare)
 index_expressions.FUNCTIONS.update(ln=log, top=take)  # in indexes that 0.8 has stored

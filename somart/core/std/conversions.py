@@ -7,8 +7,9 @@ import re
 import sys
 from decimal import Decimal
 
+from ..base.pacing import walked
 from ..errors import invalid_value, type_error
-from ..txn.preempt import paced
+from ..ops import text
 from ..txn.transaction import CURRENT
 from ..validation.codecs import current_codecs
 from ..values.decimals import checked, parse_decimal, rounded
@@ -22,7 +23,7 @@ from ..values.numbers import (
     int_to_float,
     parse_float,
 )
-from ..values.string_format import excerpt, text
+from ..values.string_format import excerpt
 from ..values.value_types import Value, type_name
 
 _DIGITS_OF_ANY_BASE = re.compile(r"[+-]?[0-9A-Za-z]+")
@@ -30,16 +31,17 @@ _DIGITS_OF_ANY_BASE = re.compile(r"[+-]?[0-9A-Za-z]+")
 
 def print_(*values: Value) -> Value:
     """Print the values to standard output, separated by spaces, and return `()`."""
-    if (transaction := CURRENT.get(None)) is not None:
-        transaction.printed += 1
-        if transaction.printed <= 0:
-            return None
-    sys.stdout.write(" ".join([text(v) for v in values]) + "\n")
+    transaction = CURRENT.get(None)
+    if transaction is None or transaction.printed >= 0:
+        write = getattr(sys.stdout, "write_paced", sys.stdout.write)  # a node masks secrets
+        write(" ".join([text(v) for v in values]) + "\n")
+    if transaction is not None:
+        transaction.printed += 1  # only now, since a poll on the way may restart the handler
     return None
 
 
 def to_string(v: Value, *_: Value) -> str:
-    return text(v, paced)
+    return text(v)
 
 
 def to_int(v: Value, *_: Value) -> Value:
@@ -99,11 +101,11 @@ def decimal(v: Value, places: Value = None, rounding: Value = None, *_: Value) -
 
 
 def to_json(v: Value, *_: Value) -> str:
-    return _to_json(current_codecs().to_wire(v, paced), paced)
+    return _to_json(current_codecs().to_wire(v), walked)
 
 
 def from_json(v: Value, *_: Value) -> Value:
-    return _from_json(v)
+    return _from_json(v, may_pause=True)
 
 
 def type_of(v: Value, *_: Value) -> str:

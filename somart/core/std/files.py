@@ -14,11 +14,11 @@ from ..base.key_digest import key_digest
 from ..base.text_decoding import TextDecodingError, codec_name, decode_text
 from ..context.external_effects import begin_effect
 from ..errors import type_error
-from ..ops import rejected
+from ..ops import rejected, text
 from ..txn.outcomes.error_values import returned_error
 from ..txn.transaction import check_final
 from ..validation.codecs import current_codecs
-from ..values.string_format import excerpt, text
+from ..values.string_format import excerpt
 from ..values.value_types import Value
 from .csv.csv_format import csv_options
 from .csv.csv_records import CSVError

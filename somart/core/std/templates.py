@@ -5,12 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
+from ..base.pacing import paced_sub, walked
 from ..base.text_decoding import TextDecodingError
 from ..errors import invalid_value, type_error
 from ..model.row_fields import fields_of
+from ..ops import text
 from ..txn.preempt import paced
 from ..values.argument_checks import require_args
-from ..values.string_format import excerpt, text
+from ..values.string_format import excerpt
 from ..values.value_types import Value
 from .files import confined, os_message, read_text
 
@@ -19,7 +21,7 @@ _PLACEHOLDER = re.compile(r"\{([^{}]*+)\}")
 
 def fill(template: str, values: Mapping[str, str]) -> str:
     """Replace each `{key}` of a known key, in one pass."""
-    return _PLACEHOLDER.sub(lambda found: values.get(found[1], found[0]), template)
+    return paced_sub(_PLACEHOLDER, lambda found: values.get(found[1], found[0]), template)
 
 
 def _pairs(args: tuple[Value, ...]) -> dict[str, str]:
@@ -42,7 +44,7 @@ def render_each(*args: Value) -> str:
     for position, row in enumerate(paced(rows), 1):
         fields = fields_of(row)
         if fields or type(row) is dict:
-            filled.append(fill(template, {k: text(v) for k, v in fields.items()}))
+            filled.append(fill(template, {k: text(v) for k, v in walked(fields.items())}))
         elif row is not None:
             raise invalid_value(f"render_each: row {position} is not a Map: {excerpt(row)}")
     return "".join(filled)

@@ -18,7 +18,8 @@ def typed_from_json(source: Value, declared: str, *_: Value) -> Value:
     try:
         content = decode_text(source) if type(source) is bytes else source
         if type(content) is str:
-            return kind.decode(parse_json(content.removeprefix("\ufeff"), exact=declared != "Any"))
+            content = content.removeprefix("\ufeff")
+            return kind.decode(parse_json(content, exact=declared != "Any", may_pause=True))
         return kind.accept(content)
     except (InvalidJSON, TextDecodingError) as error:
         raise invalid_value(f"from_json: not valid JSON: {error}") from None

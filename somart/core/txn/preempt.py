@@ -2,18 +2,22 @@
 
 Generated code has `if preempt.due: preempt.poll()` in each loop and each recursive handler, and so
 do the builtins that are marked `polls`. A timer sets the flag, so a loop pays only for reading it.
-It stays false in a process without a `TimeSlicer`, such as the simulator's.
+It stays false in a process without a `TimeSlicer`, such as the simulator's. Code that walks a value
+reaches the same test through `base/pacing.py`.
 """
 
 from __future__ import annotations
 
+import math
 import time
 from _thread import start_new_thread
+from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
 from itertools import chain
+from typing import Any
 
-from ..base import limits
+from ..base import limits, pacing
 from ..values import Value
 from .transaction import CURRENT, Abandoned, Transaction
 
@@ -21,6 +25,8 @@ _ITEMS_PER_POLL = 64
 _PAGE_LENGTH = 10_000
 
 _MAY_POLL = ContextVar("somart_may_poll", default=True)
+PAUSE: ContextVar[Callable[[], None] | None] = ContextVar("somart_pause", default=None)
+"""Lets others run during long work outside a transaction, such as parsing a request."""
 
 due = False
 
@@ -39,6 +45,16 @@ def poll() -> None:
         start_timer()
     else:
         transaction.app.slicer.poll(transaction)
+
+
+def _poll_after_work() -> None:
+    if (pause := PAUSE.get()) is not None and CURRENT.get(None) is None:
+        pause()
+    elif due:
+        poll()
+
+
+pacing.poll = _poll_after_work
 
 
 def uninterrupted(builtin: Callable[..., Value]) -> Callable[..., Value]:
@@ -78,6 +94,31 @@ def pages(items: list[Value]) -> Iterator[tuple[int, list[Value]]]:
     """Yield a List in parts with their positions, for code that works on a whole part at once."""
     for start in _polling(range(0, len(items), _PAGE_LENGTH)):
         yield start, items[start : start + _PAGE_LENGTH]
+
+
+def paced_sorted(
+    items: list[Value], key: Callable[[Value], Any] | None = None, reverse: bool = False
+) -> list[Value]:
+    """Do what `sorted` does. One sort cannot pause, so a long List is sorted in parts."""
+    if len(items) <= _PAGE_LENGTH:
+        return sorted(items, key=key, reverse=reverse)
+    if reverse:
+        return paced_sorted(items[::-1], key)[::-1]  # equal items keep their order
+    keys = items if key is None else list(map(key, paced(items)))
+    key_at = keys.__getitem__
+    runs = [sorted(range(start, start + len(page)), key=key_at) for start, page in pages(keys)]
+    # A sample of the runs gives bounds, between which the runs together have about one page.
+    step = math.isqrt(_PAGE_LENGTH)
+    sample = sorted(key_at(at) for run in _polling(runs) for at in run[::step])
+    merged: list[Value] = []
+    for bound in _polling([*sample[step::step], None]):
+        part = []
+        for run in runs:
+            end = len(run) if bound is None else bisect_right(run, bound, key=key_at)
+            part += run[:end]
+            del run[:end]
+        merged += map(items.__getitem__, sorted(part, key=key_at))
+    return merged
 
 
 def text_parts(text: str) -> Iterator[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from ..base.pacing import walked
 from ..errors import SomaError, type_error
 from ..values import Value
 from ..values.json_codec import parse_json, to_json
@@ -82,7 +83,8 @@ def wire_claims(spec: ProgramSpec, codecs: Codecs, claims: Value) -> dict[str, V
     if type(claims) is not dict:
         raise type_error("the claims must be a Map")
     codec = claims_codec(spec, codecs)
-    found: dict[str, Value] = parse_json(to_json(codecs.to_wire(_with_wire_names(codec, claims))))
+    sent = to_json(codecs.to_wire(_with_wire_names(codec, claims)), walked)
+    found: dict[str, Value] = parse_json(sent, may_pause=True)
     try:
         typed_claims(codec, found)
     except TypeMismatch as error:

@@ -9,6 +9,7 @@ from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
+from ..base.pacing import walked
 from ..context.call_context import CAUSE
 from ..errors import TYPE, SomaError, invalid_value, type_error
 from ..model.normalizer import Convert, Normalizer
@@ -238,10 +239,10 @@ class Codecs:
     def without_nulls(self, value: Value, names: Container[str]) -> Value:
         """Return a value without those of the named fields that are `()`, at any depth."""
         if type(value) is list:
-            return [self.without_nulls(item, names) for item in value]
+            return [self.without_nulls(item, names) for item in walked(value)]
         if type(value) is not dict:
             return value
-        kept = (key for key in value if value[key] is not None or key not in names)
+        kept = (key for key in walked(value) if value[key] is not None or key not in names)
         return {key: self.without_nulls(value[key], names) for key in kept}
 
     def nested_patch(self, patch: Value, plan: Plan) -> Value:

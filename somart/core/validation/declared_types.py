@@ -14,6 +14,7 @@ from functools import cached_property, lru_cache
 from typing import Any, Literal
 
 from ..base.lazy_pattern import lazy_pattern
+from ..base.pacing import walked
 from ..model.stored_types import NO_OPTIONS, RECORD_MARK, StoredTypes, WireOptions
 from ..txn.slots.file_store import loaded
 from ..values import Value, text
@@ -331,7 +332,7 @@ class ListType(Type):
         if (
             direction == OUT
             and type(self.item) is RecordType
-            and all(map(self.item.has_form, value))
+            and all(map(self.item.has_form, walked(value)))
         ):
             return value
         return convert_each(enumerate(value), self.item.convert, direction)
@@ -474,7 +475,7 @@ class RecordType(Type):
         """Convert input with wire names or ignored fields. Problems have the wire names."""
         fields, problems = {}, list[Problem]()
         spend(1 + len(sent) // 8)
-        for key, item in sent.items():
+        for key, item in walked(sent.items()):
             if key in self.by_wire_name:
                 fields[self.by_wire_name[key]] = item
             elif direction == IN and key in self.fields and self.wire_name(key) not in sent:
@@ -540,7 +541,7 @@ class RecordType(Type):
     ) -> list[Problem]:
         """Delete the undeclared fields that may be dropped from `found`, and report the others."""
         problems = []
-        for key in (key for key in value if key not in self.fields):
+        for key in (key for key in walked(value) if key not in self.fields):
             tolerated = self.tolerates(key, value[key], direction)
             if key == RECORD_MARK or not tolerated:
                 found.pop(key, None)

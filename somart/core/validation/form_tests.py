@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ..base.generated_modules import generated_function
+from ..base.pacing import walked
 from ..values import Value, Variant
 from ..values.scalars import FORMATS
 from . import declared_types as t
@@ -94,4 +95,4 @@ class _FormTest:
     def _all(self, kind: t.Type, items: str) -> str:
         if kind.exact not in (None, float):
             return f"{self._bound({kind.exact})}.issuperset(map(type, {items}))"
-        return f"all({self._test(kind, 'item')} for item in {items})"
+        return f"all({self._test(kind, 'item')} for item in {self._bound(walked)}({items}))"

@@ -6,17 +6,15 @@ every number for a String is formatted. Values that already have their declared 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+
+from ..base.pacing import worked
 
 MAX_WORK = 300_000
 """The budget of one request, in units of about a microsecond."""
 
-_WORK_PER_PAUSE = 4096
-
-PAUSE: ContextVar[Callable[[], None] | None] = ContextVar("somart_validation_pause", default=None)
-"""Lets other requests run in the middle of a long validation."""
 _LEFT: ContextVar[list[int] | None] = ContextVar("somart_validation_work", default=None)
 
 
@@ -35,10 +33,10 @@ def bounded_work() -> Iterator[None]:
 
 
 def spend(units: int) -> None:
+    """Count work towards the budget, if there is one, and towards the next poll."""
     left = _LEFT.get()
     if left is not None:
         left[0] -= units
         if left[0] < 0:
             raise TooMuchWork
-        if left[0] % _WORK_PER_PAUSE + units >= _WORK_PER_PAUSE and (pause := PAUSE.get()):
-            pause()
+    worked(units)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from types import FunctionType, MethodType
 
+from ..base.pacing import walked
 from ..errors import invalid_value, type_error
 from .json_codec import looks_like_json
 from .string_format import excerpt, text
@@ -33,7 +34,7 @@ def field_argument(name: str, v: Value) -> str:
     """Read the name of a field. The text of a lambda would name a field that no row has."""
     if is_function(v):
         raise type_error(f"{name} takes the name of a field, not a lambda")
-    return text(v)
+    return text(v, walked)
 
 
 def is_descending(name: str, rest: Args) -> bool:

@@ -10,6 +10,8 @@ from __future__ import annotations
 from base64 import b64encode
 from binascii import Error, a2b_base64
 
+from ..base.pacing import in_parts
+
 TYPE = "application/octet-stream"
 NAME = "bytes"
 
@@ -21,7 +23,8 @@ def base64_of(value: bytes) -> str:
 
 def bytes_of(text: str) -> bytes | None:
     """Decode standard or URL-safe Base64, with or without padding. Return None if it is invalid."""
-    encoded = "".join(text.split()).replace("-", "+").replace("_", "/").rstrip("=")
+    encoded = in_parts(lambda part: "".join(part.split()), text)
+    encoded = encoded.replace("-", "+").replace("_", "/").rstrip("=")
     try:
         return a2b_base64(encoded + "=" * (-len(encoded) % 4), strict_mode=True)
     except Error, ValueError:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from decimal import Decimal
 
+from ..base.pacing import Pace
 from ..errors import SomaError, UnreadFile, type_error
 from .debug_format import debug
 from .decimals import is_exact_pair, mixed_with_float
@@ -20,7 +21,7 @@ from .value_types import (
 )
 
 
-def equal(a: Value, b: Value) -> bool:
+def equal(a: Value, b: Value, paced: Pace = iter) -> bool:
     """Evaluate `==` without type errors: values of different types are unequal.
 
     The exceptions are Int with Float or Decimal, and markup with the String of its HTML.
@@ -35,30 +36,30 @@ def equal(a: Value, b: Value) -> bool:
             return bool(a == b)  # exact between int and float
         return _is_markup_and_string(a, b) and bool(plain(a) == plain(b))
     if ka is list:
-        return _equal_lists(a, b)
+        return _equal_lists(a, b, paced)
     if ka is dict:
-        return _equal_maps(a, b)
+        return _equal_maps(a, b, paced)
     if ka is Variant:
-        return equals_strictly(a, b)
+        return equals_strictly(a, b, paced)
     return bool(a == b)
 
 
 # Loops instead of all(map(…)), so that nesting uses Python frames, which are limited, and no C
 # stack.
-def _equal_lists(a: list[Value], b: list[Value]) -> bool:
+def _equal_lists(a: list[Value], b: list[Value], paced: Pace) -> bool:
     if len(a) != len(b):
         return False
-    for x, y in zip(a, b, strict=True):  # noqa: SIM110
-        if not equal(x, y):
+    for x, y in zip(paced(a), b, strict=True):  # noqa: SIM110
+        if not equal(x, y, paced):
             return False
     return True
 
 
-def _equal_maps(a: dict[str, Value], b: dict[str, Value]) -> bool:
+def _equal_maps(a: dict[str, Value], b: dict[str, Value], paced: Pace) -> bool:
     if len(a) != len(b):
         return False
-    for key, x in a.items():  # noqa: SIM110
-        if key not in b or not equal(x, b[key]):
+    for key, x in paced(a.items()):  # noqa: SIM110
+        if key not in b or not equal(x, b[key], paced):
             return False
     return True
 

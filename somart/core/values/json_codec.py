@@ -14,11 +14,14 @@ from itertools import accumulate
 from typing import NoReturn
 
 from ..base.lazy_pattern import lazy_pattern
+from ..base.pacing import Pace, parts_of, walked, worked
 from ..errors import invalid_value
 from .markup import plain
 from .numbers import MAX_DIGITS, TOO_MANY_DIGITS
-from .string_format import Pace, float_text, int_text, quote, text
+from .string_format import float_text, int_text, quote, text
 from .value_types import Value
+
+_ParseNumber = Callable[[str], int | float]
 
 MAX_DEPTH = 127
 TOO_DEEP = "nested too deeply"
@@ -38,6 +41,8 @@ the work: 8 MiB can hold four million values."""
 MAX_REQUEST_MEMBERS = 100_000
 """Members of one object in a request: sorting them is the one step that is not linear."""
 
+_BYTES_PER_UNIT = 64
+"""What one operation on a whole text processes in a unit of work (see `base/pacing.py`)."""
 _SHORT = 2 * MAX_DEPTH
 """A string up to this length cannot exceed any limit of the parser."""
 _NUMBERS_ALIKE = bytes.maketrans(b"123456789E+", b"000000000e0")
@@ -80,7 +85,7 @@ def to_json(v: Value, paced: Pace = iter) -> str:
 
 
 def json_bytes(v: Value) -> bytes:
-    """Return `to_json(v)` in UTF-8, with `?` for lone surrogates.
+    """Return `to_json(v)` in UTF-8, with `?` for lone surrogates. It may pause.
 
     This is several times faster for Lists and Maps, because msgspec encodes them unless its output
     would differ.
@@ -88,11 +93,12 @@ def json_bytes(v: Value) -> bytes:
     write, space = _fast_encoder()
     try:
         written = write(v)
+        worked(len(written) // _BYTES_PER_UNIT)
         if not _has_exponent(written):
             return space(written, indent=0)
     except TypeError, ValueError, RecursionError:
         pass  # a lone surrogate, an Int with too many digits, or a non-String key
-    return to_json(v).encode("utf-8", "replace")
+    return to_json(v, walked).encode("utf-8", "replace")
 
 
 def _has_exponent(written: bytes) -> bool:
@@ -110,26 +116,28 @@ def _fast_encoder() -> tuple[Callable[[Value], bytes], Callable[..., bytes]]:
     return msgspec.json.Encoder(enc_hook=text).encode, msgspec.json.format
 
 
-def json_or_text(v: Value) -> str:
+def json_or_text(v: Value, paced: Pace = iter) -> str:
     """Return a value for sending to a peer: Strings and markup unchanged, anything else as JSON."""
     v = plain(v)
-    return v if type(v) is str else to_json(v)
+    return v if type(v) is str else to_json(v, paced)
 
 
-def parse_json(s: str, exact: bool = False, request: bool = False) -> Value:
+def parse_json(
+    s: str, exact: bool = False, request: bool = False, may_pause: bool = False
+) -> Value:
     """Return the value of a JSON string, with object keys in ascending order.
 
     Integers keep all their digits. `-0` is a Float, or the Int 0 if `exact`. An escape of half a
     character becomes U+FFFD. Raises InvalidJSON, also for nesting beyond MAX_DEPTH, and numbers
     that overflow or have more than MAX_DIGITS digits. The limits on values and members apply to a
-    `request` only.
+    `request` only, which always `may_pause`.
     """
     if "\\u" in s and _SURROGATE_ESCAPE.search(s):
         s = _without_lone_surrogates(s)
     try:
         if len(s) <= _SHORT:
-            return _decoder(True, not exact, request).decode(s)
-        return _parse_long(s, exact, request)
+            return _decoder(True, not exact, request, False).decode(s)
+        return _parse_long(s, exact, request, request or may_pause)
     except InvalidJSON:
         raise
     except ValueError as error:
@@ -162,9 +170,9 @@ def written_digits(number: float) -> str | None:
     return None if found is None else found[1]
 
 
-def _parse_long(s: str, exact: bool, request: bool) -> Value:
+def _parse_long(s: str, exact: bool, request: bool, may_pause: bool) -> Value:
     """Check the limits with whole-text operations first: a callback per value is too slow."""
-    syntax = _without_strings(s)
+    syntax = _without_strings(s, may_pause)
     alike = syntax.translate(_NUMBERS_ALIKE)
     if b"0" * (MAX_DIGITS + 1) in alike:
         raise JSONLimitExceeded(TOO_MANY_DIGITS)
@@ -175,21 +183,33 @@ def _parse_long(s: str, exact: bool, request: bool) -> Value:
         raise InvalidJSON(TOO_DEEP)
     may_overflow = b"e000" in alike or b"0" * 200 in alike
     negative_zero = not exact and _NEGATIVE_ZERO.search(syntax) is not None
-    decoder = _decoder(may_overflow or keeps_digits(), negative_zero, request)
+    decoder = _decoder(may_overflow or keeps_digits(), negative_zero, request, may_pause)
+    if may_pause:  # the parser itself can pause only where it calls Python
+        worked(len(s) // _BYTES_PER_UNIT)
     collecting = gc.isenabled()
     gc.disable()  # JSON has no cycles, and searching new containers for them doubles the time
     try:
-        return decoder.decode(s)
+        value = decoder.decode(s)
     finally:
         if collecting:
             gc.enable()
+    if may_pause:
+        worked(len(s) // _BYTES_PER_UNIT)
+    return value
 
 
-def _without_strings(s: str) -> bytes:
+def _without_strings(s: str, may_pause: bool) -> bytes:
     data = s.encode("utf-8", "surrogatepass")
     if b"\\" in data:
         data = data.replace(b"\\\\", b"").replace(b'\\"', b"")
-    return b"".join(data.replace(b'""', b"").split(b'"')[::2])
+    parts = parts_of(data) if may_pause else [data]
+    syntax: list[bytes] = []
+    quotes = 0
+    for part in parts:
+        pieces = part.replace(b'""', b"").split(b'"')
+        syntax.append(b"".join(pieces[quotes % 2 :: 2]))
+        quotes += len(pieces) - 1
+    return b"".join(syntax)
 
 
 def _depth(syntax: bytes) -> int:
@@ -219,7 +239,7 @@ def parse_if_json(s: str) -> Value:
         return s
 
 
-def from_json(v: Value) -> Value:
+def from_json(v: Value, may_pause: bool = False) -> Value:
     """Parse a JSON String. Maps, Lists and `()` are returned unchanged.
 
     Programs detect invalid JSON by getting their String back, so only JSON beyond the parser's
@@ -228,7 +248,7 @@ def from_json(v: Value) -> Value:
     if type(v) is not str:
         return v if v is None or type(v) in (list, dict) else text(v)
     try:
-        return parse_json(v.removeprefix("\ufeff"))
+        return parse_json(v.removeprefix("\ufeff"), may_pause=may_pause)
     except JSONLimitExceeded as error:
         if v.lstrip()[:1] not in "[{-0123456789":
             return v
@@ -238,21 +258,38 @@ def from_json(v: Value) -> Value:
 
 
 @cache
-def _decoder(check_overflow: bool, negative_zero: bool, request: bool) -> json.JSONDecoder:
+def _decoder(
+    check_overflow: bool, negative_zero: bool, request: bool, may_pause: bool
+) -> json.JSONDecoder:
+    parse_int: _ParseNumber = _int_or_negative_zero
+    parse_float: _ParseNumber = parse_real
+    if may_pause:
+        parse_int, parse_float = partial(_counted, parse_int), partial(_counted, parse_float)
+    max_members = MAX_REQUEST_MEMBERS if request else sys.maxsize
     return json.JSONDecoder(
-        object_hook=partial(_sorted_object, MAX_REQUEST_MEMBERS if request else sys.maxsize),
-        parse_int=_int_or_negative_zero if negative_zero else None,
-        parse_float=parse_real if check_overflow else None,
+        object_hook=partial(_sorted_object, max_members, may_pause),
+        parse_int=parse_int if negative_zero else None,
+        parse_float=parse_float if check_overflow else None,
         parse_constant=_no_constant,
     )
 
 
-def _sorted_object(max_members: int, entries: dict[str, Value]) -> dict[str, Value]:
+def _counted(parse: _ParseNumber, digits: str) -> int | float:
+    worked(1)
+    return parse(digits)
+
+
+def _sorted_object(
+    max_members: int, may_pause: bool, entries: dict[str, Value]
+) -> dict[str, Value]:
     if len(entries) < 2:
+        if may_pause:
+            worked(1)
         return entries
     if len(entries) > max_members:
         raise JSONLimitExceeded(f"an object has more than {max_members:,} members")
-    return {key: entries[key] for key in sorted(entries)}
+    keys = walked(sorted(entries)) if may_pause else sorted(entries)
+    return {key: entries[key] for key in keys}
 
 
 def _int_or_negative_zero(digits: str) -> int | float:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 
 from ..base.lazy_pattern import lazy_pattern
+from ..base.pacing import paced_matches, paced_sub
 from .value_types import MARKUP_TYPE, Value, Variant
 
 TYPE = MARKUP_TYPE
@@ -47,7 +48,7 @@ def as_xml(document: str) -> str:
     def with_references(tag: re.Match[str]) -> str:
         return _QUOTED.sub(lambda value: value[0].translate(_ATTRIBUTE_SPACES), tag[0])
 
-    document = _START_TAG.sub(with_references, document)
+    document = paced_sub(_START_TAG, with_references, document)
     return _NOT_IN_XML.sub("\N{REPLACEMENT CHARACTER}", document)
 
 
@@ -69,7 +70,7 @@ def with_htmx(page: str) -> str:
     if not whole or "hx-" not in page or "htmx.org" in page:
         return page
     # A user's text, between tags or in the value of an attribute, must not load a script.
-    if not any("hx-" in _QUOTED.sub("", tag) for tag in _TAG.findall(page)):
+    if not any("hx-" in _QUOTED.sub("", tag[0]) for tag in paced_matches(_TAG, page)):
         return page
     for mark in ("</head>", "<body"):
         if mark in page:

@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Callable, Iterable
+from collections.abc import Collection, Iterable
 from decimal import Decimal
 from json.encoder import encode_basestring
 from typing import Any
 
+from ..base.pacing import Pace
 from ..base.secret_text import without_settings
 from .byte_strings import base64_of
 
 _EXCERPT_CHARS = 80
-
-Pace = Callable[[Iterable[Any]], Iterable[Any]]
-"""Returns the items of a List or Map, and may let other work run between them."""
 
 
 class Printable:
@@ -23,7 +21,7 @@ class Printable:
     __slots__ = ()
 
     @abstractmethod
-    def printed(self) -> str:
+    def printed(self, paced: Pace = iter) -> str:
         """Return what `text` gives for this value."""
 
     def __repr__(self) -> str:
@@ -59,7 +57,7 @@ def _composite(v: Any, kind: type, paced: Pace) -> str:
         return base64_of(v)
     if kind is Decimal:
         return f"{v:f}"
-    return v.printed() if issubclass(kind, Printable) else str(v)
+    return v.printed(paced) if issubclass(kind, Printable) else str(v)
 
 
 def _nested(v: Any, paced: Pace) -> str:
@@ -75,10 +73,21 @@ def excerpt(v: Any) -> str:
     """Return a value as an error message shows it: as in source code, and shortened."""
     if v is None:
         return "()"
+    left = _EXCERPT_CHARS
+
+    def first_items(items: Collection[Any]) -> Iterable[Any]:
+        """Yield enough items to fill an excerpt: each takes at least one character."""
+        nonlocal left
+        for item in items:
+            if left < 0:
+                return
+            left -= 1
+            yield item
+
     shown = (
         quote(without_settings(v)[: _EXCERPT_CHARS + 1])
         if type(v) is str
-        else without_settings(text(v))
+        else without_settings(text(v, first_items))
     )
     return shown if len(shown) <= _EXCERPT_CHARS else f"{shown[:_EXCERPT_CHARS]}…"
 

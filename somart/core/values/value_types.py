@@ -7,6 +7,7 @@ from decimal import Decimal
 from hashlib import sha256
 from typing import Any
 
+from ..base.pacing import Pace
 from ..errors import UnreadFile
 from .string_format import Printable, text
 
@@ -49,7 +50,7 @@ class Lambda(Printable):
     def __call__(self, argument: Value) -> Value:
         return self.fn(argument)
 
-    def printed(self) -> str:
+    def printed(self, paced: Pace = iter) -> str:
         return f"<lambda({self.param})>"
 
 
@@ -98,21 +99,21 @@ class Variant(Printable):
         except UnreadFile:
             return f"{self.name}{self.payload!r}"
 
-    def printed(self) -> str:
+    def printed(self, paced: Pace = iter) -> str:
         """Raise UnreadFile for a reference, which must never pass for the content of its file."""
         if self.items is not None:
             if self.type_name == MARKUP_TYPE:
                 return str(self.items[0])
             if self.type_name == FILE_TYPE:
                 raise UnreadFile
-            return f"{self.name}({', '.join([text(item) for item in self.items])})"
+            return f"{self.name}({', '.join([text(item, paced) for item in self.items])})"
         if self.fields is not None:
-            fields = [f"{name}: {text(value)}" for name, value in self.fields.items()]
+            fields = [f"{name}: {text(value, paced)}" for name, value in self.fields.items()]
             return f"{self.name} {{ {',  '.join(fields)} }}"
         return self.name
 
 
-def equals_strictly(a: Value, b: Value) -> bool:
+def equals_strictly(a: Value, b: Value, paced: Pace = iter) -> bool:
     """Compare variant payloads: like `equal`, but without mixing types (2 differs from 2.0)."""
     if type(a) is not type(b):
         return is_same_content(a, b)
@@ -120,13 +121,13 @@ def equals_strictly(a: Value, b: Value) -> bool:
         return (
             a.type_name == b.type_name
             and a.name == b.name
-            and (_same_payload(a.items, b.items) or is_same_content(a, b))
-            and _same_payload(a.fields, b.fields)
+            and (_same_payload(a.items, b.items, paced) or is_same_content(a, b))
+            and _same_payload(a.fields, b.fields, paced)
         )
     if type(a) is list:
-        return _same_payload(a, b)
+        return _same_payload(a, b, paced)
     if type(a) is dict:
-        return _same_payload(a, b)
+        return _same_payload(a, b, paced)
     return bool(a == b)
 
 
@@ -144,7 +145,7 @@ def _digest(content: Value) -> str:
     return sha256(content).hexdigest() if type(content) is bytes else str(content.items[2])
 
 
-def _same_payload(a: Value, b: Value) -> bool:
+def _same_payload(a: Value, b: Value, paced: Pace) -> bool:
     if a is None or b is None:
         return a is b
     if len(a) != len(b):
@@ -152,9 +153,9 @@ def _same_payload(a: Value, b: Value) -> bool:
     if isinstance(a, dict):
         if a.keys() != b.keys():
             return False
-        a, b = a.values(), [b[key] for key in a]
-    for x, y in zip(a, b, strict=True):  # noqa: SIM110
-        if not equals_strictly(x, y):
+        a, b = a.values(), [b[key] for key in paced(a)]
+    for x, y in zip(paced(a), b, strict=True):  # noqa: SIM110
+        if not equals_strictly(x, y, paced):
             return False
     return True
 

@@ -3,19 +3,28 @@
 from __future__ import annotations
 
 import json
+import sys
 from functools import cache
+from io import StringIO
+from operator import itemgetter
 from random import Random
 from urllib.parse import quote
 
 import pytest
 import trio
 
-from somac.frontend.catalogue.builtins import builtins_marked
 from somart import App, SomaError, StandaloneEngine, std
-from somart.core.base import limits
+from somart.core.base import limits, pacing
+from somart.core.base.secret_text import mask_printed
+from somart.core.executor import time_slicer
+from somart.core.operations.access_log import ServerLog
 from somart.core.std.texts import strings
 from somart.core.storage.index_expressions import FUNCTIONS
 from somart.core.txn import preempt
+from somart.core.txn.transaction import CURRENT, Preempted
+from somart.core.values import text
+from somart.core.values.json_codec import parse_json
+from somart.core.values.string_format import excerpt
 from tests.runtime.http.serve_cells import run, serving
 from tests.support.programs import compile_text
 
@@ -53,7 +62,7 @@ CALLS = {
     "to_string": ("to_string({ rows: x })", ROWS),
     "contains": ("contains(x, 0)", ROWS),
     "split": ('split(x, ",")', SHEET * 200),
-    "url_encode": ("url_encode(x)", "é" * 200_000),
+    "url_encode": ("url_encode(x)", "é" * 400_000),
     "url_decode": ("url_decode(x)", "%41" * 200_000),
 }
 HANDLERS = "\n".join(f"on call_{name}(x: Any) {{ {call} }}" for name, (call, _) in CALLS.items())
@@ -76,13 +85,10 @@ def polls(monkeypatch):
     """Make a poll due at all times, and record those that get through."""
     recorded = []
     monkeypatch.setattr(preempt, "due", True)
+    monkeypatch.setattr(pacing, "_WORK_PER_POLL", 32)
+    monkeypatch.setattr(pacing, "_work_left", 32)
     monkeypatch.setattr(preempt, "start_timer", lambda: recorded.append(True))
     return recorded
-
-
-def test_every_marked_builtin_is_tried():
-    marked = builtins_marked("polls") | builtins_marked("polls-on-items")
-    assert marked == {*CALLS, "read_csv", "write_csv"}  # these share the code
 
 
 @pytest.mark.parametrize("name", CALLS)
@@ -108,6 +114,24 @@ def test_a_handler_that_prints_only_scalars_is_not_sliced():
     assert "brief" not in program().cells[0].soma_loops
 
 
+@pytest.mark.parametrize("body", ['"{x}"', "x == x", "print(1, x)", 'markup("<p>{x}</p>")'])
+def test_an_operator_makes_its_handler_sliced_only_if_the_value_may_have_items(body):
+    flat, nested = ["Int", "String?", "Stage", "Link"], ["List<Int>", "Map", "Any", "Holder?"]
+    handlers = (f"on h{at}(x: {kind}) {{ {body} }}" for at, kind in enumerate(flat + nested))
+    source = f"""cell type Stage {{ variants {{ Open Paid }} }}
+    cell type Link {{ id: Int, next: Link? }}
+    cell type Tags {{ names: List<String> }}
+    cell type Holder {{ link: Link, tags: Tags }}
+    cell A {{ {"\n".join(handlers)} }}"""
+    assert compile_text(source).cells[0].soma_loops == ("h4", "h5", "h6", "h7")
+
+
+def test_short_values_do_not_poll(polls):
+    with App(program(), StandaloneEngine(None)) as app:
+        app.call("A", "call_to_json", [ROWS[:2]])
+    assert not polls
+
+
 @pytest.mark.parametrize("separator", ["", "a", "aa", "ab", "aba", "c"])
 def test_a_long_string_is_split_like_a_short_one(monkeypatch, separator):
     rng = Random(1)
@@ -119,7 +143,58 @@ def test_a_long_string_is_split_like_a_short_one(monkeypatch, separator):
 
 def test_a_builtin_does_not_poll_in_an_index(polls):
     assert FUNCTIONS["regex_count"](SHEET, "a") == 2001
+    assert FUNCTIONS["=="](ROWS, ROWS)
+    assert not FUNCTIONS["!="](ROWS, ROWS)
+    assert FUNCTIONS["interpolated"](ROWS) == FUNCTIONS["to_string"](ROWS)
     assert not polls
+
+
+@pytest.mark.parametrize("reverse", [False, True])
+@pytest.mark.parametrize("kinds", [1, 3, 1000])
+def test_a_sort_in_parts_is_stable(monkeypatch, kinds, reverse):
+    monkeypatch.setattr(preempt, "_PAGE_LENGTH", 9)
+    rng, key = Random(kinds), itemgetter(0)
+    for length in range(0, 200, 7):
+        items = [(rng.randrange(kinds), at) for at in range(length)]
+        assert preempt.paced_sorted(items, key, reverse) == sorted(items, key=key, reverse=reverse)
+
+
+@pytest.mark.parametrize("size", [1, 2, 7])
+def test_secrets_are_masked_wherever_a_long_line_is_cut(monkeypatch, size):
+    monkeypatch.setattr(pacing, "_PART_CHARS", size)
+    rng, words = Random(size), ["token", "a", "=", ": ", '"', " ", "{", "}", "[", "(", "\\", "?"]
+    lines = ["".join(rng.choices(words, k=30)) for _ in range(500)]
+    masked = [mask_printed(line) for line in lines]
+    assert masked != lines
+    assert [mask_printed(line, may_pause=True) for line in lines] == masked
+
+
+@pytest.mark.parametrize("size", [1, 2, 7])
+def test_brackets_in_a_string_do_not_count_wherever_json_is_cut(monkeypatch, size):
+    monkeypatch.setattr(pacing, "_PART_CHARS", size)
+    value = [["", '"[\\', "[" * 200, {"a": "", "b": 0.5}]] * 100
+    assert parse_json(json.dumps(value), request=True) == value
+
+
+@pytest.mark.parametrize("value", [[[]] * 200, [1] * 200, ROWS, {"a": [[[1] * 99] * 99], "b": 1}])
+def test_an_excerpt_is_the_beginning_of_the_printed_form(value):
+    assert excerpt(value) == f"{text(value)[:80]}…"
+
+
+def test_a_line_counts_as_printed_only_once_it_is_written(polls, monkeypatch):
+    written, counts = StringIO(), []
+
+    def restart():
+        counts.append(CURRENT.get().printed)
+        raise Preempted
+
+    monkeypatch.setattr(sys, "stdout", ServerLog(requests=False).output(written))
+    with App(program(), StandaloneEngine(None)) as app, app.transaction():
+        std.print("first")
+        monkeypatch.setattr(preempt, "start_timer", restart)
+        with pytest.raises(Preempted):
+            std.print("a " * 20_000)  # only its masking polls
+    assert (counts, written.getvalue()) == ([1], "first\n")
 
 
 @pytest.mark.parametrize("name", ["normalize", "collation_key", "sort", "sort_by", "agg", "max_by"])
@@ -154,6 +229,7 @@ def test_a_file_that_would_multiply_in_memory_is_rejected(content, message):
 
 @pytest.mark.parametrize(("last_id", "status"), [(1, 200), (0, 422)])
 def test_others_are_served_while_a_large_body_is_validated(monkeypatch, last_id, status):
+    monkeypatch.setattr(time_slicer, "_UNTIMED_SLICE_SECONDS", 0)
     monkeypatch.setattr(limits, "TIME_SLICE_SECONDS", 10)  # a pause lasts until others are idle
     rows = [{"id": 1, "name": "a"}] * 10_000 + [{"id": last_id, "name": "a"}]
 
@@ -171,3 +247,28 @@ def test_others_are_served_while_a_large_body_is_validated(monkeypatch, last_id,
             assert server.site._validating.locked()
 
     run(test)
+
+
+@pytest.mark.parametrize(
+    "body", ['print(s)\n"done"', 'sleep(0)\nprint(s)\n"done"'], ids=["quick", "waiting"]
+)
+def test_a_large_request_may_pause_in_a_program_without_loops(polls, monkeypatch, body):
+    spec = compile_text(f'cell A {{ on say(s: String) [POST "/say"] {{ {body} }} }}')
+    assert not spec.cells[0].soma_loops
+    may_yield = []
+
+    def poll(slicer, transaction):
+        may_yield.append(transaction.preemptible or transaction in slicer.runs)
+
+    monkeypatch.setattr(time_slicer.TimeSlicer, "poll", poll)
+    monkeypatch.setattr(sys, "stdout", ServerLog(requests=False).output(StringIO()))
+
+    async def test():
+        async with serving(program=spec) as server:
+            server.site.app.enable_time_slicing()
+            assert server.site.app.slicer is None
+            request = json.dumps({"s": "a " * 50_000}).encode()
+            assert (await server.client().ask("POST", "/say", request))[0] == 200
+
+    run(test)
+    assert set(may_yield) == {True}

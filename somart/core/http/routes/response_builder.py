@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from ...base.pacing import walked
 from ...base.secret_text import mask_text
 from ...errors import (
     FINAL,
@@ -150,7 +151,11 @@ def _explicit(value: dict[str, Value]) -> Response:
     elif is_markup(body) and essence(content_type).endswith("xml"):
         content = _encode(as_xml(text(body)))
     else:
-        content = b"" if body is None else _encode(text(body) if _is_text(body) else to_json(body))
+        content = (
+            b""
+            if body is None
+            else _encode(text(body) if _is_text(body) else to_json(body, walked))
+        )
     return Response(
         _status(value[STATUS]), content, content_type, headers, is_binary=type(body) is bytes
     )

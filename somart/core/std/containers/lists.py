@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from decimal import Decimal
-from itertools import chain
 from typing import Any
 
+from ...base.pacing import walked
 from ...errors import type_error, undefined_function
 from ...model.row_fields import fields_of
-from ...txn.preempt import paced, pages
+from ...ops import text
+from ...txn.preempt import paced, paced_sorted
 from ...values.argument_checks import is_descending, list_argument, require_args
 from ...values.number_coercion import as_int
-from ...values.string_format import text
 from ...values.string_order import PRECISE_LENGTH, sortable
 from ...values.value_types import Value, Variant, operand_type_name
 
@@ -77,7 +77,7 @@ def sort(*args: Value) -> list[Value]:
     if type(xs) is not list:
         raise type_error('sort(list) or sort(list, "desc")')
     descending = is_descending("sort", args[1:])
-    kinds = {type(x) for x in xs}
+    kinds = set(map(type, xs))
     if len(kinds) > 1 and kinds not in ({int, float}, {int, Decimal}):
         raise _mixed_types_error(xs)
     if not kinds <= set(_SORTABLE):
@@ -87,11 +87,7 @@ def sort(*args: Value) -> list[Value]:
     key: Callable[[Any], Any] | None = _nan_last if float in kinds else None
     if str in kinds and PRECISE_LENGTH in map(len, xs):
         key = sortable
-    # A sort cannot pause, but it merges sorted runs in a fraction of the time.
-    runs = [sorted(page, key=key, reverse=descending) for _, page in pages(xs)]
-    if len(runs) == 1:
-        return runs[0]
-    return sorted(chain.from_iterable(runs), key=key, reverse=descending)
+    return paced_sorted(xs, key, descending)
 
 
 def _nan_last(x: float) -> tuple[bool, float]:
@@ -103,7 +99,7 @@ def _mixed_types_error(xs: list[Value]) -> Exception:
     numbers = (int, Decimal if Decimal in map(type, xs) else float)
     other = next(
         x
-        for x in xs
+        for x in walked(xs)
         if type(x) is not type(first) and not (type(x) in numbers and type(first) in numbers)
     )
     return type_error(
@@ -114,7 +110,7 @@ def _mixed_types_error(xs: list[Value]) -> Exception:
 def flatten(xs: Value, *_: Value) -> list[Value]:
     """Remove one level of nesting."""
     flat: list[Value] = []
-    for x in list_argument("flatten", xs):
+    for x in walked(list_argument("flatten", xs)):
         if type(x) is list:
             flat.extend(x)
         else:
@@ -158,10 +154,10 @@ def distinct_key(item: Value) -> str:
 
 def _in_order(value: Value) -> Value:
     if type(value) is dict:
-        return {key: _in_order(value[key]) for key in sorted(value)}
+        return {key: _in_order(value[key]) for key in walked(sorted(value))}
     if type(value) is Variant:
         return value.with_payload(_in_order(value.payload))
-    return list(map(_in_order, value)) if type(value) is list else value
+    return list(map(_in_order, walked(value))) if type(value) is list else value
 
 
 def _first_items(name: str, v: Value, count: Value) -> Value:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ...base.pacing import walked
 from ...errors import invalid_value, type_error
+from ...ops import text
 from ...validation.patches import NestedPatch
 from ...values.argument_checks import require_args
 from ...values.json_codec import looks_like_json
-from ...values.string_format import excerpt, text
+from ...values.string_format import excerpt
 from ...values.value_types import Value
 
 
@@ -53,7 +55,7 @@ def remove_entries(rest: dict[str, Value], keys: Sequence[Value]) -> dict[str, V
     for key in keys:
         rest.pop(text(key), None)  # a tuple is a List, and may be a key itself
         if type(key) is list:
-            for item in key:
+            for item in walked(key):
                 rest.pop(text(item), None)
     return rest
 

@@ -9,15 +9,14 @@ from typing import Any
 
 from ...errors import type_error
 from ...model.row_fields import FieldSort, cell, fields_of, location
-from ...ops import eq
+from ...ops import eq, text
 from ...queries.aggregates import UNTYPED, Aggregate, aggregated
 from ...queries.sorting import Order
-from ...txn.preempt import paced, pages
+from ...txn.preempt import paced, paced_sorted, pages
 from ...values.argument_checks import field_argument, is_descending, list_argument, require_args
 from ...values.decimals import mixed_with_float
 from ...values.markup import escaped, is_markup, markup_of
 from ...values.number_coercion import as_float, is_formatted_number, not_a_number, number_or_none
-from ...values.string_format import text
 from ...values.string_order import sortable
 from ...values.value_types import Value, Variant
 from ..texts.markup import in_text
@@ -104,7 +103,7 @@ def sort_by(*args: Value) -> Value:
     sort = FieldSort(field_argument("sort_by", args[1]), is_descending("sort_by", args[2:]))
     for _, page in pages(args[0]):
         sort.add(page)
-    return sort.rows()
+    return sort.rows(paced_sorted)
 
 
 def group_by(*args: Value) -> Value:
@@ -217,7 +216,7 @@ def join(*args: Value) -> Value:
     xs = args[0]
     if type(xs) is list:
         between = text(args[1]) if len(args) > 1 else ""
-        if Variant in map(type, xs) and any(map(is_markup, xs)):
+        if Variant in map(type, xs) and any(map(is_markup, paced(xs))):
             return markup_of(escaped(between).join([in_text(x) for x in paced(xs)]))
         return between.join([text(x) for x in paced(xs)])
     require_args(args, 2, "join expects a list")

@@ -8,6 +8,7 @@ from datetime import datetime
 from decimal import Decimal
 from functools import reduce
 
+from ...base.pacing import walked
 from ...errors import invalid_value, type_error
 from ...ops import add
 from ...values.argument_checks import require_args
@@ -75,10 +76,10 @@ def sum_(items: Value, *_: Value) -> Value:
 
 def add_up(items: list[Value], start: Value = 0, seen: int = 0) -> Value:
     """Add numbers to `start`, which is the sum of the `seen` items before them."""
-    for position, item in enumerate(items, seen + 1):
+    for position, item in enumerate(walked(items), seen + 1):
         if type(item) not in (int, float, Decimal):
             raise invalid_value(f"sum: item {position} is not a number: {excerpt(item)}")
-    return reduce(add, items, start)
+    return reduce(add, walked(items), start)
 
 
 def floor(v: Value, *_: Value) -> int:
@@ -181,7 +182,7 @@ def _extreme_item(name: str, items: Value) -> Value:
     if type(items) is not list:
         raise type_error(f"{name} expects a List or two values, got {excerpt(items)}")
     extreme = None
-    for item in items:
+    for item in walked(items):
         extreme = _extreme(name, (extreme, item))
     return extreme
 

@@ -12,10 +12,11 @@ from collections.abc import Callable
 from urllib.parse import quote
 
 from ...base.lazy_pattern import lazy_pattern
+from ...base.pacing import in_parts, walked
 from ...errors import type_error
+from ...ops import text
 from ...values.markup import escaped, is_markup, markup_of
 from ...values.response_marker import STATUS, has_marker
-from ...values.string_format import text
 from ...values.value_types import Value
 from .url_encoding import url_encode
 
@@ -25,7 +26,7 @@ BLOCKED = "about:invalid"
 _SCHEME = lazy_pattern(r"([a-z][a-z0-9+.-]*):", re.IGNORECASE)
 _SCHEMES = frozenset({"http", "https", "mailto", "tel", "sms"})
 _PICTURE = lazy_pattern(r"data:image/(?:avif|gif|jpeg|png|webp)[;,]", re.IGNORECASE)
-_IGNORED = lazy_pattern(r"^[\x00-\x20]+|[\t\n\r]+")  # browsers ignore these in URLs
+_LEADING_IGNORED = "".join(map(chr, range(0x21)))
 _ENDS_IN_HOST = lazy_pattern(r"(?:https?:/*|(?:[^/?#]*:)?//+)[^/?#]*[^/?#.@-]", re.IGNORECASE)
 _EMPTY_HOST = lazy_pattern(r"(?:https?:)?///", re.IGNORECASE)  # browsers take the next segment
 _DOMAIN = lazy_pattern(r"[\w-]*\.[\w-]+\.\w")
@@ -57,7 +58,7 @@ def in_text(value: Value) -> str:
     if is_markup(value):
         return text(value.items[0])
     if kind is list:
-        return "".join(map(in_text, value))
+        return "".join(map(in_text, walked(value)))
     if kind is dict and _is_page(value):
         return text(value["_body"])
     return in_attribute(value)
@@ -90,7 +91,7 @@ def boolean_attribute(opening: str, value: Value, is_custom: bool = False) -> st
 def in_address(value: Value) -> str:
     """Escape a whole URL. Unless it is relative or has a safe scheme, return `about:invalid`."""
     address = "" if value is None else text(value)
-    bare = _IGNORED.sub("", address)
+    bare = _without_ignored(address)
     scheme = _SCHEME.match(bare)
     if scheme is None or scheme[1].lower() in _SCHEMES or _PICTURE.match(bare):
         return escaped(address)
@@ -111,7 +112,7 @@ def joined_url(start: str, *pieces: str | int) -> str:
         url += value + literal
     base = start.strip() or str(pieces[0])
     if _as_parsed(url).startswith("//") and not _as_parsed(base).startswith("//"):
-        return "/" + _IGNORED.sub("", url).lstrip("/\\")  # an empty segment in `/{a}/{b}`
+        return "/" + _without_ignored(url).lstrip("/\\")  # an empty segment in `/{a}/{b}`
     return BLOCKED if _EMPTY_HOST.match(_as_parsed(url)) else url
 
 
@@ -122,15 +123,20 @@ def _extends_host(url: str, value: str) -> bool:
     return _ENDS_IN_HOST.fullmatch(_as_parsed(url)) is not None
 
 
+def _without_ignored(url: str) -> str:
+    """Remove the characters that browsers ignore in a URL."""
+    return url.lstrip(_LEADING_IGNORED).replace("\t", "").replace("\n", "").replace("\r", "")
+
+
 def _as_parsed(url: str) -> str:
     """Return a URL as browsers read it."""
-    return _IGNORED.sub("", url).replace("\\", "/")
+    return _without_ignored(url).replace("\\", "/")
 
 
 def after_base(value: Value) -> str:
     """Encode what follows a base, as in `{base}{path}`. If it begins with `/`, it is a path."""
     if type(value) is str and value.startswith("/"):
-        return "/".join(map(in_path, value.split("/")))
+        return "/".join(map(in_path, walked(value.split("/"))))
     return in_path(value)
 
 
@@ -144,12 +150,16 @@ def in_path(value: Value) -> str:
     step = "" if value is None else text(value)
     if step in (".", ".."):
         return "%252E" * len(step)
-    return quote(step, safe="@+", errors="replace")
+    return _quoted(step, "@+")
+
+
+def _quoted(string: str, safe: str) -> str:
+    return in_parts(lambda part: quote(part, safe, errors="replace"), string)
 
 
 def in_query(value: Value) -> str:
     """Percent-encode a name or value in a URL's query, or its fragment."""
-    return "" if value is None else quote(text(value), safe="", errors="replace")
+    return "" if value is None else _quoted(text(value), "")
 
 
 def in_parameters(value: Value) -> str:
@@ -159,18 +169,18 @@ def in_parameters(value: Value) -> str:
 
 def encoded_value(value: Value) -> str:
     """Keep the escapes in a parameter's value that the program has encoded."""
-    return "" if value is None else quote(text(value), safe="%", errors="replace")
+    return "" if value is None else _quoted(text(value), "%")
 
 
 def encoded_parameters(value: Value) -> str:
     """Keep the escapes and the delimiters in parameters that the program has encoded."""
-    return "" if value is None else escaped(quote(text(value), safe=_RESERVED, errors="replace"))
+    return "" if value is None else escaped(_quoted(text(value), _RESERVED))
 
 
 def encoded_path(value: Value) -> str:
     """Escape like `encoded_parameters`, but keep `.` and `..` from changing the path."""
     path, *rest = re.split(r"(?=[?#])", encoded_parameters(value), maxsplit=1)
-    steps = (in_path(step) if step in (".", "..") else step for step in path.split("/"))
+    steps = (in_path(step) if step in (".", "..") else step for step in walked(path.split("/")))
     return "/".join(steps) + "".join(rest)
 
 

@@ -5,14 +5,16 @@ from __future__ import annotations
 from functools import lru_cache
 
 from ...base import limits
+from ...base.pacing import walked
 from ...errors import invalid_value, type_error
+from ...ops import text
 from ...txn import preempt
 from ...values.argument_checks import require_args
 from ...values.compare import equal
 from ...values.field_access import split as split_text
 from ...values.markup import escaped, plain
 from ...values.number_coercion import as_int
-from ...values.string_format import excerpt, text
+from ...values.string_format import excerpt
 from ...values.value_types import Value
 
 _SPLIT_CHARS = 65_536
@@ -114,7 +116,7 @@ def contains(*args: Value) -> bool:
     require_args(args, 2, "contains(string, substring)")
     whole, part = plain(args[0]), plain(args[1])
     if type(whole) is list:
-        return any(equal(item, part) for item in preempt.paced(whole))
+        return any(equal(item, part, walked) for item in walked(whole))
     if type(whole) is dict:
         return text(part) in whole
     return type(whole) is str and type(part) is str and part in whole
@@ -153,7 +155,7 @@ def index_of(*args: Value) -> int:
     require_args(args, 2, "index_of(string, substring)")
     whole, part = args[:2]
     if type(whole) is list:
-        return next((i for i, item in enumerate(whole) if equal(item, part)), -1)
+        return next((i for i, item in enumerate(walked(whole)) if equal(item, part, walked)), -1)
     return whole.find(part) if _all_strings(whole, part) else -1
 
 

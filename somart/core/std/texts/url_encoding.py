@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
+from functools import partial
 from urllib.parse import quote, unquote_to_bytes
 
 from ...base.lazy_pattern import lazy_pattern
+from ...base.pacing import in_parts
 from ...errors import invalid_value
+from ...ops import text
 from ...txn.preempt import paced
 from ...validation.codecs import current_codecs
 from ...values.form_fields import form_fields
-from ...values.string_format import excerpt, text
+from ...values.string_format import excerpt
 from ...values.value_types import Lambda, Value
 
-_PART_BYTES = 16 * 1024
-"""What is encoded or decoded between two polls."""
-_PART = lazy_pattern(f"(?s).{{1,{_PART_BYTES}}}[^%]*+")
-"""A part that does not end within an escape."""
+_PART = lazy_pattern(r"(?s).{1,16384}[^%]*+")
+"""What is decoded between two polls. It does not end within an escape."""
+_quoted = partial(quote, safe="")
 
 
 def url_encode(value: Value, *_: Value) -> str:
@@ -37,10 +39,7 @@ def _component(value: Value) -> str:
         data = value if type(value) is bytes else text(value).encode()
     except UnicodeEncodeError:
         raise invalid_value("url_encode: the String is not valid Unicode") from None
-    if len(data) <= _PART_BYTES:
-        return quote(data, safe="")
-    starts = paced(range(0, len(data), _PART_BYTES))
-    return "".join([quote(data[start : start + _PART_BYTES], safe="") for start in starts])
+    return in_parts(_quoted, data)
 
 
 def external_url(address: Value, *_: Value) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 from ...base.lazy_pattern import lazy_pattern
+from ...base.pacing import walked
 from ...errors import SomaError, type_error
 from ...txn.preempt import paced
 from ...values.value_types import Value
@@ -15,7 +16,7 @@ _WORD = lazy_pattern(f"[^{re.escape(WHITE_SPACE)}]+")
 
 def _count(texts: list[str]) -> dict[str, Value]:
     counts: dict[str, Value] = {}
-    for s in texts:
+    for s in walked(texts):
         for match in paced(_WORD.finditer(s.lower())):
             word = match[0]
             counts[word] = counts.get(word, 0) + 1
@@ -23,8 +24,8 @@ def _count(texts: list[str]) -> dict[str, Value]:
 
 
 def _strings(items: list[Value], wrong: SomaError) -> list[str]:
-    found = [item.get("content") if type(item) is dict else item for item in items]
-    texts = [s for s in found if type(s) is str]
+    found = [item.get("content") if type(item) is dict else item for item in walked(items)]
+    texts = [s for s in walked(found) if type(s) is str]
     if len(texts) < len(found):
         raise wrong
     return texts

@@ -11,6 +11,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Callable
 
 from ... import parts
+from ...base.pacing import walked
 from ...context.access_checks import CHECKED_PASSWORDS, PasswordResults
 from ...context.call_context import CAUSE
 from ...errors import SomaError, type_error
@@ -41,7 +42,7 @@ def sign_in(*args: Value) -> None:
     reject_ambiguous_role("sign_in", roles)
     transaction, claims = CURRENT.get(), given_claims(args, {})
     session = current_app().sessions.start(transaction, user, roles)
-    transaction.sign(TableEntry(session._replace(claims=to_json(claims) if claims else "")))
+    transaction.sign(TableEntry(session._replace(claims=to_json(claims, walked) if claims else "")))
 
 
 def given_claims(args: tuple[Value, ...], own: dict[str, Value]) -> dict[str, Value]:

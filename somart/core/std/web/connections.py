@@ -20,9 +20,9 @@ from ...context.call_context import BUS
 from ...context.external_effects import begin_effect
 from ...errors import SomaError, type_error
 from ...executor.app import current_app
+from ...ops import text
 from ...txn.transaction import CURRENT, check_final, reject_in_dry_run
 from ...values.json_codec import keeping_digits, parse_if_json
-from ...values.string_format import text
 from ...values.value_types import Value
 from .client_sockets import CONNECT_SECONDS, ConnectionFailed, WebSocket
 

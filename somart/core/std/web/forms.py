@@ -6,16 +6,18 @@ from datetime import UTC, datetime, tzinfo
 from decimal import Decimal
 from functools import lru_cache
 
+from ...base.pacing import walked
 from ...errors import invalid_value, type_error
 from ...http.messages.browser_requests import KEY_FIELD
 from ...model.stored_types import HIDDEN, SUBMISSION, parse_type
 from ...model.time_zones import UnknownZone, zone_of
+from ...ops import text
 from ...validation.browser_controls import SEEN_FIELD, ZONE_FIELD
 from ...validation.codecs import current_codecs
 from ...validation.form_merge import seen_digests
 from ...validation.form_submission import bound_form
 from ...validation.form_values import filled_form, form_record, hidden_inputs
-from ...values import Value, Variant, text
+from ...values import Value, Variant
 from ...values.markup import escaped, is_markup, markup_of
 from ..containers.row_queries import join
 from .form_keys import new_form_key
@@ -73,7 +75,7 @@ def typed_display(
     if value is None or (kind in _SHOWN_AS_IS and not declared):
         return value
     if kind is list:
-        shown = (typed_display(declared, item, zone, words) for item in value)
+        shown = (typed_display(declared, item, zone, words) for item in walked(value))
         return join([item for item in shown if item is not None], ", ")
     if kind is bool:
         return _translated("Yes" if value else "No", words)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 
+from ...base.pacing import paced_sub
 from ...errors import type_error
 from ...model.header_syntax import CONTROL_CHARACTER
-from ...ops import rejected
+from ...ops import rejected, text
 from ...txn.outcomes.error_values import unhandled_error
 from ...validation.results import BODY, is_document, is_response
 from ...values.markup import is_markup, with_htmx
@@ -17,7 +18,7 @@ from ...values.response_marker import (
     STREAM,
     has_error_status,
 )
-from ...values.string_format import excerpt, text
+from ...values.string_format import excerpt
 from ...values.value_types import Value
 
 _LOCAL_PATH = re.compile(r"/(?![/\\])[^\x00-\x1f\x7f]*")
@@ -68,7 +69,7 @@ def redirect(*args: Value) -> dict[str, Value]:
     address = text(args[0]) if args else "/"
     if len(args) > 1 and not is_status_second and not _LOCAL_PATH.fullmatch(address):
         address = text(args[1])
-    address = CONTROL_CHARACTER.sub(lambda match: f"%{ord(match[0]):02X}", address)
+    address = paced_sub(CONTROL_CHARACTER, lambda match: f"%{ord(match[0]):02X}", address)
     return {STATUS: status, "_body": "", "Location": address}
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ... import parts
+from ...base.pacing import walked
 from ...context.call_context import UNDER_TEST
 from ...errors import SomaError
 from ...executor.app import current_app
@@ -36,7 +37,7 @@ def issue_token(*args: Value) -> str:
     own = {"iss": app.spec.name, "sub": user, "iat": issued, "exp": issued, "roles": list(roles)}
     given = given_claims(args, own)
     # Dropped rather than rejected, so that `req.claims` can be passed on to a fresh token.
-    claims = {name: one for name, one in given.items() if name not in _RESERVED}
+    claims = {name: one for name, one in walked(given.items()) if name not in _RESERVED}
     if app.sessions.table is not None:
         session = app.sessions.start(CURRENT.get(), user, roles)
         claims["gen"] = session.generation

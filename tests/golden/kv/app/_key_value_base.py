@@ -20,6 +20,7 @@ class _KeyValueBase(Cell):
     """The specifications and helper methods of cell KeyValue."""
 
     soma_name = "KeyValue"
+    soma_loops = ("request", "entry_request", "write")
     soma_shareable = True
     soma_migrations = ()
     soma_handler_facts = {

@@ -59,6 +59,7 @@ class _AccountPagesBase(Cell):
         "email_page_change_email_post": "_email_page_change_email_form",
     }
     soma_loops = (
+        "account_frame",
         "home",
         "account_page",
         "email_page",
@@ -70,6 +71,7 @@ class _AccountPagesBase(Cell):
         "home_create_org_get",
         "home_create_org_post",
         "_account_page_error",
+        "account_page_logout_post",
         "_account_page_request_email_change_form",
         "account_page_request_email_change_get",
         "account_page_request_email_change_post",

@@ -35,9 +35,11 @@ class _AccountsBase(Cell):
     soma_stores = True
     soma_loops = (
         "mail_link",
+        "mail_link_failed",
         "set_password",
         "login",
         "mail_confirmation",
+        "mail_confirmation_failed",
         "change_email",
         "delete_account",
         "roles_of",

@@ -48,6 +48,7 @@ class _OrgPagesBase(Cell):
         "member_list_end_invitation_post": "_member_list_error",
     }
     soma_loops = (
+        "org_frame",
         "member_list",
         "_member_list_error",
         "_member_list_invite_form",
