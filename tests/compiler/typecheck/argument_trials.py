@@ -240,7 +240,7 @@ def _working_untyped(trials, folder):
         if template not in names:
             names[template] = f"c{len(names)}"
             handlers.append(f"on {names[template]}(at: Int) {{ {template.call('sample(at)')} }}")
-    with App(_compiled(program(handlers), folder), StandaloneEngine(None)) as app:
+    with App(compiled(program(handlers), folder), StandaloneEngine(None)) as app:
         return {
             (template, sample)
             for template, sample in trials
@@ -263,7 +263,7 @@ def _failing_as_written(trials, folder):
                 tests.append(f'test "{name}" {{ {template.call(value)} }}')
             else:
                 handlers.append(f"on {name}() {{ {template.call(value)} }}")
-    spec = _compiled(program(handlers, tests), folder)
+    spec = compiled(program(handlers, tests), folder)
     outcomes = run_tests(spec, io.StringIO(), io.StringIO(), seed=1).outcomes if tests else ()
     passed = {outcome.text.split()[1] for outcome in outcomes if not outcome.failure}
     with App(spec, StandaloneEngine(None)) as app:
@@ -274,7 +274,7 @@ def _failing_as_written(trials, folder):
         return [x for x in trials if not any(works(x[0], name) for name in names[x])]
 
 
-def _compiled(loaded, folder):
+def compiled(loaded, folder):
     manifest, problems = parse_manifest(MANIFEST, folder / "soma.toml", "trials")
     assert not problems
     return compile_program(loaded, manifest)
