@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
 from .base import limits
+from .base.log_escaping import printable
 from .base.secret_text import mask_text, without_settings
 
 TYPE = "TypeError"
@@ -224,7 +225,7 @@ def undefined_function(name: str, suggestion: str | None = None) -> SomaError:
 
 
 def no_handler(signal: str, cell: str) -> SomaError:
-    message = f"no handler found for signal '{signal}' in cell '{cell}'"
+    message = f"no handler found for signal '{printable(signal)}' in cell '{printable(cell)}'"
     return SomaError(message, NO_HANDLER)
 
 

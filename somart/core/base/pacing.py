@@ -68,6 +68,16 @@ def parts_of[S: (str, bytes)](text: S) -> Iterator[S]:
         yield text[start : start + _PART_CHARS]
 
 
+def parts_before(boundary: re.Pattern[str], text: str) -> Iterator[str]:
+    """Do what `parts_of` does, but begin each further part with a match of `boundary`."""
+    start = 0
+    while cut := boundary.search(text, start + _PART_CHARS):
+        worked(_PART_CHARS // _CHARS_PER_UNIT)
+        yield text[start : cut.start()]
+        start = cut.start()
+    yield text[start:]
+
+
 def paced_matches(pattern: re.Pattern[str], text: str) -> Iterator[re.Match[str]]:
     """Do what `finditer` does, with polls, for a pattern that never matches an empty string."""
     if len(text) <= _PART_CHARS:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
+from ..base.log_escaping import printable
+
 BY_USER, BY_ADDRESS = "user", "ip"
 BY_CLAIM = "claim "
 """Precedes the path of a claim. Any key other than these three is the path of an argument."""
@@ -53,7 +55,8 @@ def limits_to_reset(
     owned = [limit for limit in limits if f".{limit.scope}".endswith(f".{owner}")]
     if len({limit.scope for limit in owned}) != 1:
         scopes = ", ".join(dict.fromkeys(limit.scope for limit in limits)) or "none"
-        raise LookupError(f"'{owner}' is not one handler or cell with a limit (these: {scopes})")
+        name = printable(owner)
+        raise LookupError(f"'{name}' is not one handler or cell with a limit (these: {scopes})")
     chosen = [limit for limit in owned if {*map(key_name, limit.keys)} == {*names}]
     if not chosen:
         forms = (f"{{ {', '.join(map(key_name, limit.keys))} }}" for limit in owned)

@@ -7,6 +7,7 @@ from difflib import get_close_matches
 from functools import cache
 
 from ..base.lazy_pattern import lazy_pattern
+from ..base.log_escaping import printable
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
@@ -37,7 +38,7 @@ def zone_of(name: str) -> tzinfo:
             return ZoneInfo(name)
         except KeyError, OSError, ValueError:  # OSError: the name is only a region
             pass
-    raise UnknownZone(f"unknown time zone '{name}'{_suggestion(name)}")
+    raise UnknownZone(f"unknown time zone '{printable(name)}'{_suggestion(name)}")
 
 
 @cache

@@ -10,12 +10,12 @@ from typing import Any
 
 from ..errors import invalid_value, type_error
 from ..model.row_fields import Extreme, fields_of, filled_cells, total
-from ..ops import add, div, mul
-from ..txn.preempt import pages
+from ..ops import add, div, mul, text
+from ..txn.preempt import paced, paced_sorted, pages
 from ..txn.transaction import drive
 from ..values.argument_checks import field_argument, is_function, list_argument
 from ..values.number_coercion import number_or_none
-from ..values.string_format import excerpt, text
+from ..values.string_format import excerpt
 from ..values.value_types import Value
 from .sorting import Order, applied
 
@@ -129,7 +129,7 @@ def mean(name: str, total: Value, count: float) -> Value:
 
 def _median(numbers: list[Any]) -> Value:
     """Return the mean of the middle number or the two middle ones, as `avg` would."""
-    middle = sorted(numbers)[(len(numbers) - 1) // 2 : len(numbers) // 2 + 1]
+    middle = paced_sorted(numbers)[(len(numbers) - 1) // 2 : len(numbers) // 2 + 1]
     return mean("agg", reduce(add, middle, 0), len(middle))
 
 
@@ -174,13 +174,14 @@ class Grouping:
     async def feed(self, rows: list[Value], seen: int) -> None:
         """Add the rows that follow the first `seen` ones."""
         by_group: dict[Hashable, Numbered] = {}
-        for key, row in zip(await self.keys_of(rows), enumerate(rows, seen + 1), strict=True):
+        numbered = enumerate(paced(rows), seen + 1)
+        for key, row in zip(await self.keys_of(rows), numbered, strict=True):
             identity = group_identity(key)
             if identity not in self._groups:
                 made = [Aggregate("agg", f, column, self._order) for column, f in self._measures]
                 self._groups[identity] = key, made
             by_group.setdefault(identity, []).append(row)
-        for identity, page in by_group.items():
+        for identity, page in paced(by_group.items()):
             self._sizes[identity] = self._sizes.get(identity, 0) + len(page)
             for aggregate in self._groups[identity][1]:
                 aggregate.add(page)
@@ -188,7 +189,7 @@ class Grouping:
     def result(self) -> list[Value]:
         return [
             self._row(key, self._sizes[identity], [one.result() for one in aggregates])
-            for identity, (key, aggregates) in self._groups.items()
+            for identity, (key, aggregates) in paced(self._groups.items())
         ]
 
     def counted(self, key: Value, size: int) -> Value:
@@ -214,7 +215,8 @@ async def aggregated_async(
     """Evaluate `agg`, or `sum_by`, `avg_by` or `group_by` with a lambda."""
     if name == "group_by":
         groups: dict[str, list[Value]] = {}
-        for key, row in zip(await applied(args[0], list_argument(name, rows)), rows, strict=True):
+        keys = await applied(args[0], list_argument(name, rows))
+        for key, row in zip(keys, paced(rows), strict=True):
             groups.setdefault(text(key), []).append(row)
         return groups
     fold = Grouping(order, args, key_count) if name == "agg" else Aggregate(name, name[:3], args[0])

@@ -17,7 +17,8 @@ from typing import Any, NamedTuple
 
 from ..errors import invalid_value, type_error
 from ..model.row_fields import FieldSort, cell
-from ..txn.preempt import paced
+from ..ops import text
+from ..txn.preempt import paced, paced_sorted, pages
 from ..txn.prefetch import batching
 from ..txn.transaction import drive
 from ..values.argument_checks import is_descending, is_function, list_argument
@@ -25,7 +26,7 @@ from ..values.compare import deciding_pair
 from ..values.markup import plain
 from ..values.number_coercion import number_or_none
 from ..values.scalars import NUMBERS
-from ..values.string_format import excerpt, text
+from ..values.string_format import excerpt
 from ..values.string_order import sortable
 from ..values.value_types import Value, Variant
 
@@ -81,7 +82,7 @@ class Order(NamedTuple):
         if is_function(key):
             return await applied(key, rows)
         field = text(key)
-        return [self.cell(row, field) for row in rows]
+        return [self.cell(row, field) for row in paced(rows)]
 
 
 async def applied(function: Value, items: list[Value]) -> list[Value]:
@@ -129,24 +130,25 @@ class Sorter:
     async def add(self, page: list[Value], labels: list[Value] | None = None) -> None:
         """Add rows. If all keys are typed, `labels` can take their place in the result."""
         if self._untyped is not None:
-            self._untyped.add(page)
+            for _, part in pages(page):
+                self._untyped.add(part)
         elif not self._is_typed:
             self._rows += page
         else:
             ranks: list[Iterable[object]] = []
             for at, key in enumerate(self._keys):
                 if at == self._lazy:
-                    ranks.append([_LazyRank(key, row) for row in page])
+                    ranks.append([_LazyRank(key, row) for row in paced(page)])
                 else:
                     ranks.append(map(key.order.rank, await key.order.values(key.by, page)))
-            self._rows += zip(*ranks, labels or page, strict=True)
+            self._rows += zip(*ranks, paced(labels or page), strict=True)
             if self._most is not None and len(self._rows) > 2 * self._most:
                 self._sort()
 
     def _sort(self) -> None:
         for at, key in reversed(list(enumerate(self._keys))):
             if at != self._lazy:
-                self._rows.sort(key=itemgetter(at), reverse=key.descending)
+                self._rows = paced_sorted(self._rows, itemgetter(at), key.descending)
         if self._lazy is not None:
             self._break_ties(self._lazy)
         self._rows = self._rows[: self._most]
@@ -154,13 +156,13 @@ class Sorter:
     def _break_ties(self, at: int) -> None:
         """Apply the lazy key to the first rows, which are sorted by all other keys."""
         rows: list[Value] = []
-        for _, group in groupby(self._rows, itemgetter(slice(at))):
+        for _, group in groupby(paced(self._rows), itemgetter(slice(at))):
             if self._most is not None and len(rows) >= self._most:
                 break
             tied = list(group)
             if len(tied) > 1:
                 ranked = [(row[at].rank, row) for row in paced(tied)]
-                ranked.sort(key=itemgetter(0), reverse=self._keys[at].descending)
+                ranked = paced_sorted(ranked, itemgetter(0), self._keys[at].descending)
                 tied = [row for _, row in ranked]
             rows += tied
         self._rows = rows
@@ -168,10 +170,10 @@ class Sorter:
     async def rows(self) -> list[Value]:
         """Return the sorted rows."""
         if self._untyped is not None:
-            return self._untyped.rows()
+            return self._untyped.rows(paced_sorted)
         if self._is_typed:
             self._sort()
-            return [row[-1] for row in self._rows]
+            return list(map(itemgetter(-1), self._rows))
         for key in reversed(self._keys):
             self._rows = await _sorted(self._rows, [key])
         return self._rows

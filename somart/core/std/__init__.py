@@ -22,7 +22,7 @@ from __future__ import annotations
 
 from ..context.access_checks import end_access_check
 from ..model.plan_file import PlanFile
-from ..model.query import Alternatives
+from ..model.query import SEARCH_WORDS, Alternatives
 from ..queries.aggregates import aggregated, aggregated_async
 from ..queries.conditions import unrecorded
 from ..queries.joins import Join
@@ -283,7 +283,6 @@ _IN_INDEXES = """
 index_expressions.FUNCTIONS.update(
     (name, preempt.uninterrupted(globals()[name])) for name in _IN_INDEXES.split()
 )
-for _operator in ("==", "!="):  # they too may pause within a List
-    _compare = index_expressions.FUNCTIONS[_operator]
-    index_expressions.FUNCTIONS[_operator] = preempt.uninterrupted(_compare)
+for _name in ("==", "!=", SEARCH_WORDS):  # they too may pause within a long value
+    index_expressions.FUNCTIONS[_name] = preempt.uninterrupted(index_expressions.FUNCTIONS[_name])
 index_expressions.FUNCTIONS.update(ln=log, top=take)  # in indexes that 0.8 has stored

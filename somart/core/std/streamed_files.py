@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from urllib.parse import quote
 
+from ..base.pacing import in_parts
 from ..errors import invalid_value, type_error
 from ..executor.app import current_app
 from ..executor.file_transfer import joined_content
@@ -81,7 +82,7 @@ async def join_files(parts: Value, *_: Value) -> Value:
 
 def attachment(filename: str) -> str:
     """Return the `Content-Disposition` that makes browsers save a body under a name (RFC 6266)."""
-    escaped = quote(filename, safe="", errors="replace")
+    escaped = in_parts(lambda part: quote(part, safe="", errors="replace"), filename)
     parameter = f'="{filename}"' if escaped == filename else f"*=UTF-8''{escaped}"
     return f"attachment; filename{parameter}"
 

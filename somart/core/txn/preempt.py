@@ -121,17 +121,6 @@ def paced_sorted(
     return merged
 
 
-def text_parts(text: str) -> Iterator[str]:
-    """Yield a string in parts, each but the first of which begins with a space."""
-    start = 0
-    while (end := text.find(" ", start + _PAGE_LENGTH)) > 0:
-        if due:
-            poll()
-        yield text[start:end]
-        start = end
-    yield text[start:]
-
-
 def _polling(items: Iterable[Value]) -> Iterator[Value]:
     for item in items:
         if due:

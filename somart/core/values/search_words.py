@@ -11,10 +11,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from functools import cache
-from itertools import groupby, pairwise
+from itertools import chain, groupby, pairwise
 
 from ..base import limits
 from ..base.lazy_pattern import lazy_pattern
+from ..base.pacing import walked
 from ..errors import invalid_value
 from .markup import plain
 from .search_symbols import symbol_patterns
@@ -36,7 +37,7 @@ _LONGEST_RANKED_FIELD = 1_000
 
 def _words(value: Value) -> list[str]:
     """Return the words of a field's value. Raises SomaError if it holds no text."""
-    return [word for text in _texts(value) for word in _words_of_text(text)]
+    return list(chain.from_iterable(map(_words_of_text, walked(_texts(value)))))
 
 
 def _texts(value: Value) -> list[str]:
@@ -47,7 +48,7 @@ def _texts(value: Value) -> list[str]:
     if type(value) is int:
         return [str(value)]
     if type(value) is list:
-        return [text for item in value for text in _texts(item)]
+        return list(chain.from_iterable(map(_texts, walked(value))))
     if plain(value) is not value:
         return _texts(plain(value))
     raise invalid_value(f"text_search cannot search {excerpt(value)}: it is not a String")
@@ -58,14 +59,14 @@ def _words_of_text(text: str) -> list[str]:
     words = _with_joined_runs(folded_words(text)) if not text.isascii() else folded_words(text)
     if _JOINER.search(text):
         known = set(words)
-        words += [word for word in folded_words(_JOINER.sub("", text)) if word not in known]
+        words += [word for word in walked(folded_words(_JOINER.sub("", text))) if word not in known]
     return words
 
 
 def _with_joined_runs(words: list[str]) -> list[str]:
     """Join what a space separates in a script that needs none, such as the parts of a name."""
     joined: list[str] = []
-    for are_unspaced, neighbours in groupby(words, is_unspaced):
+    for are_unspaced, neighbours in groupby(walked(words), is_unspaced):
         run = list(neighbours)
         joined += ["".join(run)] if are_unspaced else run
     return joined
@@ -78,7 +79,7 @@ def _pairs(run: str) -> list[str]:
 def indexed_words(*values: Value) -> list[str]:
     """Return the items that the index of a search has for the values of a row's fields."""
     items: list[str] = []
-    for word in dict.fromkeys(_words(list(values))):
+    for word in walked(dict.fromkeys(_words(list(values)))):
         items += _pairs(word) if is_unspaced(word) else [word]
     return items
 
@@ -207,18 +208,18 @@ def _sequences(query: str) -> list[str]:
 def _forms(values: list[Value]) -> set[str]:
     """Return each String as it is, and without what people may omit."""
     forms: set[str] = set()
-    for text in _texts(values):
+    for text in walked(_texts(values)):
         forms |= {text, _APOSTROPHE.sub("", text), _JOINER.sub("", text)}
     return forms
 
 
 def _with_symbols(values: list[Value]) -> str:
-    return "\n".join(map(folded_with_symbols, _forms(values)))
+    return "\n".join(map(folded_with_symbols, walked(_forms(values))))
 
 
 def _lines(values: list[Value]) -> str:
     """Return a line of words for each form of each String."""
-    forms = _forms(values)
+    forms = walked(_forms(values))
     lines = "\n".join(f" {' '.join(_with_joined_runs(folded_words(form)))} " for form in forms)
     return lines if lines.isascii() else f"{lines}\n{_BETWEEN_NUMBERS.sub(_without_unit, lines)}"
 

@@ -13,13 +13,18 @@ from collections.abc import Callable
 from unicodedata import ucd_3_2_0 as unicode
 
 from ..base.lazy_pattern import lazy_pattern
+from ..base.pacing import in_parts, paced_sub, parts_before
 
 _UNSPACED = (
     "\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff"  # Thai, Lao, Myanmar and Khmer
     "\u3005-\u3007\u3040-\u30ff\u3400-\u9fff\uf900-\ufaff\U00020000-\U0003ffff"  # Han and kana
     "\uac00-\ud7af"  # Korean has spaces, but attaches particles to its words
 )
-_UNSPACED_RUN = lazy_pattern(f"([{_UNSPACED}]+)")
+_UNSPACED_RUN = lazy_pattern(f"[{_UNSPACED}]+")
+_SPACE = lazy_pattern(" ")
+UNCOMBINED = lazy_pattern("[\x00-\x7f\u4e00-\u9fa5\uac00-\ud7a3]")
+"""Characters that never combine with the one before, so a text is normalized in parts there."""
+_SHORT_TEXT = 10_000
 
 _IGNORED = lazy_pattern(
     "[\u0300-\u036f\u1ab0-\u1aff\u1dc0-\u1dff\u20d0-\u20ff\ufe00-\ufe0f\ufe20-\ufe2f"
@@ -97,17 +102,28 @@ _FOLDINGS_WITH_SYMBOLS = _Foldings(_folded_or_kept)
 
 
 def folded_words(text: str) -> list[str]:
-    """Return a string's words. A run of characters of a script without spaces is one word."""
+    """Return a string's words. A run of characters of a script without spaces is one word.
+
+    Like the other functions here, this may pause within a long string.
+    """
+    if len(text) <= _SHORT_TEXT:
+        return _folded(text, _FOLDINGS).split()
+    parts = parts_before(_SPACE, _folded(text, _FOLDINGS))
+    return [word for part in parts for word in part.split()]
+
+
+def _folded(text: str, foldings: _Foldings) -> str:
+    """Return a folded string, with spaces around each run of a script without spaces."""
     if text.isascii():
-        return text.translate(_FOLDINGS).split()
-    folded = unicode.normalize("NFC", unicode.normalize("NFC", text).translate(_FOLDINGS))
-    return _UNSPACED_RUN.sub(r" \1 ", folded).split()
+        return text.translate(foldings)
+    parts = (unicode.normalize("NFC", part) for part in parts_before(UNCOMBINED, text))
+    folded = "".join([unicode.normalize("NFC", part.translate(foldings)) for part in parts])
+    return paced_sub(_UNSPACED_RUN, lambda run: f" {run[0]} ", folded)
 
 
 def folded_with_symbols(text: str) -> str:
     """Return a string whose words are folded, and which still has all that is between them."""
-    folded = unicode.normalize("NFC", text).translate(_FOLDINGS_WITH_SYMBOLS)
-    return _UNSPACED_RUN.sub(r" \1 ", unicode.normalize("NFC", folded))
+    return _folded(text, _FOLDINGS_WITH_SYMBOLS)
 
 
 def is_unspaced(word: str) -> bool:
@@ -117,4 +133,4 @@ def is_unspaced(word: str) -> bool:
 
 def sortable_words(text: str) -> str:
     """Return a string's folded words, with Cyrillic letters in the order of their alphabets."""
-    return " ".join(folded_words(text)).translate(_CYRILLIC_KEYS)
+    return in_parts(lambda part: part.translate(_CYRILLIC_KEYS), " ".join(folded_words(text)))

@@ -78,6 +78,13 @@ OPERATORS = {
     "len([markup(\"<a href='/a?{x}'></a>\")])": "Map String",
 }
 TYPED_BODIES = ("len([x])", "x", "len(to_json(x))", "len([same_TYPE(x)])", "len([x == x])")
+_QUERIES_OF_PEOPLE = (
+    'len(sort_by(x, "first_name"))',
+    'len(sort_by(x, "first_name", "asc", p => len(p.first_name)))',
+    'len(agg(x, "first_name", "count"))',
+    "len(group_by(x, p => p.first_name))",
+)
+"""Rows of a declared type take other paths than untyped ones."""
 _FOR_LATER_PARAMETERS = ("Ints", "records", "wide Map", "escapes")
 WITH_ADDRESSES = ("link", "subscribe", "ws_connect", "read_file", "read_files")
 """These builtins take only a name to look up, which a client must not choose."""
@@ -110,6 +117,7 @@ def cases():
         found += [Case(body, name) for name, (kind, *_) in INPUTS.items() if kind in kinds.split()]
     for name in TYPED_INPUTS:
         found += [Case(body.replace("TYPE", name), name) for body in TYPED_BODIES]
+    found += [Case(body, "people") for body in _QUERIES_OF_PEOPLE]
     return [*found, *(Case("len([x])", name) for name in FORMS)]
 
 

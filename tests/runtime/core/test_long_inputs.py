@@ -32,17 +32,10 @@ LENGTH = 3000
 TOOL = 3  # an id of `sys.monitoring` that neither coverage nor a debugger takes
 
 WITHOUT_POLLS = {
-    ("agg", "records"),  # it builds the rows of all groups at once
-    # One field of a row is a long List.
-    *((name, "one long record") for name in ("agg", "text_search", "to_csv")),
     # A row has a limited number of fields.
     *product(("from_csv", "csv_report"), ("escapes", "JSON of Ints")),
     # So has a form.
     *(("len([x])", name) for name in ("form of rows", "form of keys")),
-    # A List or Map is taken for the name of a field.
-    *(("sort_by", name) for name in ("Ints", "records", "wide Map")),
-    # The error quotes a whole name, and the log escapes each line break in it.
-    *((name, "lines") for name in ("delegate", "reset_rate_limit")),
 }
 """The builtins and inputs with a loop that does not poll."""
 

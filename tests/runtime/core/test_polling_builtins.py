@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import sys
-from functools import cache
+from functools import cache, partial
 from io import StringIO
 from operator import itemgetter
 from random import Random
@@ -22,7 +22,7 @@ from somart.core.std.texts import strings
 from somart.core.storage.index_expressions import FUNCTIONS
 from somart.core.txn import preempt
 from somart.core.txn.transaction import CURRENT, Preempted
-from somart.core.values import text
+from somart.core.values import text, text_folding
 from somart.core.values.json_codec import parse_json
 from somart.core.values.string_format import excerpt
 from tests.runtime.http.serve_cells import run, serving
@@ -207,7 +207,26 @@ def test_a_result_does_not_depend_on_the_size_of_the_parts(monkeypatch, name):
     with App(program(), StandaloneEngine(None)) as app:
         whole = repr(app.call("A", f"call_{name}", [given]))
         monkeypatch.setattr(preempt, "_PAGE_LENGTH", 3)
+        monkeypatch.setattr(pacing, "_PART_CHARS", 3)
         assert repr(app.call("A", f"call_{name}", [given])) == whole
+
+
+@pytest.mark.parametrize("size", [1, 2, 7])
+def test_folded_text_does_not_depend_on_where_it_is_cut(monkeypatch, size):
+    # Indexes store these words. The alphabet has letters that combine, and some that vanish.
+    rng = Random(size)
+    letters = "aE -'\t\u0301\u0306\u00ad\u3099ßÅиЙかカﾞ東京한하\u1112\u1161\u11ab①+"
+    texts = ["".join(rng.choices(letters, k=40)) for _ in range(300)]
+    functions = [
+        text_folding.folded_words,
+        text_folding.folded_with_symbols,
+        text_folding.sortable_words,
+        *(partial(lambda form, text: std.normalize(text, form), form) for form in ("NFC", "NFKC")),
+    ]
+    whole = [list(map(function, texts)) for function in functions]
+    monkeypatch.setattr(pacing, "_PART_CHARS", size)
+    monkeypatch.setattr(text_folding, "_SHORT_TEXT", 0)
+    assert [list(map(function, texts)) for function in functions] == whole
 
 
 @pytest.mark.parametrize("shift", range(9))

@@ -67,6 +67,8 @@ def test_formatted_times_round_trip(at: datetime, zone: str) -> None:
         ("parse_time", ("1.5.", "UTC", "%d.%m.%Y"), 'does not fit "%d.%m.%Y"'),
         ("parse_time", ("2030-05-01", "Berlin"), "did you mean 'Europe/Berlin'"),
         ("parse_time", (5,), "takes a String"),
+        ("parse_time", ("1", "UTC", "%d" * 501), "a format of at most 1,000 characters"),
+        ("format_time", (1, "UTC", "%d" * 501), "a format of at most 1,000 characters"),
         ("format_time", ("now",), "takes milliseconds"),
         ("format_time", (10**18,), "beyond the years"),
         ("format_time", (0, 5), "as Strings"),

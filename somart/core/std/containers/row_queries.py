@@ -7,6 +7,7 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
+from ...base.log_escaping import printable
 from ...errors import type_error
 from ...model.row_fields import FieldSort, cell, fields_of, location
 from ...ops import eq, text
@@ -64,7 +65,7 @@ def _comparison(op: str, wanted: Value) -> Callable[[Value], bool]:
         compare, bound = _ORDERS[op], number_or_none(wanted)
         return lambda v: _ordered(compare, v, wanted, bound)
     known = "use >, >=, <, <=, ==, !="
-    raise type_error(f"filter_by: unknown operator '{op}' ({known})")
+    raise type_error(f"filter_by: unknown operator '{printable(op)}' ({known})")
 
 
 def _same(v: Value, wanted: Value) -> bool:

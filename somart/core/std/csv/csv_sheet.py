@@ -7,6 +7,7 @@ from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import dataclass
 from itertools import chain, islice
 
+from ...base.pacing import in_parts
 from ...base.text_decoding import TextDecodingError, codec_of, guess_encoding
 from ...values.string_format import excerpt
 from ..texts.strings import WHITE_SPACE
@@ -55,7 +56,7 @@ def csv_codec(start: bytes, lines: Iterable[bytes], encoding: str | None) -> str
 
 def folded_name(name: str) -> str:
     """Return a column's name without its case, spaces, `_` and `-`."""
-    return _NOT_IN_NAMES.sub("", name).casefold()
+    return in_parts(lambda part: _NOT_IN_NAMES.sub("", part).casefold(), name)
 
 
 def renamed_columns(unknown: list[str], missing: list[str]) -> str:

@@ -9,6 +9,7 @@ from functools import partial
 from types import NoneType
 from typing import NamedTuple
 
+from ...base.pacing import walked
 from ...errors import invalid_value
 from ...model.row_fields import fields_of
 from ...txn.preempt import paced
@@ -192,7 +193,7 @@ def _fields(name: str, position: int, row: Value) -> dict[str, Value]:
 def _readable(v: Value) -> Value:
     """Return a value as the codec of its type reads it from a cell."""
     if type(v) in (list, dict):
-        return to_json(v)
+        return to_json(v, walked)
     return "" if v is None else text(v) if type(v) is Variant else v
 
 

@@ -6,11 +6,11 @@ import math
 import unicodedata
 from decimal import Decimal
 
+from ...base.pacing import parts_before
 from ...errors import invalid_value, type_error
-from ...txn.preempt import text_parts
 from ...values.decimals import rounded
 from ...values.string_format import excerpt
-from ...values.text_folding import sortable_words
+from ...values.text_folding import UNCOMBINED, sortable_words
 from ...values.value_types import Value
 
 _FORMS = ("NFC", "NFD", "NFKC", "NFKD")
@@ -55,11 +55,12 @@ def normalize(value: Value, form: Value = None, *_: Value) -> str:
     if form is not None and form not in _FORMS:
         known = ", ".join(_FORMS)
         raise invalid_value(f"normalize: the form is one of {known}, got {excerpt(form)}")
-    return "".join([unicodedata.normalize(form or "NFC", part) for part in text_parts(value)])
+    parts = parts_before(UNCOMBINED, value)
+    return "".join([unicodedata.normalize(form or "NFC", part) for part in parts])
 
 
 def collation_key(text: Value, *_: Value) -> str:
     """Return a String that sorts where people expect a name."""
     if type(text) is not str:
         raise invalid_value(f"collation_key expects a String, got {excerpt(text)}")
-    return " ".join(filter(None, map(sortable_words, text_parts(text))))
+    return sortable_words(text)

@@ -11,6 +11,9 @@ from ...values.string_format import excerpt
 from ...values.value_types import Value
 from .time_parser import AmbiguousTime, read_time, read_time_with_format
 
+_LONGEST_FORMAT = 1_000
+"""strptime compiles a format to a regular expression, which it caches."""
+
 
 def format_time(*args: Value) -> str:
     """Format an instant in a zone as ISO 8601 or with strftime codes: `format_time(ms, zone,
@@ -58,6 +61,8 @@ def _arguments(args: tuple[Value, ...], call: str) -> tuple[Value, tzinfo, str]:
     first, zone, pattern = (*args, None, None, None)[:3]
     if not all(option is None or type(option) is str for option in (zone, pattern)):
         raise type_error(f"{call} takes the zone and the format as Strings")
+    if pattern and len(pattern) > _LONGEST_FORMAT:
+        raise invalid_value(f"{call} takes a format of at most {_LONGEST_FORMAT:,} characters")
     try:
         return first, UTC if zone is None else zone_of(zone), pattern or ""
     except UnknownZone as unknown:

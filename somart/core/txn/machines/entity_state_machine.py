@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, cast, overload
 
+from ...base.log_escaping import printable
 from ...context.call_context import CallContext
 from ...errors import illegal_transition, invalid_value, type_error
 from ...model.program_spec import Prop, TimerInfo, TransitionSpec
@@ -140,7 +141,7 @@ class Machine:
                 return {"_from": current, "_to": target, "_id": text(instance)}, transition
         listed = ", ".join(map(str, self._targets(current)))
         raise illegal_transition(
-            f"invalid transition: {current} → {target}. "
+            f"invalid transition: {current} → {printable(target)}. "
             f"Current state: '{current}'. Valid targets: [{listed}]"
         )
 
