@@ -103,15 +103,7 @@ __all__ = [
 
 def text(v: Value) -> str:
     """Return the printed form of a value. Unlike `values.text`, this may pause."""
-    kind = type(v)
-    if kind is str:
-        return v  # type: ignore[no-any-return]
-    if kind is int:
-        try:
-            return str(v)
-        except ValueError:
-            return string_format.int_text(v)
-    return string_format.text(v, walked)
+    return v if type(v) is str else string_format.text(v, walked)
 
 
 # --- arithmetic ----------------------------------------------------------------------------------

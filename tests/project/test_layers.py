@@ -126,6 +126,8 @@ def test_check_imports_only_what_checking_needs(
         "somart.core.base.lazy_dataclass",
         "somart.core.base.lazy_pattern",
         "somart.core.base.limits",
+        "somart.core.base.log_escaping",
+        "somart.core.base.pacing",
         "somart.core.base.process_exit",
         "somart.core.base.secret_text",
         "somart.core.base.source_digests",

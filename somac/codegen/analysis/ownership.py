@@ -71,6 +71,7 @@ Stale = frozenset[tuple[Var, Path]]
 _MAX_CALL_DEPTH = 8
 _MAX_SUMMARY_KEYS = 200  # a recursion into the parts of a value finds ever longer paths
 _MAX_SHAPE_DEPTH = 4  # records may be recursive
+_MAPS = (MAP, "Record", "Shape")
 _SCALARS = (BOOL, FLOAT, INT, STRING)
 _DECLARATIONS = (n.Let, n.For, n.Binding, n.PrefixPattern, n.Lambda)
 _KEY_PARTS = (n.Name, n.Field, n.Str, n.Hole, n.Int, n.Binary, n.Method, n.Call)
@@ -638,10 +639,11 @@ class _Tracer:
         if not name:
             return self._flow_through_helper(call, path)
         if isinstance(call, n.MapLit):
-            return self._flow_into_parts(self._entries(call.args), path)
+            return self._flow_into_parts(self._entries(call.args, is_same_map=False), path)
         if isinstance(call, n.Update):
             is_update = self._flow_into_base(base, others[::2], path)
-            has_parts = self._flow_into_parts(self._entries(others), path)
+            entries = self._entries(others, self._is_same_map(base, path))
+            has_parts = self._flow_into_parts(entries, path)
             if is_update:
                 self._record_update(call, "with_", [path])
             return is_update or has_parts
@@ -663,11 +665,22 @@ class _Tracer:
         self._stale = before
         return comes_back
 
-    def _entries(self, pairs: Sequence[n.Expr]) -> Iterator[tuple[Key, n.Node]]:
+    def _is_same_map(self, base: n.Expr, path: Path) -> bool:
+        """Return whether a `with` on this base fails if the value at `path` is a List."""
+        match base:
+            case n.Binary("??"):
+                return self._is_same_map(base.left, path)
+            case n.Update() if self._analysis.builtin(base):
+                return self._is_same_map(base.base, path)
+        return self._path(base) == path
+
+    def _entries(self, pairs: Sequence[n.Expr], is_same_map: bool) -> Iterator[tuple[Key, n.Node]]:
         """Trace each key in its turn, and yield it with its value."""
-        for key, value in zip(pairs[::2], pairs[1::2], strict=True):
-            self.use(key, NOTHING)
-            yield self._key(key), value
+        for node, value in zip(pairs[::2], pairs[1::2], strict=True):
+            self.use(node)  # it becomes text only after the later values have been computed
+            key = self._key(node)
+            # A new Map may be filled from a List, where 0 and -1 can be one item.
+            yield key if is_same_map or not isinstance(key, Computed) else None, value
 
     def _update(
         self, node: n.Node, method: str, base: n.Expr, others: Sequence[n.Expr], path: Path
@@ -711,7 +724,7 @@ class _Tracer:
         for position, argument in enumerate(call.args):
             if position == candidates[0]:
                 self._flow(argument, path)
-            elif helper.updated:
+            elif helper.updated or position < candidates[0]:  # an update may precede its use
                 self.use(argument)
             else:
                 self.use(argument, self._retention(call, position, argument, WHOLE))
@@ -847,13 +860,19 @@ class _Tracer:
             case n.Name():
                 var = self._scopes.var(node)
                 return None if var is None else self._holders.get(var)
-            case n.Field(target, name) if name not in ("first", "last"):
-                outer = self._path(target) if self._types.field_access(node) == "entry" else None
+            case n.Field(target, name) if self._reads_entry(node):
+                outer = self._path(target)
                 return None if outer is None else (*outer, name)
             case n.Method(target, n.INDEX | "get", (key,)) | n.Method(target, n.ARGUMENT, (key, _)):
                 outer = self._path(target)
                 return None if outer is None else (*outer, self._key(key))
         return None
+
+    def _reads_entry(self, node: n.Field) -> bool:
+        """Return whether `x.name` is no property, such as the `last` of a List."""
+        if node.name in ("first", "last"):
+            return self._types.are_enforced and self._types.of(node.target).kind in _MAPS
+        return self._types.field_access(node) == "entry"
 
     def _origin(self, node: n.Node) -> Path | None:
         """Guess the path of which an expression computes a new value."""
@@ -863,6 +882,13 @@ class _Tracer:
                 sources = [node.left]
             case n.Call("reduce", (_, start, _)):
                 sources = [start]
+            case n.MapLit(args=pairs):
+                keys = map(self._key, pairs[::2])
+                return self._common_parent(zip(keys, pairs[1::2], strict=True))
+            case n.Record():
+                return self._common_parent(node.fields)
+            case n.ListLit():
+                return self._common_parent(enumerate(node.items))
             case n.Call() if name := self._analysis.builtin(node):
                 sources = node.args[:1] if has_trait(name, "updates") else ()
             case n.Call() | n.If() | n.Match() | n.Arm() | n.Block() | n.ExprStmt() | n.Let():
@@ -871,6 +897,11 @@ class _Tracer:
                 return self._path(node)
         origins = (path for path in map(self._origin, sources) if path is not None)
         return min(origins, key=len, default=None)
+
+    def _common_parent(self, parts: Iterable[tuple[Key, n.Node]]) -> Path | None:
+        """Guess the origin of a literal from a part that keeps its key."""
+        origins = ((key, self._origin(value)) for key, value in parts)
+        return next((path[:-1] for key, path in origins if path and path[-1] == key), None)
 
     def _key(self, node: n.Expr) -> Key:
         parts = list(walk(node))

@@ -38,10 +38,9 @@ _NAMED_STRING = lazy_pattern(
     r'(?:(?<=\[)(?:String\()?"[^\]]*+|"(?>[^"\\]|\\.)*+"?)'
 )
 """Matches `"name": "…"`, `name: ["…"`, and `name("…"`, also if the message ends within them."""
-_PRINTED_VALUE = lazy_pattern(
-    r'(?<![\w?&#/-])([\w-]++)(\\?"?(?:=|: ?+))(?=(\{[^{}]*+\}|\\"[^\\]*+|[^\s"{\[,;&]++))'
-)
+_PRINTED_NAME = lazy_pattern(r'(?<![\w?&#/-])([\w-]++)\\?"?(?:=|: ?+)')
 """Matches the start of `name=…`, `name: …`, `"name": {…}` and `\\"name\\": \\"…`, outside a URL."""
+_PRINTED_VALUE = lazy_pattern(r'\{[^{}]*+\}|\\"[^\\]*+|[^\s"{\[,;&]++')
 _URL_PASSWORD = lazy_pattern(r"(://[^\s/:@]*+:)[^\s/@]++@")
 
 
@@ -93,9 +92,11 @@ def mask_printed(text: str, may_pause: bool = False) -> str:
     """
     parts: list[str] = []
     end = 0
-    matches = paced_matches(_PRINTED_VALUE, text) if may_pause else _PRINTED_VALUE.finditer(text)
+    matches = paced_matches(_PRINTED_NAME, text) if may_pause else _PRINTED_NAME.finditer(text)
     for named in matches:
-        if named.start() >= end and is_secret_name(named[1]):
-            parts += text[end : named.start(3)], MASK
-            end = named.end(3)
+        is_secret = named.start() >= end and is_secret_name(named[1])
+        # Only now is the value read: in `a:a:a:…`, each one reaches to the end of the text.
+        if is_secret and (value := _PRINTED_VALUE.match(text, named.end())):
+            parts += text[end : value.start()], MASK
+            end = value.end()
     return mask_text("".join([*parts, text[end:]]), (), may_pause)

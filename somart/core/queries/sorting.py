@@ -82,7 +82,7 @@ class Order(NamedTuple):
         if is_function(key):
             return await applied(key, rows)
         field = text(key)
-        return [self.cell(row, field) for row in paced(rows)]
+        return [self.cell(row, field) for row in rows]
 
 
 async def applied(function: Value, items: list[Value]) -> list[Value]:
@@ -130,18 +130,17 @@ class Sorter:
     async def add(self, page: list[Value], labels: list[Value] | None = None) -> None:
         """Add rows. If all keys are typed, `labels` can take their place in the result."""
         if self._untyped is not None:
-            for _, part in pages(page):
-                self._untyped.add(part)
+            self._untyped.add(page)
         elif not self._is_typed:
             self._rows += page
         else:
             ranks: list[Iterable[object]] = []
             for at, key in enumerate(self._keys):
                 if at == self._lazy:
-                    ranks.append([_LazyRank(key, row) for row in paced(page)])
+                    ranks.append([_LazyRank(key, row) for row in page])
                 else:
                     ranks.append(map(key.order.rank, await key.order.values(key.by, page)))
-            self._rows += zip(*ranks, paced(labels or page), strict=True)
+            self._rows += zip(*ranks, labels or page, strict=True)
             if self._most is not None and len(self._rows) > 2 * self._most:
                 self._sort()
 
@@ -181,7 +180,8 @@ class Sorter:
 
 async def _sorted(rows: list[Value], keys: Sequence[SortKey]) -> list[Value]:
     sorter = Sorter(keys)
-    await sorter.add(rows)
+    for _, page in pages(rows):
+        await sorter.add(page)
     return await sorter.rows()
 
 
@@ -202,9 +202,9 @@ def sort_by_keys(rows: Value, order: Order, *keys: tuple[Value, Value]) -> Value
 async def extreme_by_async(rows: Value, order: Order, key: Value, name: str) -> Value:
     """Evaluate `min_by` or `max_by` with a typed key. Rows whose key is `()` are skipped."""
     rows = list_argument(name, rows)
-    values = await order.values(key, rows)
+    values = [value for _, page in pages(rows) for value in await order.values(key, page)]
     choose: Callable[..., Any] = min if name == "min_by" else max
-    present = (at for at, value in enumerate(values) if value is not None)
+    present = (at for at, value in enumerate(paced(values)) if value is not None)
     chosen = choose(present, key=lambda at: order.rank(values[at]), default=None)
     return None if chosen is None else rows[chosen]
 

@@ -63,12 +63,14 @@ class Referrers:
                 page = transaction.read_index(table, wanted.reading("keys", limit))
                 if wanted.exact and not page.flags:
                     if len(page.matches) == limit:
-                        return self._key_set(wanted, counted=limit)
+                        keys = self._key_set(wanted)
+                        transaction.counted(table, keys[limit:])
+                        return keys
                     return keys_of(entry for entry, _ in page.matches)
         return None
 
     def keys_of_any(self, targets: list[Value]) -> list[Key] | None:
-        """Do what `keys` does for many targets in one read, or return None if that is no faster."""
+        """Return the keys for many targets as `_key_set` does, or None if that is no faster."""
         if self._is_in_database and not self._components and self._is_exact_for(targets):
             with suppress(IndexUnusable):
                 wanted = self._index.tested(self._index.select(), 0, "in", targets)
@@ -82,18 +84,15 @@ class Referrers:
             return False
         return {*map(type, values)} <= {int, str}
 
-    def _key_set(self, wanted: IndexRange, counted: int = 0) -> list[Key]:
+    def _key_set(self, wanted: IndexRange) -> list[Key]:
         """Read many keys as one set, which a database sends faster and can delete as a range.
 
-        The first `counted` are in `rows_read` already. Raises IndexUnusable.
+        They are not added to `rows_read`. Raises IndexUnusable.
         """
-        transaction, table = CURRENT.get(), self._source.table
-        page = transaction.search_index(table, wanted.reading("key_set"))
+        page = CURRENT.get().search_index(self._source.table, wanted.reading("key_set"))
         if page.flags:
             raise IndexUnusable
-        keys = sorted(page.key_set)
-        transaction.counted(table, keys[counted:])
-        return keys
+        return sorted(page.key_set)
 
     def _ranges(self, target: Value) -> Iterator[IndexRange]:
         """Yield a range for each type that the column may have: the key "7" is also the Int 7."""
@@ -226,10 +225,10 @@ class Cascades:
     def _referring_to_any(self, child: _Child, parent: Source, rows: _Rows) -> _Page:
         # Fewer rows are looked up one by one, because that locks only their own ranges.
         has_many = len(rows) > limits.POSTGRES_KEY_LOCKS and not child.rule.target_field
-        if has_many and child.referrers is not None and not self._needs_rows(child):
+        if has_many and child.referrers is not None:
             keys = child.referrers.keys_of_any(list(map(parent.key, rows)))
             if keys is not None:
-                return _Page(dict.fromkeys(keys), is_exact=True)
+                return _Page(self._rows_at(child, keys), is_exact=True)
         referring = partial(self._referring, child, parent)
         pages = gather(partial(referring, key, rows[key]) for key in paced(rows))
         merged = {key: entry for page in pages for key, entry in page.rows.items()}
@@ -251,6 +250,15 @@ class Cascades:
             return _Page(dict.fromkeys(keys), is_exact=True)
         rows = child.referrers.page(target)[0]
         return _Page(dict(row for row in rows if child.referrers.refers(*row, target)))
+
+    def _rows_at(self, child: _Child, keys: list[Key]) -> _Rows:
+        """Count the rows under some keys as read, and read them if the action needs that."""
+        transaction, table = CURRENT.get(), child.source.table
+        if not self._needs_rows(child):
+            return dict.fromkeys(transaction.counted(table, keys))
+        entries = gather(partial(transaction.get, table, key) for key in paced(keys))
+        # A row that has just been deleted elsewhere will make the commit conflict.
+        return {key: entry for key, entry in zip(keys, entries, strict=True) if entry is not None}
 
     def _needs_rows(self, child: _Child) -> bool:
         """Return whether a foreign key's action needs more than the keys of the referring rows."""

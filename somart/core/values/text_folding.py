@@ -22,7 +22,7 @@ _UNSPACED = (
 )
 _UNSPACED_RUN = lazy_pattern(f"[{_UNSPACED}]+")
 _SPACE = lazy_pattern(" ")
-UNCOMBINED = lazy_pattern("[\x00-\x7f\u4e00-\u9fa5\uac00-\ud7a3]")
+UNCOMBINED = lazy_pattern("[\x00-\x7f\u0e01-\u0e2e\u3041-\u3096\u4e00-\u9fa5\uac00-\ud7a3]")
 """Characters that never combine with the one before, so a text is normalized in parts there."""
 _SHORT_TEXT = 10_000
 

@@ -12,6 +12,7 @@ from somac.load import load_text
 from somac.manifest import Manifest, PackageSection
 from somart import App
 from somart.core.node.database_url import DatabaseUrl
+from somart.postgres.store.administration.index_maintenance import IndexMaintenance
 from somart.postgres.store.store import PostgresStore
 from tests.support.programs import compile_program
 
@@ -135,3 +136,15 @@ on draw(ok: Bool) {
     id
 }
 """
+
+
+def maintenance(one):
+    database = one.store.first
+    return IndexMaintenance(database.pool, database.tables, database.reload)
+
+
+async def build(one):
+    for _ in range(2):  # the first round may only add an index
+        await one.store.first.reload()
+        while await maintenance(one).build():
+            pass

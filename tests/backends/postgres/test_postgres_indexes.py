@@ -12,27 +12,23 @@ from somart.core.storage.index_ranges import select
 from somart.core.storage.indexes import index_of
 from somart.core.storage.interface import ALL, Conflict, Mode, RunPlan
 from somart.core.txn.transaction import CURRENT, Transaction, fetched
-from somart.postgres.store.administration.index_maintenance import IndexMaintenance
 from somart.postgres.store.reads.fetcher import Fetcher
 from somart.postgres.store.reads.reader import PostgresReader
-from tests.backends.postgres.shop_nodes import QUERIES, ROWS, counted, node, run, sql
+from tests.backends.postgres.shop_nodes import (
+    QUERIES,
+    ROWS,
+    build,
+    counted,
+    maintenance,
+    node,
+    run,
+    sql,
+)
 
 pytestmark = pytest.mark.slow
 
 BY_GROUP = index_of(".g:Int")
 PENDING = "select count(*) from soma.entries where get_byte(entry, 8) = 0"
-
-
-def maintenance(one):
-    database = one.store.first
-    return IndexMaintenance(database.pool, database.tables, database.reload)
-
-
-async def build(one):
-    for _ in range(2):  # the first round may only add an index
-        await one.store.first.reload()
-        while await maintenance(one).build():
-            pass
 
 
 def begin(one):

@@ -5,13 +5,15 @@ import trio
 
 from somart import SomaError
 from somart.core.base import limits
+from somart.core.storage.interface import Mode, RunPlan
+from somart.core.storage.rows import TableEntry
+from somart.core.txn.transaction import Transaction
 from somart.postgres.store.batches.range_deletions import DeletedRange
 from somart.postgres.store.cached.ranges import RangeRead
 from somart.postgres.store.commits.committer import Committer
 from somart.postgres.store.layout.table import Write
 from tests.backends.postgres.held_locks import uncommitted
-from tests.backends.postgres.shop_nodes import counted, node, run, sql
-from tests.backends.postgres.test_postgres_indexes import build
+from tests.backends.postgres.shop_nodes import build, counted, node, run, sql
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
@@ -91,6 +93,61 @@ def test_the_children_of_many_rows_are_found_with_one_read(database_url, monkeyp
     run(test)
 
 
+@pytest.mark.parametrize(
+    ("options", "left"),
+    [
+        ("references(task -> tasks, set_null)", [None, 5000]),
+        ("versioned, references(task -> tasks, cascade)", [5000]),
+    ],
+)
+def test_children_whose_rows_are_needed_are_found_with_one_read_too(
+    database_url, monkeypatch, options, left
+):
+    links = f"""memory {{ links: Map<Int, Link> [{options}] }}
+        on link(task: Int) {{ links.set(task, {{ task }}) }}
+        on linked() {{ links.values |> map(one => one.task) }}"""
+
+    async def test():
+        types = f"{TYPES}cell type Link {{ task: Int? }}\n"
+        async with node(database_url, BOARD + links, types) as one:
+            await fill(one)
+            await one("link", 1300)
+            await one("link", 5000)
+            reads = counted(monkeypatch, RangeRead, "__init__")
+            await one("remove", 1000)
+            assert len(reads) < 30
+            assert await one("linked") == left
+
+    run(test)
+
+
+def test_children_that_an_index_has_not_reached_yet_are_deleted_too(database_url, monkeypatch):
+    async def test():
+        without_key = BOARD.replace("[references(task -> tasks, cascade)]", "")
+        async with node(database_url, without_key, TYPES) as old:
+            await fill(old)
+            await old("annotate")
+        async with node(database_url, BOARD, TYPES) as new:
+            await new("remove", 1000)
+            assert await new("annotated") == [5000, 5001, 5002]
+
+    run(test)
+
+
+def test_an_old_child_whose_reference_has_another_type_is_deleted_too(database_url):
+    async def test():
+        async with node(database_url, BOARD, TYPES) as one:
+            await fill(one)
+            transaction = Transaction(one.app, one.store.begin(RunPlan("test", Mode.WAITING)))
+            transaction.write(one.store.tables["Shop.notes"], "1", TableEntry({"task": "1300"}))
+            await one.store.wait_durable(one.store.commit(transaction))
+            assert await one("annotated") == [1]
+            await one("remove", 1000)
+            assert await one("annotated") == []
+
+    run(test)
+
+
 def test_an_index_that_the_node_does_not_know_loses_its_entries_too(database_url, monkeypatch):
     monkeypatch.setattr(limits, "POSTGRES_REFRESH_SECONDS", 1000)
 
@@ -147,6 +204,25 @@ def test_a_call_that_has_a_cached_row_cannot_bring_it_back(database_url, monkeyp
                 queued = counted(monkeypatch, Committer, "add")
                 nursery.start_soon(one, "rename", 1300)
                 await until(lambda: queued)
+        assert sql(database_url, STORED) == [(3, 3, 3)]
+
+    run(test)
+
+
+def test_it_waits_for_a_writer_on_another_node(database_url, monkeypatch):
+    waits = """select from pg_stat_activity
+        where wait_event_type = 'Lock' and datname = current_database()"""
+
+    async def test():
+        async with (
+            node(database_url, BOARD + SEARCH, TYPES) as one,
+            node(database_url, BOARD + SEARCH, TYPES) as other,
+            trio.open_nursery() as nursery,
+        ):
+            await fill(one)
+            async with uncommitted(monkeypatch, other, "rename", 1300):
+                nursery.start_soon(one, "remove", 1000)
+                await until(lambda: sql(database_url, waits))
         assert sql(database_url, STORED) == [(3, 3, 3)]
 
     run(test)

@@ -18,7 +18,7 @@ OTHERS = [index_of(".rank:Int"), index_of(".org:Int, .tags|items:String")]
 CACHES = {"memory": limits.CACHE_BYTES, "disk": 0}
 
 
-class Node:
+class IndexedTable:
     """An engine with one indexed table."""
 
     def __init__(self, folder, cache, indexes):
@@ -59,7 +59,7 @@ def random_row(rng, org, faults=0):
 def test_indexes_follow_any_bulk_change(tmp_path, monkeypatch, cache, seed):
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 10)
     rng, rows, faults = Random(seed), {}, 0.01 * (seed % 2)
-    node = Node(tmp_path, cache, TENANT_FIRST + OTHERS)
+    indexed = IndexedTable(tmp_path, cache, TENANT_FIRST + OTHERS)
     for _ in range(12):
         orgs, spared = rng.sample(range(4), rng.randrange(3)), rng.choice([0, 0, 0.05])
         changes = {
@@ -68,15 +68,15 @@ def test_indexes_follow_any_bulk_change(tmp_path, monkeypatch, cache, seed):
         changes["absent"] = None
         for key in rng.sample(range(300), rng.choice([0, 3, 120])):
             changes[str(key)] = random_row(rng, rng.randrange(4), faults)
-        node.commit(changes)
+        indexed.commit(changes)
         rows = {key: row for key, row in (rows | changes).items() if row is not None}
         if rng.random() < 0.6:  # otherwise it is stored together with the next commit
-            node.build()
-            node.assert_has(rows)
-    node.engine.close()
-    node = Node(tmp_path, cache, TENANT_FIRST + OTHERS)
-    node.assert_has(rows)
-    node.engine.close()
+            indexed.build()
+            indexed.assert_has(rows)
+    indexed.engine.close()
+    indexed = IndexedTable(tmp_path, cache, TENANT_FIRST + OTHERS)
+    indexed.assert_has(rows)
+    indexed.engine.close()
 
 
 @pytest.mark.parametrize("cache", CACHES.values(), ids=CACHES)
@@ -84,14 +84,14 @@ def test_the_rows_of_a_tenant_go_without_computing_their_entries(tmp_path, monke
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 10)
     rng = Random(1)
     rows = {str(key): random_row(rng, key % 3) for key in range(300)}
-    node = Node(tmp_path, cache, TENANT_FIRST)
-    node.commit(rows)
-    node.build()
-    assert node.table.resident == bool(cache)
+    indexed = IndexedTable(tmp_path, cache, TENANT_FIRST)
+    indexed.commit(rows)
+    indexed.build()
+    assert indexed.table.resident == bool(cache)
     with monkeypatch.context() as patch:
         computed = counted(patch, Index, "entries")
-        node.commit({key: None for key, row in rows.items() if row["org"] != 1})
-        node.engine.flush()
+        indexed.commit({key: None for key, row in rows.items() if row["org"] != 1})
+        indexed.engine.flush()
     assert len(computed) == 2 * len(TENANT_FIRST)  # one row of each tenant
-    node.assert_has({key: row for key, row in rows.items() if row["org"] == 1})
-    node.engine.close()
+    indexed.assert_has({key: row for key, row in rows.items() if row["org"] == 1})
+    indexed.engine.close()

@@ -56,6 +56,9 @@ LOOPS = {
     "plus an untyped value": ("[]", 'acc = acc + from_json("[1]")'),
     "plus and assign an untyped value": ("[]", 'acc += from_json("[1]")'),
     "a next value": ("[]", "let next = push(acc, i)  acc = next"),
+    "a next record": ("{ xs: [] }", "let next = { n: i, xs: push(acc.xs, i) }  acc = next"),
+    "a next typed record": ("Bag { items: [] }", "let b = Bag { items: acc.items + [i] }  acc = b"),
+    "a field named last": ("{ xs: [], last: 0 }", "acc = { xs: push(acc.xs, acc.last), last: i }"),
     "a local name": ("[]", "let before = acc  acc = push(before, len(before))"),
     "a named group": (
         "{}",
@@ -259,11 +262,13 @@ POLICY = """
     on store() { numbers.set(0, 7) }
     on _add_stored(xs: List<Int>) -> List<Int> [per_user] { push(xs, numbers[0] ?? 0) }
     on _add_hidden(xs: List<Int>) -> List<Int> [bypass_policies] { _add_stored(xs) }
+    on _add_hidden_to(unused: Int, xs: List<Int>) -> List<Int> [bypass_policies] { _add_stored(xs) }
 """
 
 
-def test_a_helper_that_bypasses_policies_is_linear_and_keeps_its_rights_to_itself():
-    with app_with(loop("[]", "acc = _add_stored(_add_hidden(acc))"), members=POLICY) as app:
+@pytest.mark.parametrize("call", ["_add_hidden(acc)", "_add_hidden_to(i, acc)"])
+def test_a_helper_that_bypasses_policies_is_linear_and_keeps_its_rights_to_itself(call):
+    with app_with(loop("[]", f"acc = _add_stored({call})"), members=POLICY) as app:
         app.call("A", "store", [], SYSTEM)
         assert copied_items(app) <= ITERATIONS
         assert app.call("A", "run", [2, ""], Identity("guest")) == [7, 0, 7, 0]

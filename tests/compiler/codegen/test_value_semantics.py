@@ -65,6 +65,7 @@ cell A {
     on _total(xs: List<Int [le(6)]>) -> Int { len(xs) }
     on _floats(m: Map<String, Float>) -> String { to_json(m) }
     on _same(x: Any) { x }
+    on _compared(old: Any, new: Any) { rows.set("compared", to_json(old)) new }
     on _items(acc: Any) { acc.items }
     on _unwrapped(x: Any) { x = push(x, 0) x[0] }
 """
@@ -81,6 +82,7 @@ _add_and_store(L, N)
 _add_stored(L, N)
 _add_default(N)
 _count_down(L, 2)
+_compared(VALUE, push(L, N))
 _add_visible(L)
 _add_secret(L, i)
 _add_visible(_add_secret(L, i))
@@ -151,6 +153,8 @@ any = _grow(any, 2)
 any = with(any, k, with(any[k] ?? {}, "n", N))
 xs += _same([N])
 g = _file(g, k, N)
+g = _compared(g[k], with(g, k, LIST(g[k] ?? [])))
+g = with(g, _same(g)[k] ?? [], [N], k, LIST(g[k] ?? []))
 g = _same(_widened(g, k))
 g = with(g, lowercase(k), LIST(g[lowercase(k)] ?? []))
 g = match g[k] { () -> with(g, k, [N])  t -> with(g, k, LIST(t)) }
@@ -201,6 +205,9 @@ let t = LIST(g[k] ?? []) ; BETWEEN g = with(g, "k0", t)
 let t = g["k0"] ?? [] ; g = with(g, k, LIST(g[k] ?? [])) ; BETWEEN
 let j = k ; let t = LIST(g[j] ?? []) ; j = "k0" ; g = with(g, j, t)
 for j in ["k0", "k1"] { let t = LIST(g[j] ?? []) ; if j == k { g = with(g, j, t) } BETWEEN }
+let u = { items: LIST(r.items), more: r.more } ; let t = u.more ; BETWEEN r = u
+let u = Acc { items: r.items, more: LIST(r.more) } ; let t = LIST(r.items) ; BETWEEN r = u
+let u = (LIST(pair[0]), pair[1]) ; let t = pair[0] ; BETWEEN pair = u
 let t = cart.lines ; cart = { ...cart, lines: push(t, { qty: N }) } ; BETWEEN
 let t = floats ; floats = push(t, N) ; BETWEEN
 """
@@ -257,6 +264,12 @@ HAZARDS = (
     "xs = reduce([1, 2], xs, (a, x) => push(a, len(xs)))",
     "xs = reduce(xs, xs, (a, x) => if len(a) < 20 { push(a, 0) } else { a })",
     "xs = _backtrack(xs, 1)",
+    """let j = -1 any = [push(any[0] ?? [], i)] any = with({}, 0, any[0], j, any[j])
+    any = with(any, 0, push(any[0], 7))""",
+    "r = { ...r, items: _compared(r, push(r.items, 0)) }",
+    'g = _compared(g["k0"], with(g, "k0", push(g["k0"] ?? [], 0)))',
+    'g = with(g, g["k0"], [0], "k0", push(g["k0"] ?? [], 0))',
+    "pair = (pair[0], push(pair[1], 0)) log = push(log, pair.last)",
     "xs = _add_sizes(xs, xs)",
     """let t = with(m, k, 1) try { if n > 0 { t = with(t, "z", i * 2) } else { () } }
     m = t _small(m, k)""",

@@ -19,12 +19,7 @@ from somac.manifest import Manifest, parse_manifest
 from somac.reference.entries import entries
 from somac.typecheck import infer
 from somac.typecheck.rules.orders import KEYED
-from somart.core.bus.channel import LinkError
-from somart.core.http.auth import passwords
-from somart.core.std.web.client_sockets import ConnectionFailed
-from somart.http_client.client import Cause, HTTPFailure
 from tests.compiler.typecheck.argument_trials import (
-    A_UUID,
     MANIFEST,
     SAMPLES,
     Template,
@@ -33,6 +28,7 @@ from tests.compiler.typecheck.argument_trials import (
     templates,
     typed,
 )
+from tests.compiler.typecheck.offline_builtins import offline_folder
 from tests.support.programs import load_program
 
 RELEASED_CALLS = Path(__file__).with_name("released_calls.txt")
@@ -56,32 +52,6 @@ DEPEND_ON_THE_VALUE = {
 """The builtins and samples that fail here, although the type alone does not decide that."""
 
 
-@pytest.fixture
-def offline(tmp_path, monkeypatch):
-    """Give the builtins files and a secret, and let every connection fail before it is opened."""
-
-    def failing(error):
-        async def fail(*_):
-            raise error
-
-        return fail
-
-    no_request = failing(HTTPFailure(Cause.CONNECT, "offline"))
-    monkeypatch.setattr("somart.http_client.get_post.send", no_request)
-    monkeypatch.setattr("somart.http_client.request.send", no_request)
-    no_socket, no_link = failing(ConnectionFailed("offline")), failing(LinkError("offline"))
-    monkeypatch.setattr("somart.core.std.web.connections.WebSocket.connect", no_socket)
-    links = type("Links", (), {"connect": no_link})()
-    monkeypatch.setattr("somart.core.std.web.connections._links_of", lambda _app: links)
-    monkeypatch.setenv("TRIAL_SECRET", "s" * 32)
-    monkeypatch.chdir(tmp_path)
-    for name in ("rows.csv", "2028-01-02", "1970-01-01T00:00:00.000Z", A_UUID):
-        (tmp_path / name).write_text("id,name\n1,a\n")
-    quick = passwords.QUICK.set(True)
-    yield tmp_path
-    passwords.QUICK.reset(quick)
-
-
 def accepted_failures(chosen, folder):
     """Return the calls that fail for each value of a type, and that `check` does not report."""
     trials = [(template, sample) for template in chosen for sample in SAMPLES]
@@ -92,6 +62,12 @@ def accepted_failures(chosen, folder):
         for template, sample in failing(accepted, folder)
         if f"{template.builtin}.{sample}" not in DEPEND_ON_THE_VALUE
     ]
+
+
+@pytest.fixture
+def offline(tmp_path, monkeypatch):
+    with offline_folder(tmp_path, monkeypatch) as folder:
+        yield folder
 
 
 @pytest.mark.slow

@@ -42,6 +42,8 @@ INPUTS = {
     "accents": ("String", lambda n: "É ß " * n, 1_390_000),
     "ideographs": ("String", lambda n: "漢" * n, 2_790_000),
     "escapes": ("String", lambda n: "<%41/&{a}$1,'" * n, 640_000),
+    "Thai": ("String", lambda n: "ก่" * n, 1_390_000),
+    "names": ("String", lambda n: "a:" * n, 4_190_000),
     "lines": ("String", lambda n: "a\n" * n, 2_790_000),
     "JSON": ("String", lambda n: json.dumps([{"a": 1, "b": 2}] * n), 370_000),
     "JSON of Ints": ("String", lambda n: f"[{'1,' * n}1]", 4_190_000),

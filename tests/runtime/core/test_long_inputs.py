@@ -25,7 +25,7 @@ from somart.core.std.texts import strings
 from somart.core.txn import preempt
 from somart.core.txn.transaction import CURRENT
 from tests.compiler.typecheck.argument_trials import compiled
-from tests.compiler.typecheck.test_builtin_arguments import offline  # noqa: F401
+from tests.compiler.typecheck.offline_builtins import offline_folder
 from tests.runtime.core.long_inputs import ALL_INPUTS, WITH_ADDRESSES, cases, request_body, served
 
 LENGTH = 3000
@@ -78,7 +78,13 @@ def counting():
 
 
 @pytest.fixture
-def measure(offline, monkeypatch):  # noqa: F811
+def offline(tmp_path, monkeypatch):
+    with offline_folder(tmp_path, monkeypatch) as folder:
+        yield folder
+
+
+@pytest.fixture
+def measure(offline, monkeypatch):
     """Return a function that serves some cases, and yields each with what it has observed."""
     monkeypatch.setattr(preempt, "due", True)
     for module, name, size in (

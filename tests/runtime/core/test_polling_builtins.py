@@ -215,7 +215,7 @@ def test_a_result_does_not_depend_on_the_size_of_the_parts(monkeypatch, name):
 def test_folded_text_does_not_depend_on_where_it_is_cut(monkeypatch, size):
     # Indexes store these words. The alphabet has letters that combine, and some that vanish.
     rng = Random(size)
-    letters = "aE -'\t\u0301\u0306\u00ad\u3099ßÅиЙかカﾞ東京한하\u1112\u1161\u11ab①+"
+    letters = "aE -'\t\u0301\u0306\u00ad\u3099ßÅиЙかカﾞ東京한하\u1112\u1161\u11ab①+กำ่"
     texts = ["".join(rng.choices(letters, k=40)) for _ in range(300)]
     functions = [
         text_folding.folded_words,
@@ -291,3 +291,23 @@ def test_a_large_request_may_pause_in_a_program_without_loops(polls, monkeypatch
 
     run(test)
     assert set(may_yield) == {True}
+
+
+def test_a_run_is_not_restarted_once_it_commits(monkeypatch):
+    may_restart = []
+
+    async def test():
+        async with serving(program=program()) as server:
+            app = server.site.app
+            app.enable_time_slicing()
+            commit = app.engine.commit
+
+            def observed(transaction):
+                may_restart.append(transaction.preemptible)
+                return commit(transaction)
+
+            monkeypatch.setattr(app.engine, "commit", observed)
+            assert await server.client().json("GET", "/ping") == {"result": 1}
+
+    run(test)
+    assert may_restart == [False]

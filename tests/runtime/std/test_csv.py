@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from base64 import b64encode
+from decimal import Decimal
+from itertools import combinations
 from pathlib import Path
 from typing import Any
 
@@ -52,6 +54,13 @@ def test_binary_input_is_an_error(tmp_path: Path) -> None:
         std.from_csv(5)
     with pytest.raises(SomaError, match="separated by"):
         std.to_csv([], "::")
+
+
+def test_equal_values_keep_their_own_spellings() -> None:
+    values = [1, True, 1.0, Decimal("1.50"), Decimal("1.5"), "1", None]
+    for column in combinations(values, 2):
+        alone = [std.to_csv([{"a": value}]).removeprefix("a\n") for value in column]
+        assert std.to_csv([{"a": value} for value in column]) == "".join(["a\n", *alone])
 
 
 def test_all_columns_are_written() -> None:

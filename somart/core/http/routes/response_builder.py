@@ -150,12 +150,10 @@ def _explicit(value: dict[str, Value]) -> Response:
         content = body_of(body)
     elif is_markup(body) and essence(content_type).endswith("xml"):
         content = _encode(as_xml(text(body)))
+    elif body is None:
+        content = b""
     else:
-        content = (
-            b""
-            if body is None
-            else _encode(text(body) if _is_text(body) else to_json(body, walked))
-        )
+        content = _encode(text(body) if _is_text(body) else to_json(body, walked))
     return Response(
         _status(value[STATUS]), content, content_type, headers, is_binary=type(body) is bytes
     )

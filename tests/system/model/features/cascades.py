@@ -6,24 +6,29 @@ BATCH = 8
 
 
 class Cascades(Feature):
-    """Notes on cards on boards. One index of the cards begins with the board, and one does not."""
+    """Notes on cards on boards. One index of the cards begins with the board, and one does not.
+
+    A pin outlives its card.
+    """
 
     strong = True
 
     def __init__(self, name, rng, backend):
         super().__init__(name, rng, backend)
-        self.boards, self.cards, self.notes = set(), {}, {}
+        self.boards, self.cards, self.notes, self.pins = set(), {}, {}, {}
 
     def declarations(self, event):
         return """memory {
             $_boards: Map<String, Int>
             $: Map<Int, Card> [references(board -> $_boards, cascade)]
             $_notes: Map<Int, Note> [references(card -> $, cascade)]
+            $_pins: Map<Int, Pin> [references(card -> $, set_null)]
         }"""
 
     def other_cells(self):
         return """cell type Card { id: Int, board: String, rank: Int }
-            cell type Note { card: Int }"""
+            cell type Note { card: Int }
+            cell type Pin { card: Int? }"""
 
     @operation(
         f"""$_boards.set(k, v)
@@ -41,11 +46,15 @@ class Cascades(Feature):
                 self.notes[key] = key
 
     @operation(
-        f"if $.has(v * {BATCH}) {{ $_notes.set(n % 40, {{ card: v * {BATCH} }}) }}", writes=True
+        f"""if $.has(v * {BATCH}) {{
+            $_notes.set(n % 40, {{ card: v * {BATCH} }})
+            $_pins.set(n % 5, {{ card: v * {BATCH} }})
+        }}""",
+        writes=True,
     )
     def annotate(self, call):
         if call.v * BATCH in self.cards:
-            self.notes[call.n % 40] = call.v * BATCH
+            self.notes[call.n % 40] = self.pins[call.n % 5] = call.v * BATCH
 
     @operation(
         f"if $_boards.has(k) {{ $.set(v * {BATCH}, {{ id: v * {BATCH}, board: k, rank: v }}) }}",
@@ -61,6 +70,7 @@ class Cascades(Feature):
         self.boards.discard(call.k)
         self.cards = {key: card for key, card in self.cards.items() if card[0] != call.k}
         self.notes = {key: card for key, card in self.notes.items() if card in self.cards}
+        self.pins = {key: card if card in self.cards else None for key, card in self.pins.items()}
         return existed
 
     @operation(f"[$.has(v * {BATCH}), $.len, $.values |> count(c => c.rank == 1)]")
@@ -73,7 +83,11 @@ class Cascades(Feature):
         ranked = [(rank, key) for key, (board, rank) in self.cards.items() if board == call.k]
         return [key for _, key in sorted(ranked)[:3]]
 
-    @operation("[$_boards.keys, $.values |> map(c => [c.id, c.board, c.rank]), $_notes.keys]")
+    @operation(
+        """let cards = $.values |> map(c => [c.id, c.board, c.rank])
+        return [$_boards.keys, cards, $_notes.keys, $_pins.values |> map(p => p.card)]"""
+    )
     def contents(self, call):
         cards = [[key, *card] for key, card in sorted(self.cards.items())]
-        return [sorted(self.boards), cards, sorted(self.notes)]
+        pins = [card for _, card in sorted(self.pins.items())]
+        return [sorted(self.boards), cards, sorted(self.notes), pins]
