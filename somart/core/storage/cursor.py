@@ -25,6 +25,8 @@ Row = tuple[Key, Any]
 
 _POSITION, _ROW = itemgetter(0, 1), itemgetter(1, 2)
 """The parts of a buffered row, which is a sort key, a key and an entry."""
+_MERGED_PAGES = 8
+"""A merge begins by reading so many pages in all. It reads on only in the ranges that lead."""
 
 
 class Cursor:
@@ -76,6 +78,8 @@ class Cursor:
         """Return the next `most` rows, or all. Only the last result is shorter."""
         if len(self._streams) == 1:
             self._streams[0].fill(most)
+        elif self._merges and most and len(self._streams) > _MERGED_PAGES:
+            self._fill_leading(most)
         else:
             gather([partial(stream.fill, most) for stream in self._streams])
         if self._merges:
@@ -86,6 +90,21 @@ class Cursor:
             found += map(_ROW, stream.rows[:room])
             del stream.rows[:room]
         return found
+
+    def _fill_leading(self, most: int) -> None:
+        """Buffer the next `most` rows of many ranges, without reading that many from each."""
+        share = max(1, _MERGED_PAGES * most // len(self._streams))
+        fills = [partial(stream.fill, share) for stream in self._streams]
+        while fills:
+            gather(fills)
+            by_key = {row[1]: _POSITION(row) for stream in self._streams for row in stream.rows}
+            end = sorted(by_key.values())[most - 1] if len(by_key) >= most else None
+            fills = [
+                partial(stream.fill, min(most, _MERGED_PAGES * len(stream.rows)))
+                for stream in self._streams
+                if stream.rest and len(stream.rows) < most
+                if end is None or _POSITION(stream.rows[-1]) < end
+            ]
 
     def _merged(self, most: int | None) -> list[Row]:
         found: dict[Key, Any] = {}

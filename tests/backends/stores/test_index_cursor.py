@@ -14,6 +14,7 @@ from somart.core.backends.sqlite.engine import LocalCommit
 from somart.core.base import limits
 from somart.core.model.index_spec import parse_index
 from somart.core.model.slot_properties import SlotRules
+from somart.core.storage import cursor as cursor_module
 from somart.core.storage.cursor import Cursor, count, groups
 from somart.core.storage.index_keys import encode_value
 from somart.core.storage.index_ranges import IndexUnusable, intersected, select
@@ -168,6 +169,7 @@ def test_cursors_counts_and_groups_equal_a_scan(kind, rest, on_disk, tmp_path):
         reader = rows.begin(own := some_rows(rng, kind, rng.randrange(3)))
         present = {key: row for key, row in sorted((stored | own).items()) if row}
         bounds, backwards, chosen = some_bounds(rng, kind), turn % 2 == 1, rng.choices([0, 1], k=2)
+        chosen *= rng.choice([1, 9])  # many ranges are merged in another way
         expected = [
             k for k, row in present.items() if row["g"] in chosen and satisfies(row, bounds)
         ]
@@ -188,6 +190,29 @@ def test_cursors_counts_and_groups_equal_a_scan(kind, rest, on_disk, tmp_path):
             grouped = groups(reader, rows.table, ranges[0])
             assert Counter(g.values[0] for g in grouped for _ in range(g.size)) == Counter(first)
     rows.engine.close()
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_a_merge_of_many_ranges_reads_about_one_entry_of_each(seed, monkeypatch):
+    index, rng, backwards = index_of(".tags|items:Int, .v:Int"), Random(seed), seed % 2 == 1
+    rows, tags, size = Rows(index.text), range(rng.choice([9, 30, 100])), rng.choice([1, 5, 20])
+    # A few ranges have most rows, and a row may be in two.
+    weights = [1 + 50 * (tag < seed % 3) for tag in tags]
+    stored = {
+        f"k{n:04}": {"tags": rng.choices(tags, weights, k=2), "v": rng.randrange(2000)}
+        for n in range(2000)
+    }
+    rows.commit(stored)
+    read, page = [], cursor_module._page
+    monkeypatch.setattr(cursor_module, "_page", lambda *a: read.append(page(*a)) or read[-1])
+    ranges = [select(index, [tag], []) for tag in tags]
+    cursor = Cursor(rows.begin(), rows.table, ranges, 1, backwards)
+    found = cursor.read(size)
+    assert sum(len(matches) for matches, _ in read) <= 3 * len(tags) + 16 * size
+    while not cursor.done:
+        found += cursor.read(rng.randint(1, 100))
+    expected = sorted(stored, key=lambda key: stored[key]["v"], reverse=backwards)
+    assert [key for key, _ in found] == expected
 
 
 @pytest.mark.slow
