@@ -197,7 +197,7 @@ def test_a_merge_of_many_ranges_reads_about_one_entry_of_each(seed, monkeypatch)
     index, rng, backwards = index_of(".tags|items:Int, .v:Int"), Random(seed), seed % 2 == 1
     rows, tags, size = Rows(index.text), range(rng.choice([9, 30, 100])), rng.choice([1, 5, 20])
     # A few ranges have most rows, and a row may be in two.
-    weights = [1 + 50 * (tag < seed % 3) for tag in tags]
+    weights = [50 if tag < seed % 3 else 1 for tag in tags]
     stored = {
         f"k{n:04}": {"tags": rng.choices(tags, weights, k=2), "v": rng.randrange(2000)}
         for n in range(2000)
