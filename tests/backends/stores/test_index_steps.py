@@ -1,4 +1,4 @@
-"""The steps in which an embedded node and its restore build the index of a search."""
+"""The steps in which an embedded node and its restore build an index."""
 
 import apsw
 import pytest
@@ -24,6 +24,7 @@ on put(key: String, body: String) { notes.set(key, { body }) }
 on remove(key: String) { notes.delete(key) }
 """
 SEARCHED = NOTES + 'on hits(q: String) { len(notes.values |> text_search(q, "body")) }'
+SORTED = NOTES + 'on least() { notes.values |> sort_by("body") |> first() }'
 
 
 @pytest.fixture
@@ -70,15 +71,34 @@ def test_the_steps_on_disk_write_the_entries_in_their_order(folder, monkeypatch)
     assert entries == sorted(entries)
 
 
+def test_the_entries_of_a_field_are_ordered_across_pages_of_rows(folder, monkeypatch):
+    with opened(folder, NOTES) as app:
+        for n in range(8):
+            app.call("Shop", "put", (f"k{n}", f"{9 - n}"))
+    entries = []
+    monkeypatch.setattr(limits, "ROWS_PER_PAGE", 3)
+    monkeypatch.setattr(IndexTables, "_insert", lambda _self, _number, new: entries.extend(new))
+    with opened(folder, SORTED) as app:
+        finish_indexes(app.engine)
+    assert len(entries) == 8
+    assert entries == sorted(entries)
+
+
 @pytest.mark.parametrize("steps", [1, 3, 5, 7])
-@pytest.mark.parametrize("sort_bytes", [300, 10**6])
-def test_writes_between_steps_leave_exact_entries(folder, monkeypatch, steps, sort_bytes):
+@pytest.mark.parametrize("sort_bytes", [100, 300, 10**6])
+@pytest.mark.parametrize(
+    ("body", "step_entries"), [(SEARCHED, 20), (SORTED, 2)], ids=["words", "field"]
+)
+def test_writes_between_steps_leave_exact_entries(
+    folder, monkeypatch, body, step_entries, steps, sort_bytes
+):
     def fail(*_):
         raise apsw.IOError("failed")
 
+    monkeypatch.setattr(limits, "INDEX_STEP_ENTRIES", step_entries)
     monkeypatch.setattr(limits, "INDEX_SORT_BYTES", sort_bytes)
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 3)
-    with opened(folder) as app:
+    with opened(folder, body) as app:
         index_after(app, steps)
         for key in "k0", "k0b", "k4", "k7", "k9":
             app.call("Shop", "put", (key, "a i new"))

@@ -1,7 +1,7 @@
 """The entries that an index build collects, so that it can write them in their order. No I/O.
 
-The words of a few rows are spread over the whole index. Writing them at once would rewrite most of
-its pages in every step.
+The entries of a few rows are spread over the whole index. Writing them at once would rewrite most
+of its pages in every step.
 """
 
 from __future__ import annotations

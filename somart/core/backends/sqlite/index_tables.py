@@ -309,8 +309,7 @@ class IndexTables:
         batch.add(entries)
         del batch.waiting[:count]
         self.built_entries += len(entries)
-        # With one entry for each row, sorting saves too little to be worth the memory.
-        is_full = batch.size >= limits.INDEX_SORT_BYTES or not index.has_items
+        is_full = batch.size >= limits.INDEX_SORT_BYTES
         if not batch.waiting and (is_full or batch.next_key is None):
             batch.close()
 
