@@ -115,7 +115,8 @@ class _Comparison:
             return not found.parts or any(map(self.differs, found.parts, wanted.parts))
         fields = self._declarations.fields(found)
         items = [found.element] if fields is None else fields.values()
-        has_other_keys = wanted.key is not None and found.key is None
+        lacks_int_keys = wanted.key is not None and found.key is None
+        has_other_keys = lacks_int_keys or wanted.key_ref not in (None, found.key_ref)
         return any(has_other_keys or self.differs(item, wanted.item) for item in items)
 
     def _record_differs(self, found: Type, wanted: Type) -> bool:

@@ -159,6 +159,8 @@ class Declarations:
             item = self.type(ref.args[-1]) if ref.args else t.ANY
             found = (t.list_of if ref.name == "List" else t.map_of)(item)._replace(declared=True)
             found = found._replace(key=t.INT) if has_int_keys(self.program, ref) else found
+            if len(ref.args) == 2 and self._restricts_keys(ref.args[0]):
+                found = found._replace(key_ref=ref.args[0])
         elif ref.name == n.TUPLE:
             found = t.tuple_of(map(self.type, ref.args))._replace(declared=True)
         elif ref.name in self._formats:
@@ -174,6 +176,9 @@ class Declarations:
         if found.dynamic:
             return found
         return (found.optional() if ref.optional else found)._replace(ref=ref)
+
+    def _restricts_keys(self, key: n.TypeRef) -> bool:
+        return bool(key.constraints) or key.name in self._formats or key.name in self._sums
 
     def accepted(self, handler: n.Handler) -> list[Type]:
         """Return the types of the arguments that a handler accepts."""

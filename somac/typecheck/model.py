@@ -85,6 +85,7 @@ class Type(NamedTuple):
     quotient: bool = False  # whether it is inexact because Ints were divided
     omissible: bool = False
     key: Type | None = None
+    key_ref: TypeRef | None = None  # a format, enum or constraint that a Map's keys have passed
     parts: tuple[Type, ...] = ()
     ref: TypeRef | None = None
     owner: str = ""
@@ -357,6 +358,7 @@ def _merge(a: Type, b: Type) -> Type | None:
             filled=filled,
             key_of=key_of,
             key=a.key,
+            key_ref=a.key_ref if a.key_ref == b.key_ref else None,
             has_data_keys=a.has_data_keys and b.has_data_keys,
             parts=_join_parts(a, b),
             ref=None if is_marked and a.ref is not b.ref else a.ref,

@@ -38,6 +38,7 @@ from ...resolve.code.scopes import Var
 from ...typecheck import infer
 from ...typecheck.conversions import Action
 from ...typecheck.model import Type
+from ...typecheck.rules.orders import KEYED
 from ..naming.routines import Routine, Routines
 from .collection_types import BOOL, FLOAT, INT, LIST, MAP, STRING
 
@@ -361,6 +362,12 @@ class OwnershipAnalysis:
         maps_list = name != "map" or self.types.of(call.args[0]).kind == LIST
         return maps_list and isinstance(call.args[-1], n.Lambda)
 
+    def applied_lambdas(self, call: n.Call) -> set[int]:
+        """Return the ids of the inline lambdas that a builtin is done with when it returns."""
+        if self.builtin(call) in KEYED:
+            return {id(key) for key in call.args[1:] if isinstance(key, n.Lambda)}
+        return {id(call.args[-1])} if self.applies_lambda(call) else set()
+
     def folds_query(self, node: n.Node) -> bool:
         """Return whether a node is a `reduce` with an inline lambda over the rows of a query."""
         match node:
@@ -433,6 +440,9 @@ class _Tracer:
         match node:
             case n.Return():
                 self._return(node.value)
+            case n.Require(refusal=n.Refusal()) if self._result is None:
+                self.use(node.constraint)
+                self._use_at_exit(node)
             case n.Assign() | n.Let():
                 self._assignment(node)
             case n.For():
@@ -465,13 +475,19 @@ class _Tracer:
         if self._attempts:  # the value may fail, and then the code after the `try` runs
             self.use(value)
             return
-        if self._result is None:  # no update follows, so an alias does no harm
-            retained = set(self.ownership.retained)
-            self.use(value)
-            self.ownership.retained = retained
+        if self._result is None:
+            self._use_at_exit(value)
         else:
             self._statement(value, is_result=True)
         self._stale = frozenset()
+
+    def _use_at_exit(self, node: n.Node) -> None:
+        """Trace a value that leaves the region. No update follows, so an alias does no harm."""
+        retained = set(self.ownership.retained)
+        self.use(node)
+        # A `try` goes on with the variable, and undoes the updates of a failed assignment.
+        if not self._analysis.outlives_failure(self.ownership.var, node):
+            self.ownership.retained = retained
 
     def _loop(self, loop: n.For | n.While) -> None:
         """Trace iterations until they make no further holder stale."""
@@ -780,14 +796,14 @@ class _Tracer:
             for inner in walk(node):
                 self._capture(self._scopes.var(inner))
             self._trace_copies(node)
-        elif isinstance(node, n.Call) and self._analysis.applies_lambda(node):
-            *operands, function = node.args
-            assert isinstance(function, n.Lambda)
-            self.use(operands[0], ITEMS)
-            for start in operands[1:]:
-                self.use(start)
-            self._trace_copies(function)
-            self.use(function.body)
+        elif isinstance(node, n.Call) and (applied := self._analysis.applied_lambdas(node)):
+            self.use(node.args[0], ITEMS)
+            for operand in node.args[1:]:
+                if isinstance(operand, n.Lambda) and id(operand) in applied:
+                    self._trace_copies(operand)
+                    self.use(operand.body)
+                else:
+                    self.use(operand)
         elif isinstance(node, n.Match) and not self._analysis.is_query(node):
             for branch in self._branches(node):
                 self.use(branch)

@@ -20,7 +20,7 @@ from ..python.py_expr import (
     PyExpr,
     into,
 )
-from .owned_values import new_writer
+from .owned_values import rehearsal_writers
 from .state import Lowering
 from .variables import python_type
 
@@ -44,7 +44,7 @@ def for_loop(lowering: Lowering, node: n.For, dest: Dest) -> bool:
         lowering.block(node.body.statements, result)
         lowering.loops -= 1
     if rehearsal is not None:
-        writers = [new_writer(lowering, writer) for writer in lowering.writers.values()]
+        writers = rehearsal_writers(lowering)
         lowering.key_methods.add_method(rehearsal.method(name, writers, lowering.out.lines[first:]))
     if result is DROP:
         return lowering.deliver(UNIT, dest)

@@ -34,7 +34,7 @@ def owning(lowering: Lowering, region: n.For | n.While | n.Call) -> Iterator[Non
             if not _is_fresh(lowering, ownership, region):
                 name = lowering.temp(f"{lowering.py(ownership.var).strip('_')}_writer")
                 lowering.writers[ownership] = name
-                lowering.out.add(new_writer(lowering, name))
+                lowering.out.add(f"{name} = {lowering.use('std')}.CopyOnWrite()")
     yield
     lowering.writers = outer
 
@@ -50,9 +50,9 @@ def undone_on_failure(
     return nullcontext()
 
 
-def new_writer(lowering: Lowering, name: str) -> str:
-    """Return the statement that creates a `CopyOnWrite`."""
-    return f"{name} = {lowering.use('std')}.CopyOnWrite()"
+def rehearsal_writers(lowering: Lowering) -> list[str]:
+    """Return the statements that give a rehearsal its own writers."""
+    return [f"{x} = {lowering.use('std')}.RehearsalWriter()" for x in lowering.writers.values()]
 
 
 def _may_have_writers(lowering: Lowering, region: n.Node) -> bool:

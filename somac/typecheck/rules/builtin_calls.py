@@ -241,7 +241,9 @@ def _with(call: Call) -> Type:
         if base.key:
             for key in call.args[1::2]:
                 _check_int_key(call.context, key)
-        return t.map_of(t.join_all([base.element, *values]))._replace(key=base.key)
+        fits = all(_is_proved_key(call.context, key, base.key_ref) for key in call.args[1::2])
+        found = t.map_of(t.join_all([base.element, *values]))
+        return found._replace(key=base.key, key_ref=base.key_ref if fits else None)
     known = call.context.declarations.fields(base.options[0])
     if added is None or known is None:
         return t.MAP
@@ -257,10 +259,23 @@ def _check_int_key(context: BodyContext, key: n.Expr) -> None:
     """Check a new key of a `Map<Int, V>`, which a literal writes in quotes: `"7"` or `"{id}"`."""
     if re.fullmatch(r"0|-?[1-9][0-9]*", literal_string(key) or ""):
         return
+    context.expect(_key_value(context, key), context.declarations.type(n.TypeRef("Int")), "key")
+
+
+def _is_proved_key(context: BodyContext, key: n.Expr, wanted: n.TypeRef | None) -> bool:
+    """Return whether a new key has the Map's format or enum, so that no check needs to follow."""
+    if wanted is None or wanted.constraints:
+        return False
+    found = context.type(_key_value(context, key))
+    return found.name == wanted.name and found.kind in ("String", "Variant") and not found.absence
+
+
+def _key_value(context: BodyContext, key: n.Expr) -> n.Expr:
+    """Return the `id` of the key `"{id}"`, and any other key as it is."""
     match context.scopes.parts(key) if isinstance(key, n.Str) else ():
         case [n.Hole(expr=value)] if value is not None:
-            key = value
-    context.expect(key, context.declarations.type(n.TypeRef("Int")), "key")
+            return value
+    return key
 
 
 def _are_distinct_fields(call: Call, name: str, near: str) -> bool:

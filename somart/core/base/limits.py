@@ -37,6 +37,9 @@ READ_AHEAD_ROWS = 10_000
 REHEARSAL_SECONDS = 0.1
 """The CPU time that the rehearsals of a handler's loops may take before one round trip."""
 
+REHEARSED_VALUE_ITEMS = 100
+"""The longest List or Map that the rehearsal of one item copies or checks."""
+
 REPEATED_REHEARSALS = 3
 """How often a loop's rehearsals start over, because it has read something else than they did."""
 

@@ -42,7 +42,7 @@ from ..storage import index_expressions
 from ..txn import preempt
 from ..txn.slots.snapshots import Snapshot
 from .containers.computed_fields import field_name, measure_name
-from .containers.copy_on_write import CopyOnWrite
+from .containers.copy_on_write import CopyOnWrite, RehearsalWriter
 from .containers.higher_order import all_ as all
 from .containers.higher_order import (
     all_async,

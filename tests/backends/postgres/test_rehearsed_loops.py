@@ -12,6 +12,7 @@ from somart import SomaError
 from somart.core.base import limits
 from somart.core.context.call_context import Identity
 from somart.core.executor.transaction_loop import TransactionLoop
+from somart.core.std.containers.copy_on_write import CopyOnWrite
 from somart.core.std.numbers import randomness
 from somart.core.txn import preempt
 from somart.core.txn.prefetch import rehearsal
@@ -141,6 +142,36 @@ def test_rehearsals_are_bounded(database_url, rehearsals, monkeypatch):
             assert rehearsals == list(range(1, 10))
 
     run(test)
+
+
+def test_a_rehearsal_neither_copies_nor_checks_a_long_list(database_url, monkeypatch):
+    body = """let all: Map<String, List<Int [ge(0)]>> = { a: range(0, 500), b: range(0, 500) }
+    for id in ids {
+        all = { ...all, a: push(all.a ?? [], id) }
+        _ship(id)
+    }
+    len(all.a ?? [])"""
+    lengths = []
+
+    def measure(owner, name):
+        original = getattr(owner, name)
+
+        def measured(self, value, *others):
+            lengths.append(len(value))
+            return original(self, value, *others)
+
+        monkeypatch.setattr(owner, name, measured)
+
+    async def test():
+        async with node([database_url], depot([body], is_sharded=False)) as depot_node:
+            await depot_node("fill")
+            forget_data(depot_node)
+            measure(CopyOnWrite, "_copy")
+            measure(CopyOnWrite, "_changes")
+            assert (await call(depot_node, "h0", list(range(20))))[:2] == (520, 2)
+
+    run(test)
+    assert sum(length >= 500 for length in lengths) == 22  # the real run: 21 checks and a copy
 
 
 def test_rehearsals_start_over_a_few_times_if_they_mislead(database_url, rehearsals):

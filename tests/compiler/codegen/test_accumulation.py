@@ -81,6 +81,10 @@ LOOPS = {
         "{ items: [], tags: [] }",
         "let more = push(acc.tags, i)  acc = { items: push(acc.items, len(more)), tags: acc.tags }",
     ),
+    "a Map that a sum reads": ("{}", "acc = with(acc, i, sum_by([0, i], k => acc[k] ?? 1))"),
+    "a Map that a sort reads": ("{}", 'acc = with(acc, i, sort_by([0], k => len(acc), "desc"))'),
+    "a refusal": ("[]", "acc = push(acc, i)  require i < n else 422 { errors: acc }"),
+    "a failure": ("[]", "acc = push(acc, i)  if i == n { fail(422, { errors: acc }) }"),
     "a reduce": ("[]", "acc = reduce([i], acc, (xs, x) => push(xs, x))"),
     "a helper with variables": ("[]", "acc = _add_twice(acc, i)"),
     "a helper for one user": ("[]", "acc = _add_own(acc, i)"),
@@ -128,6 +132,8 @@ WHOLE_BODIES = {
     "a tree walk without a loop": "_in_order(0, n, [])",
     "a tree walk with reduce": "_fold(7, {})",
     "a mutual recursion": "_node(7, Bag { items: [] })",
+    "keys that are checked": """let acc: Map<String [max_length(9)], Int> = {}
+        for i in range(0, n) { acc = { ...acc, "{piece}{i}": i } } acc""",
     "entries that are widened": """let acc: Map<String, Float> = {}
         for i in range(0, n) { acc = with(acc, i, i) } acc""",
     "items that get defaults": """let acc: List<Line> = []
@@ -291,14 +297,38 @@ def test_a_nested_item_is_completed_and_checked_at_its_position(declared, step, 
             app.A.run(5, "text")
 
 
-def test_a_second_spelling_of_a_key_is_rejected():
-    body = "let acc: Map<UUID, Int> = {} for more in take(piece, n) { acc = merge(acc, more) } acc"
+@pytest.mark.parametrize(
+    ("kind", "item"), [("Int", 2), ("List<Int>", [2]), ("Map<String, List<Int>>", {"a": [2]})]
+)
+def test_a_second_spelling_of_a_key_is_rejected(kind, item):
+    step = "for more in take(piece, n) { acc = merge(acc, more) }"
     key = "6b86b273-ff34-4fce-819d-00000000000a"
-    entries = [{key: 1}, {key: 2}, {key.upper(): 3}]
-    with app_with(body, "Any") as app:
-        assert app.A.run(2, entries) == {key: 2}
+    entries = [{key: item}, {key: item}, {key.upper(): item}]
+    with app_with(f"let acc: Map<UUID, {kind}> = {{}} {step} acc", "Any") as app:
+        assert app.A.run(2, entries) == {key: item}
         with pytest.raises(SomaError, match="two spellings"):
             app.A.run(3, entries)
+
+
+@pytest.mark.parametrize("leave", ["require i < 1 else 422 { more }", "return _reject(more)"])
+def test_undoing_an_update_does_not_change_the_value_of_a_failure(leave):
+    body = f"""let acc = []
+    let outcome = try {{ if n > 0 {{
+        for i in range(0, n) {{
+            acc = if i == 0 {{ push(acc, i) }} else {{
+                let more = push(acc, i)
+                {leave}
+                more
+            }}
+        }}
+        0
+    }} else {{ 1 }} }}
+    outcome?"""
+    members = f"""on _reject(more: List<Int>) -> Int {{ fail(422, {{ more }}) }}
+    on attempt(n: Int) -> Int {{ {body} }}"""
+    with app_with("0", members=members) as app, pytest.raises(SomaError) as caught:
+        app.call("A", "attempt", [2])
+    assert caught.value.value == {"more": [0, 1]}
 
 
 CONVERSIONS = """

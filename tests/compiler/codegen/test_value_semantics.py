@@ -124,6 +124,7 @@ g[k]?[0] ?? 0
 len(pair[0])
 idiv(6, 3 - i)
 count([1, 2], x => contains(xs, x))
+sum_by([1, 2], x => len(xs))
 """
 UPDATES = """
 xs = LIST(xs)
@@ -178,6 +179,10 @@ log = push(log, _items(r))
 log = push(log, _unwrapped(any))
 log = push(log, [0] |> map(x => VALUE))
 log = push(log, g.values)
+log = push(log, group_by(g.values, x => len(VALUE)))
+log = push(log, sort_by(xs, x => len(r.items), "desc"))
+log = push(log, agg([0], x => xs, "count"))
+require i != 3 else 422 VALUE
 log = push(log, xs + (if i == 1 { xs = push(xs, 9) [] } else { [1] }))
 log = push(log, (try { if i >= 0 { UPDATE UPDATE 0 } else { 1 } }).error)
 later_value = x => VALUE
@@ -275,6 +280,10 @@ HAZARDS = (
     m = t _small(m, k)""",
     'try { if n > 0 { g = with(_same(_widened(g, k)), "z", [idiv(1, 0)]) } else { () } }',
     "_float_groups(g)",
+    "log = push(log, sort_by(g.values, x => 0))",
+    "log = push(log, try { if n > 0 { require i == 9 else 422 { xs }\n0 } else { 1 } })",
+    "let t = try { if n > 0 { require i == 9 else 422 { xs }\n0 } else { 1 } }\nlog += [t]",
+    "let t = xs xs = push(xs, 0) require i != 2 else 422 { t }",
     'g = _same(_widened(with(g, "given", start), k))',
 )
 """Statements that would see an update in place after `OWNING`, each in another way."""

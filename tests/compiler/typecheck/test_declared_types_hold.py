@@ -6,6 +6,7 @@ import pytest
 
 from somac.check import check
 from somac.codegen import generate
+from somac.frontend.ast_walk import walk
 from somac.frontend.diagnostics import Severity
 from somac.load import load
 from somac.manifest import Manifest
@@ -277,3 +278,45 @@ def test_a_member_of_a_record_is_rejected_on_a_union_with_a_scalar(other, use):
 def test_a_spread_adds_an_int_key(key):
     body = f'let n = -7\nlet m: Map<Int, Int> = {{ "1": 2 }}\nm = {{ ...m, "{key}": 3 }}'
     assert result(body + "\n(m.keys, m[n])") == "[[-7,1],3]"
+
+
+A_UUID = "0f8fad5b-d9cb-469f-a165-70867728950e"
+WAYS_TO_ADD_A_KEY = (
+    'm = { ...m, "{key}": 1 }',
+    "m = with(m, key, 1)",
+    "m = merge(m, other)",
+    "m = other",
+    "m = if len(m) > 0 { m } else { other }",
+    'for n in [1] { m = { ...m, "{key}": n } }',
+)
+
+
+@pytest.mark.parametrize("update", WAYS_TO_ADD_A_KEY)
+@pytest.mark.parametrize(
+    ("kind", "given", "kept"),
+    [
+        ("UUID", A_UUID.upper(), A_UUID),
+        ("Date", "2028-02-29", "2028-02-29"),
+        ("Level", "High", "High"),
+        ("String [max_length(3)]", "abc", "abc"),
+    ],
+)
+def test_the_keys_of_a_map_have_their_declared_type(update, kind, given, kept):
+    body = f"""let other: Map<String, Int> = {{ "{{key}}": 1 }}
+        let m: Map<{kind}, Int> = {{}}
+        {update}
+        m.keys"""
+    with running(PROGRAM % ("(key: String)", body)) as app:
+        assert app.call("A", "f", [given]) == [kept]
+        with pytest.raises(SomaError, match="variable 'm': wrong"):
+            app.call("A", "f", ["wrong"])
+
+
+@pytest.mark.parametrize("kind", ["UUID", "Date", "Level"])
+def test_a_key_of_the_declared_type_needs_no_check(kind):
+    declared = f"Map<{kind}, Int>"
+    head = f"(m: {declared}, key: {kind}) -> {declared}"
+    text = PROGRAM % (head, 'merge(m, with({ ...m, "{key}": 1 }, key, 2))')
+    loaded = load_program(text)
+    ((_, handler),) = loaded.handlers["f"]
+    assert not any(map(infer(loaded).conversion, walk(handler.body)))

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from operator import is_
 
+from ...base import limits
 from ...errors import SomaError
 from ...ops import add
 from ...validation.results import is_response
@@ -168,7 +169,9 @@ class CopyOnWrite:
                 value = self._truncate(value, start) if may_write else value[:start]
                 value += converted
         else:
-            rewrites = self._rewrites
+            rewrites, is_map = self._rewrites, isinstance(shape, tuple)
+            if is_map and converted is not changes and converted.keys() != changes.keys():
+                raise _ConvertedKey
             if shape != _FLAT:
                 converted = {
                     key: self._accept(
@@ -176,11 +179,9 @@ class CopyOnWrite:
                     )
                     for key, part in converted.items()
                 }
-            if isinstance(shape, dict):
+            if not is_map:
                 is_same = [*converted] == [*value] and _are_entries(converted, value)
                 return value if is_same else converted
-            if converted is not changes and converted.keys() != changes.keys():
-                raise _ConvertedKey
             if self._rewrites > rewrites:  # other checks may have passed those entries before
                 self._record_changes(value, converted)
             if not _are_entries(converted, value):
@@ -232,6 +233,27 @@ class CopyOnWrite:
         self._copies &= self._values.keys()
         self._checked = {key: x for key, x in self._checked.items() if key in self._values}
         self._sweep_at = 2 * len(self._values) + _FEW_VALUES
+
+
+class RehearsalWriter(CopyOnWrite):
+    """Takes a long List or Map as empty where it would have to copy or check it.
+
+    A rehearsal runs for one item, and has a writer of its own. Its values need only lead to the
+    rows that the item will read.
+    """
+
+    __slots__ = ()
+
+    def _copy(self, value: Value) -> Value:
+        return super()._copy(_unless_long(value))
+
+    def _changes(self, value: Value, shape: Shape, place: _Place) -> Value:
+        return super()._changes(_unless_long(value), shape, place)
+
+
+def _unless_long(value: Value) -> Value:
+    is_long = type(value) in (list, dict) and len(value) > limits.REHEARSED_VALUE_ITEMS
+    return type(value)() if is_long else value
 
 
 class _ConvertedKey(Exception):
