@@ -54,7 +54,8 @@ def test_kills_while_staging_and_publishing(backend, tmp_path, request):
         return forked.run(command, capture_output=True, text=True, cwd=node.directory, timeout=120)
 
     with ServedNode(tmp_path, "node", url, command=serve) as node:
-        for phase in ("rows staged", "storing: 800"):
+        # After two pages. PostgreSQL stores each row together with its two index entries.
+        for phase in ("rows staged", "storing: 2,400" if url else "storing: 800"):
             killed = load(node.wait_ready(), phase)
             assert killed.returncode == -9, killed.stderr
             assert node.call("size") == 0
