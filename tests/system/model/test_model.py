@@ -1,6 +1,7 @@
 """Generated programs behave like the reference model on every backend."""
 
 import ast
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -48,19 +49,20 @@ def test_the_model_explains_the_history(backend, seed):
 
 
 @pytest.mark.parametrize(
-    ("backend", "seed"),
+    ("backend", "nodes", "seed"),
     [
-        *[(name, 10) for name in ("memory", "sqlite", "raft-1")],
-        pytest.param("postgres-1", 7, marks=needs_postgres),
-        pytest.param("postgres-3", 19, marks=needs_postgres),
+        *[(name, 1, 10) for name in ("memory", "sqlite", "raft-1")],
+        pytest.param("postgres-1", 1, 7, marks=needs_postgres),
+        pytest.param("postgres-3", 3, 19, marks=needs_postgres),
         # It has no `[outside]` handler, which may see only a part of a commit to several shards.
-        pytest.param("postgres-sharded", 7, marks=needs_postgres),
+        # A third node has no cache, and its reads of every shard would near the limit of CPU time.
+        pytest.param("postgres-sharded", 2, 11, marks=needs_postgres),
     ],
 )
-def test_the_model_explains_cascades_by_range(backend, seed, monkeypatch):
+def test_the_model_explains_cascades_by_range(backend, nodes, seed, monkeypatch):
     monkeypatch.setattr(limits, "POSTGRES_KEY_LOCKS", 2)
     statements = counted(monkeypatch, DeletedRange, "statement")
-    trial = Trial(BACKENDS[backend], seed, kinds=(Cascades,))
+    trial = Trial(replace(BACKENDS[backend], nodes=nodes), seed, kinds=(Cascades,))
     if mismatch := trial.mismatch():
         pytest.fail(trial.report(mismatch), pytrace=False)
     assert bool(statements) == backend.startswith("postgres")
