@@ -103,6 +103,8 @@ __all__ = [
 
 def text(v: Value) -> str:
     """Return the printed form of a value. Unlike `values.text`, this may pause."""
+    if type(v) is int:  # ids in keys are the commonest case
+        return string_format.int_text(v)
     return v if type(v) is str else string_format.text(v, walked)
 
 

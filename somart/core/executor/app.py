@@ -134,6 +134,8 @@ class App:
 
     serves_backups = False
     """Whether `soma backup` reads from this node, and not from a database."""
+    _may_slice = False
+    """Whether time slicing is enabled, even if no handler has needed the `slicer` yet."""
 
     def __init__(self, spec: ProgramSpec, engine: AnyStore | None = None) -> None:
         self.spec = spec
@@ -159,7 +161,6 @@ class App:
         """The `Links` to other programs, once there are any."""
         self.loop = TransactionLoop(self, self.engine, self.call_metrics, self.calls)
         self.slicer: TimeSlicer | None = None
-        self._may_slice = False
         self.each_progress: tuple[int, int] | None = None  # stored and all items of an `each`
         self.persistent: bool = any(map(has_durable_data, spec.all_cells))
         """Whether the program stores anything. If not, it needs no data directory."""
