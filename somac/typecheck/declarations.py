@@ -156,11 +156,7 @@ class Declarations:
             body = self.type(ref.body)
             found = t.RESPONSE if body.dynamic else t.response_of(body)
         elif ref.name in ("List", "Map"):
-            item = self.type(ref.args[-1]) if ref.args else t.ANY
-            found = (t.list_of if ref.name == "List" else t.map_of)(item)._replace(declared=True)
-            found = found._replace(key=t.INT) if has_int_keys(self.program, ref) else found
-            if len(ref.args) == 2 and self._restricts_keys(ref.args[0]):
-                found = found._replace(key_ref=ref.args[0])
+            found = self._collection(ref)
         elif ref.name == n.TUPLE:
             found = t.tuple_of(map(self.type, ref.args))._replace(declared=True)
         elif ref.name in self._formats:
@@ -176,6 +172,14 @@ class Declarations:
         if found.dynamic:
             return found
         return (found.optional() if ref.optional else found)._replace(ref=ref)
+
+    def _collection(self, ref: n.TypeRef) -> Type:
+        item = self.type(ref.args[-1]) if ref.args else t.ANY
+        collection = t.list_of(item) if ref.name == "List" else t.map_of(item)
+        key = t.INT if has_int_keys(self.program, ref) else None
+        has_restricted_keys = len(ref.args) == 2 and self._restricts_keys(ref.args[0])
+        key_ref = ref.args[0] if has_restricted_keys else None
+        return collection._replace(declared=True, key=key, key_ref=key_ref)
 
     def _restricts_keys(self, key: n.TypeRef) -> bool:
         return bool(key.constraints) or key.name in self._formats or key.name in self._sums

@@ -242,8 +242,8 @@ def _with(call: Call) -> Type:
             for key in call.args[1::2]:
                 _check_int_key(call.context, key)
         fits = all(_is_proved_key(call.context, key, base.key_ref) for key in call.args[1::2])
-        found = t.map_of(t.join_all([base.element, *values]))
-        return found._replace(key=base.key, key_ref=base.key_ref if fits else None)
+        updated = t.map_of(t.join_all([base.element, *values]))
+        return updated._replace(key=base.key, key_ref=base.key_ref if fits else None)
     known = call.context.declarations.fields(base.options[0])
     if added is None or known is None:
         return t.MAP
@@ -266,8 +266,9 @@ def _is_proved_key(context: BodyContext, key: n.Expr, wanted: n.TypeRef | None) 
     """Return whether a new key has the Map's format or enum, so that no check needs to follow."""
     if wanted is None or wanted.constraints:
         return False
-    found = context.type(_key_value(context, key))
-    return found.name == wanted.name and found.kind in ("String", "Variant") and not found.absence
+    key_type = context.type(_key_value(context, key))
+    has_wanted_type = key_type.kind in ("String", "Variant") and key_type.name == wanted.name
+    return has_wanted_type and not key_type.absence
 
 
 def _key_value(context: BodyContext, key: n.Expr) -> n.Expr:
