@@ -26,6 +26,7 @@ STAGES_BY_VERSION = {
     "0.6.0": "killed cluster database backup-to-database export schema-file",
     "0.7.0": STARTER_STAGES,
     "0.8.0": f"{STARTER_STAGES} access-file",
+    "0.9.0": f"{STARTER_STAGES} access-file",
 }
 STAGES = [(version, stage) for version in VERSIONS for stage in STAGES_BY_VERSION[version].split()]
 # The preview and 0.1.0 wrote format 1, and the preview's language is a part of that of 0.1.0.

@@ -1,0 +1,1 @@
+../../v0.7.0/data/released.py
