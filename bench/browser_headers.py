@@ -3,8 +3,6 @@
 Identical minimal headers would flatter a server that caches parsed request heads, as Soma does.
 """
 
-from __future__ import annotations
-
 _HEADERS = (
     b"Host: 127.0.0.1\r\n"
     b"User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:128.0) Gecko/20100101 Firefox/128.0\r\n"

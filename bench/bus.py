@@ -5,8 +5,6 @@ client process. Rounds are interleaved and medians reported, along with the serv
 is more reliable on a busy machine.
 """
 
-from __future__ import annotations
-
 import random
 import statistics
 import subprocess

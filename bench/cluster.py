@@ -8,8 +8,6 @@ and are measured in turn, so that noise affects them equally. Throughput and lat
 on a busy machine, so the CPU time per request, summed over the three nodes, is also reported.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

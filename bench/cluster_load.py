@@ -9,8 +9,6 @@ KIND: `http-put`, `http-add`, `http-read` (JSON POST), `bus-put` (a signal, ackn
 handler's commit is durable), `redis-set`, `etcd-put`, `etcd-read` (gRPC with aetcd).
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

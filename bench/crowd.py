@@ -4,8 +4,6 @@
 requested as soon as the node is ready and then repeatedly; the slowest response is reported.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

@@ -7,8 +7,6 @@ the program and then in the middle. Reports wall-clock time and, on Linux, the s
 which other load on the machine does not affect.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import tempfile

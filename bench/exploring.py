@@ -6,8 +6,6 @@ Soma's explorer visits each once. Quint runs the models in `bench/quint`; Soma r
 All times are CPU seconds, and the time to find a bug includes process startup.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 import shutil

@@ -1,7 +1,5 @@
 """Timing helpers and the result table that the benchmarks share."""
 
-from __future__ import annotations
-
 import statistics
 import sys
 import time

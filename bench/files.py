@@ -3,8 +3,6 @@
 It uploads one file as a form, and downloads it ten times in parallel.
 """
 
-from __future__ import annotations
-
 import hashlib
 import http.client
 import os

@@ -4,8 +4,6 @@
 before the model responds. PostgreSQL is found as in `tpcc/run.py`.
 """
 
-from __future__ import annotations
-
 import http.client
 import random
 import statistics

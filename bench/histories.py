@@ -9,8 +9,6 @@ alternating rounds. Their total CPU time is compared, so that periodic work coun
 independent of machine load, but excludes the kernel and writes to the history store.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import select

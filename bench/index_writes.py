@@ -6,8 +6,6 @@ Rows have 200 bytes and are committed in groups of 32. PostgreSQL must run on th
 and the database must be empty.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 import tempfile

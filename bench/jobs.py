@@ -4,8 +4,6 @@ Each job is 200 bytes, and each customer has 50 jobs. The stores are bulk-loaded
 same rows that calls would have written.
 """
 
-from __future__ import annotations
-
 import compileall
 import http.client
 import json

@@ -9,8 +9,6 @@ file on the same disk, to tell disk stalls from pauses in the node.
 Usage: python bench/large.py [--data FOLDER] [--minutes N] [ROWS]
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

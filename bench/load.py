@@ -6,8 +6,6 @@ over 100,000 keys), `transfer:N` (between two of N accounts) or `book_trade` (ne
 `put` send browser-like headers; the others isolate the cost of storage with minimal ones.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import select

@@ -6,8 +6,6 @@ same file system, with distinct values; the median round is reported.
 Usage: python bench/memory.py
 """
 
-from __future__ import annotations
-
 import statistics
 import tempfile
 import time

@@ -5,8 +5,6 @@ adds a field to each. The report has the p99 and the node's memory in each phase
 the lower of the p99s before and after; if those two differ much, the machine has drifted.
 """
 
-from __future__ import annotations
-
 import json
 import statistics
 import subprocess

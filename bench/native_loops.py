@@ -3,8 +3,6 @@
 docs/design/compiler.md keeps the separate lowering of `[native]` for as long as it halves the time.
 """
 
-from __future__ import annotations
-
 import statistics
 from functools import partial
 

@@ -3,8 +3,6 @@
 Every server runs under `timeout`, listens on a free loopback port, and is stopped by process id.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -6,8 +6,6 @@ Each request goes through the HTTP parser, routing and validation of a real prog
 process. Exits with 1 if any takes a second.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterator

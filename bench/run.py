@@ -4,8 +4,6 @@ Each pair is measured in alternating rounds on the same machine, and medians are
 ratios carry over to other machines while absolute numbers do not.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import resource

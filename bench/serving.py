@@ -5,8 +5,6 @@ that noise affects them equally. The load generator is a separate process and se
 headers (`browser_headers.py`). Prints a table of medians and their ratios.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -3,8 +3,6 @@
 The servers take turns in short rounds, so that a change in the machine's speed affects all alike.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -6,8 +6,6 @@ It prints the CPU seconds of all processes, and the elapsed seconds. With `--aga
 checkout of Soma verifies the same programs in the same run.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import resource

@@ -9,8 +9,6 @@ command also explores calls): the examples with a cold and a warm cache, and twe
 with one. `verify_loop.py` measures whole services.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import functools

@@ -4,8 +4,6 @@ The pages are written for GitHub and are spread over the repository. This script
 one folder, in Zensical's dialect of Markdown, and derives the navigation from docs/README.md.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

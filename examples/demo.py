@@ -5,8 +5,6 @@ Run it with `make demo`. It writes into a temporary folder, listens on loopback 
 every process that it started. It exits with 1 when something is not as it should be.
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from pathlib import Path

@@ -4,8 +4,6 @@ Every phase submits to, or asks, each node that runs. Node 2 is killed twice: it
 data, and with an empty disk.
 """
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

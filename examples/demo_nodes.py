@@ -1,7 +1,5 @@
 """Nodes of built packages as processes, for the demonstrations: started, called, killed, ended."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

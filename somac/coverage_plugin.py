@@ -3,8 +3,6 @@
 The statements of a file come from its syntax tree, so a report does not compile the program.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property

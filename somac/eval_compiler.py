@@ -5,8 +5,6 @@ the code returns early. The request is JSON on stdin, and the response JSON on s
 (`somart/data_commands/evaluation.py`, design/schemas.md).
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import re
@@ -80,7 +78,7 @@ def compile_code(request: dict[str, Any]) -> dict[str, Any]:
 
 def _has_code(cell: n.Cell) -> bool:
     """Return whether a cell, or one in its interior, has the new handler."""
-    children = (child for interior in sections(cell, n.Interior) for child in interior.cells)
+    children = (*interior.cells for interior in sections(cell, n.Interior))
     return HANDLER in handlers_of(cell) or any(map(_has_code, children))
 
 
@@ -192,7 +190,7 @@ def _running_program(
         parsed, handler = _linked(parsed, handler, imports)
         imports.libraries.clear()  # an operator may name their slots and handlers in any cell
     order = {name: at for at, name in enumerate(request["cells"])}
-    cells = [cell for module in parsed for cell in module.cells]
+    cells = [*module.cells for module in parsed]
     cells.sort(key=lambda cell: order.get(cell.name, len(order)))
     program = Program(sources[0], sources, tuple(cells))
     return replace(program, imports=imports, type_constant=type_constant), parsed, handler

@@ -3,8 +3,6 @@
 This module does not import the compiler, so a cache can be validated without it.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable, Iterator

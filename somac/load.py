@@ -1,7 +1,5 @@
 """Loads a program by reading its source files and following their imports."""
 
-from __future__ import annotations
-
 import os
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -36,10 +34,11 @@ from .pages import with_pages_lowered
 from .pages.library import imports_of
 from .resolve.code.scenario_helpers import with_scenario_helpers
 from .workflows import with_workflows_lowered
+lazy from .typecheck.checked_constant import CheckedConstant
 
 Parser = Callable[[Source], ParseResult]
 
-_SAVED: Mapping[Path, str] = {}
+_SAVED: Mapping[Path, str] = frozendict()
 
 
 class LoadResult(Frozen):
@@ -111,8 +110,6 @@ def os_message(error: OSError) -> str:
 
 def type_constant(constant: n.Expr, program: Program, default: FieldDefault) -> ConstantTypes:
     """Return what the type checker decides for a constant."""
-    from .typecheck.checked_constant import CheckedConstant  # few programs need it
-
     return CheckedConstant(constant, program, default)
 
 
@@ -159,7 +156,7 @@ class _Loader:
         program = Program(
             main,
             tuple(self.roots),
-            tuple(c for m in modules for c in m.cells),
+            tuple(*m.cells for m in modules),
             tuple(modules),
             imports,
             type_constant=type_constant,

@@ -8,8 +8,6 @@ The annotations of each section declare its keys. They are validated one at a ti
 errors are reported.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import re
@@ -21,10 +19,15 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple, get_args, get_origin, get_type_hints
 
+lazy import msgspec
+
 from somart.core.base.byte_sizes import EXAMPLE, bytes_of
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.base.limits import CACHE_LEAST, HISTORY_KEEP
 from somart.core.base.text_decoding import TextDecodingError, decode_text
+lazy from somart.core.http.auth.secrets import is_reference
+lazy from somart.core.http.auth.webhook_signatures import PLAIN, SCHEMES
+lazy from somart.core.model.user_prefixes import is_reserved
 
 from .frontend import manifest_file
 from .frontend.diagnostics import Diagnostic, Severity
@@ -390,8 +393,6 @@ class _Table:
             return None
         if kind in (Secret, Secrets):
             return self._secret(key, is_list=kind == Secrets)
-        import msgspec  # not needed for a program without a manifest
-
         kind, *constraints = get_args(kind) if get_origin(kind) is Annotated else (kind,)
         try:
             value = msgspec.convert(self.data[key], kind)
@@ -405,8 +406,6 @@ class _Table:
         return value
 
     def _secret(self, key: str, is_list: bool) -> str | tuple[str, ...] | None:
-        from somart.core.http.auth.secrets import is_reference  # few programs need this package
-
         value = self.data[key]
         items = value if is_list and isinstance(value, list) else [value]
         if all(isinstance(item, str) and is_reference(item) for item in items):
@@ -574,8 +573,6 @@ def _reject_shared_names(
     others: Iterable[OidcSection | LoginSection],
 ) -> None:
     """Report two providers whose prefixes are equal, or which the runtime cannot keep apart."""
-    from somart.core.model.user_prefixes import is_reserved
-
     for other in others:
         short, long = sorted((provider.user_prefix or "", other.user_prefix or ""), key=len)
         overlap = long and long.startswith(short) and (short == long or not is_reserved(long))
@@ -625,8 +622,6 @@ def _provider[Provider: "ProviderSection"](
 
 
 def _webhook(name: str, table: _Table) -> WebhookSection:
-    from somart.core.http.auth.webhook_signatures import PLAIN, SCHEMES
-
     webhook = _with_secret(table, WebhookSection)
     if (scheme := webhook.scheme or name) not in SCHEMES:
         table.reject_at_header("scheme", f"one of {', '.join(SCHEMES)}")

@@ -1,7 +1,5 @@
 """Lets pdb's `break` name a `.cell` file. Since Python 3.13, it takes that for a module's name."""
 
-from __future__ import annotations
-
 import os
 import pdb
 

@@ -7,8 +7,6 @@ Only methods move. The code that defines a class keeps its own file name, or imp
 would seem to run the first line of each handler. See design/tooling.md.
 """
 
-from __future__ import annotations
-
 import ast
 import keyword
 import os

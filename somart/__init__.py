@@ -1,28 +1,81 @@
 """The runtime that generated Soma packages import.
 
-The public names come from `api`, which is imported on first access, so that code that needs a
-single runtime module (such as the verifier) loads only that module.
+The first use of a name loads all of `api`, so a program always has the builtins that its indexes
+call. Code that needs a single runtime module, such as the verifier, loads only that module.
 """
 
-from importlib import import_module
-from typing import TYPE_CHECKING
+# Every imported name is offered.
+# mypy: implicit-reexport=True
+# ruff: noqa: F401
 
-if TYPE_CHECKING:
-    from .api import *  # noqa: F403 (a list of all names stands there)
-
-
-def __getattr__(name: str) -> object:
-    if not name.startswith("_"):
-        path = f"{__name__}.{name}"
-        try:
-            return import_module(path)
-        except ModuleNotFoundError as error:
-            if error.name != path:
-                raise
-    if name == "__all__" or not name.startswith("_"):
-        api = import_module(f"{__name__}.api")
-        offered = {known: getattr(api, known) for known in api.__all__}
-        globals().update(offered, __all__=api.__all__)
-        if name in globals():
-            return globals()[name]
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+lazy from .api import (
+    FAILURES,
+    App,
+    AudienceSpec,
+    BackfillSlotSpec,
+    Calendar,
+    Cell,
+    ConversionSpec,
+    DeferredCells,
+    DropSpec,
+    Exposure,
+    HandlerInfo,
+    InvariantInfo,
+    Lambda,
+    Machine,
+    MachineDecl,
+    ManifestSpec,
+    Mark,
+    MigrationSpec,
+    PolicySpec,
+    ProgramSpec,
+    Prop,
+    RulePart,
+    RuleRead,
+    RuleSpec,
+    ScaleSpec,
+    ServeSpec,
+    SettingSpec,
+    SharedSlot,
+    Slot,
+    SlotDecl,
+    SlotRows,
+    SomaError,
+    SourceMap,
+    StandaloneEngine,
+    StepSpec,
+    StorageFacts,
+    TestAssert,
+    TestProperty,
+    TimerInfo,
+    TransitionSpec,
+    Value,
+    Variant,
+    WorkflowSpec,
+    after,
+    as_soma_error,
+    call_python,
+    current_app,
+    every,
+    fail,
+    failed,
+    handler,
+    invariant,
+    native,
+    no_handler,
+    ops,
+    preempt,
+    read_ahead,
+    read_constants,
+    require_failed,
+    stack_overflow,
+    std,
+    succeeded,
+    test_assert,
+    test_block,
+    test_property,
+    type_error,
+    undefined_function,
+    undefined_variable,
+    wrong_arity,
+)

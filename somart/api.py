@@ -1,5 +1,9 @@
 """The public names of `somart`, for generated packages and Python programs."""
 
+# Every imported name is offered.
+# mypy: implicit-reexport=True
+# ruff: noqa: F401
+
 from .core import ops, std
 from .core.backends.sqlite.engine import StandaloneEngine
 from .core.base.data_files import read_constants
@@ -16,7 +20,6 @@ from .core.errors import (
     wrong_arity,
 )
 from .core.executor.app import App, current_app
-from .core.executor.python import call_python
 from .core.model.calendar_schedule import Calendar
 from .core.model.migration_spec import BackfillSlotSpec, ConversionSpec, DropSpec, MigrationSpec
 from .core.model.policy_spec import AudienceSpec, PolicySpec
@@ -60,75 +63,4 @@ from .core.txn.slots.slot_decl import SlotDecl
 from .core.txn.slots.slot_rows import SlotRows
 from .core.txn.transaction import Mark
 from .core.values import Lambda, Value, Variant
-
-__all__ = [
-    "FAILURES",
-    "App",
-    "AudienceSpec",
-    "BackfillSlotSpec",
-    "Calendar",
-    "Cell",
-    "ConversionSpec",
-    "DeferredCells",
-    "DropSpec",
-    "Exposure",
-    "HandlerInfo",
-    "InvariantInfo",
-    "Lambda",
-    "Machine",
-    "MachineDecl",
-    "ManifestSpec",
-    "Mark",
-    "MigrationSpec",
-    "PolicySpec",
-    "ProgramSpec",
-    "Prop",
-    "RulePart",
-    "RuleRead",
-    "RuleSpec",
-    "ScaleSpec",
-    "ServeSpec",
-    "SettingSpec",
-    "SharedSlot",
-    "Slot",
-    "SlotDecl",
-    "SlotRows",
-    "SomaError",
-    "SourceMap",
-    "StandaloneEngine",
-    "StepSpec",
-    "StorageFacts",
-    "TestAssert",
-    "TestProperty",
-    "TimerInfo",
-    "TransitionSpec",
-    "Value",
-    "Variant",
-    "WorkflowSpec",
-    "after",
-    "as_soma_error",
-    "call_python",
-    "current_app",
-    "every",
-    "fail",
-    "failed",
-    "handler",
-    "invariant",
-    "native",
-    "no_handler",
-    "ops",
-    "preempt",
-    "read_ahead",
-    "read_constants",
-    "require_failed",
-    "stack_overflow",
-    "std",
-    "succeeded",
-    "test_assert",
-    "test_block",
-    "test_property",
-    "type_error",
-    "undefined_function",
-    "undefined_variable",
-    "wrong_arity",
-]
+lazy from .core.executor.python.handler_call import call_python

@@ -5,8 +5,6 @@ JSON, which represents every value losslessly, and the response is converted bac
 return value. Connections are pooled, and a client may be shared between threads.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re
@@ -21,6 +19,8 @@ from types import TracebackType
 from typing import Any, ClassVar
 from urllib.parse import quote, urlencode, urlsplit
 from uuid import UUID
+
+lazy import trio  # a dependency of the package, but not of the blocking client
 
 from .core.model.parameter_sources import (
     BODY,
@@ -73,7 +73,7 @@ class _Session:
     """
 
     _object_types: ClassVar[tuple[str, ...]] = ()
-    _field_types: ClassVar[Mapping[str, Mapping[str, str]]] = {}
+    _field_types: ClassVar[Mapping[str, Mapping[str, str]]] = frozendict()
     """The arguments of `PythonObjects`, for the results."""
     _key_header: ClassVar[tuple[str, str]] = "Authorization", "Bearer "
     """The header that carries `key`, and what precedes it. For Basic, `key` is `name:password`."""
@@ -205,8 +205,6 @@ class BaseAsyncClient(_Session):
 
 
 async def _in_thread[R](work: Callable[[], R]) -> R:
-    import trio  # a dependency of the package, but not of the blocking client
-
     try:
         trio.lowlevel.current_task()
     except RuntimeError:

@@ -4,28 +4,28 @@ The program runs on its own event loop, so any thread and any asyncio or trio ta
 Arguments are validated against the declared types, as those of requests are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import copy
 from difflib import get_close_matches
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Self
+from typing import Self
+lazy from contextlib import AbstractAsyncContextManager
+lazy from types import EllipsisType
 
 from .core.context.call_context import SYSTEM, Identity
 from .core.errors import as_soma_error, no_handler
 from .core.values import Value
 from .core.values.from_python import from_python, to_python
-
-if TYPE_CHECKING:
-    from contextlib import AbstractAsyncContextManager
-    from types import EllipsisType
-
-    from .core.executor.app import App
-    from .core.model.program_spec import HandlerInfo
-    from .core.txn.program import ProgramSpec
-    from .core.validation.handler_signature import HandlerContract
+lazy from .core.executor.app import App, configured
+lazy from .core.model.program_spec import HandlerInfo
+lazy from .core.node.event_loop_thread import LoopPortal
+lazy from .core.node.lifespan import app_lifespan, storage_of
+lazy from .core.txn.program import ProgramSpec
+lazy from .core.validation.claims import check_guards, stated_request
+lazy from .core.validation.handler_signature import HandlerContract
+lazy from .core.validation.python_arguments import arguments_of
+lazy from .core.validation.request_type import with_request
 
 GRACE_SECONDS = 30.0
 """Grace period for in-flight calls at close: as long as a handler may wait for another server."""
@@ -39,10 +39,6 @@ class EmbeddedApp:
     """
 
     def __init__(self, spec: ProgramSpec, lifespan: AbstractAsyncContextManager[App]) -> None:
-        from .core.node.event_loop_thread import (
-            LoopPortal,  # imported lazily because it loads trio
-        )
-
         self._spec = spec
         self._caller: Identity | None = None
         self._contracts: dict[tuple[str, str], HandlerContract] = {}
@@ -78,8 +74,6 @@ class EmbeddedApp:
 
         Access rules and row policies apply to them, and their `Request` parameters are filled in.
         """
-        from .core.validation.claims import stated_request
-
         view, stated = copy(self), from_python([user, roles, dict(claims or {})])
         view._request, view._contracts = stated_request(self._spec, self._codecs, *stated), {}
         view._caller = Identity.of(view._request)
@@ -133,10 +127,6 @@ class EmbeddedApp:
     def _arguments(
         self, cell: str, handler: str, args: Sequence[object], named: Mapping[str, object]
     ) -> list[Value]:
-        from .core.validation.claims import check_guards
-        from .core.validation.python_arguments import arguments_of
-        from .core.validation.request_type import with_request
-
         contract = self._contracts.get((cell, handler))
         if contract is None:
             contract = self._contracts[cell, handler] = self._contract(cell, handler)
@@ -147,8 +137,6 @@ class EmbeddedApp:
         return with_request(info, arguments_of(contract, args, named), self._request)
 
     def _contract(self, cell: str, handler: str) -> HandlerContract:
-        from .core.validation.handler_signature import HandlerContract
-
         for found in self._spec.cells:  # among namesakes, the first with the handler wins
             if found.soma_name == cell and handler in found.soma_handlers:
                 loose = self._spec.manifest.serve.types == "loose"
@@ -201,8 +189,5 @@ def open_app(
     None for memory, or `...` for a node's default. `database` is a URL, or one per shard.
     `settings` override the environment. Raises SomaError if they or the data cannot be used.
     """
-    from .core.executor.app import configured
-    from .core.node.lifespan import app_lifespan, storage_of
-
     spec = configured(spec, settings)
     return EmbeddedApp(spec, app_lifespan(spec, storage_of(spec, data, database, key_file), timers))

@@ -3,12 +3,10 @@
 A built package provides the fixture in its `testing` module; design/tooling.md explains why.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .core.context.call_context import PYTHON, SYSTEM, call_scope
 from .core.executor.app import configured
@@ -17,11 +15,9 @@ from .core.node.stale_build import stale_build_error
 from .core.values import Value
 from .core.values.from_python import to_python
 from .embedded import CellOutside, EmbeddedApp
-
-if TYPE_CHECKING:
-    from .core.txn.cell import Cell
-    from .core.txn.program import ProgramSpec
-    from .core.txn.slots.slot_decl import SlotDecl
+lazy from .core.txn.cell import Cell
+lazy from .core.txn.program import ProgramSpec
+lazy from .core.txn.slots.slot_decl import SlotDecl
 
 __all__ = ["TestApp", "TestClock", "stale_build_error"]
 

@@ -1,7 +1,5 @@
 """The same trivial handler on uvicorn with Starlette or with FastAPI: `asgi_peers.py NAME PORT`."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

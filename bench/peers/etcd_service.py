@@ -1,7 +1,5 @@
 """A hand-written Starlette service backed by etcd: `etcd_service.py PORT ETCD_PORT`."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

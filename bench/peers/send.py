@@ -3,8 +3,6 @@
 `send.py PORT PATH N CLIENTS` exits after the last response. A status of 400 or more is an error.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 import time

@@ -4,8 +4,6 @@
 the prefix `eventual-` or `strong-` selects their cluster variants.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import sys

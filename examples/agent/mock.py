@@ -1,7 +1,5 @@
 """A scripted model and an MCP tool server, for trying the agent: `python mock.py --port N`."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

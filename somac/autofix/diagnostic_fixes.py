@@ -1,7 +1,5 @@
 """Turns the edits that diagnostics carry into fixes that can be applied together."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ..frontend.diagnostics import Diagnostic

@@ -4,8 +4,6 @@ Each fix is a message and a set of source edits. Only the main file is edited; a
 be fixed separately.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from somart.core.base.lazy_dataclass import Frozen

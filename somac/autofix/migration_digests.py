@@ -1,7 +1,5 @@
 """Keeps the identity of the migrations whose code `soma fix` has rewritten."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from ..frontend import nodes as n

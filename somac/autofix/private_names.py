@@ -1,7 +1,5 @@
 """Removes the `_` from the handlers and constants that other files use."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 
@@ -22,7 +20,7 @@ _RESERVED = frozenset((*BUILTINS, *START_HOOKS, "request", "ws", "run", "fail"))
 def private_name_fixes(context: CheckContext) -> Iterator[tuple[str, Fix]]:
     """Yield the fixes with the paths of their files. They are valid only together."""
     program, uses = context.program, references(context)
-    taken = {word for source in program.sources for word in re.findall(r"\w+", source.text)}
+    taken = {*re.findall(r"\w+", source.text) for source in program.sources}
     for first in {id(use.declaration): use for use in uses if is_private_use(use)}.values():
         declared, old = first.declaration, first.name
         choices = (old.lstrip("_"), module_name(declared.span.source) + old)

@@ -5,8 +5,6 @@ tree, because a token's meaning depends on its context: `name or "n/a"` is not a
 is not `!a == b`, and `()` after a name is a call.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 
@@ -163,7 +161,7 @@ class _RewrittenProgram:
         self.types = CheckContext(program, Manifest()).types
         self.code = code_only(program.source.text)
         cells = (cell for cell in program.all_cells if cell.span.source is program.source)
-        self.nodes = [node for cell in cells for node in walk(cell)]
+        self.nodes = [*walk(cell) for cell in cells]
         self.parents = {id(child): node for node in self.nodes for child in children(node)}
         self.by_token: dict[int, n.Node] = {}
         for node in self.nodes:

@@ -1,7 +1,5 @@
 """Static checks. `check` runs all passes, in the order in which their diagnostics are printed."""
 
-from __future__ import annotations
-
 from .passes import check
 
 __all__ = ["check"]

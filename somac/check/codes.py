@@ -4,8 +4,6 @@ An entry is a heading `## CODE: title` and an explanation, optionally followed b
 examples `Wrong:` and `Right:`. The tests compile every example.
 """
 
-from __future__ import annotations
-
 import re
 from importlib.resources import files
 from typing import NamedTuple

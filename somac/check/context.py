@@ -1,7 +1,5 @@
 """State shared by the passes: the program, manifest and cached traversals."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cached_property
 
@@ -65,17 +63,17 @@ class CheckContext(Frozen):
     @cached_property
     def handler_names(self) -> frozenset[str]:
         """The handler names of all cells, including interior cells."""
-        return frozenset(h for cell in self.program.all_cells for h in handlers_of(cell))
+        return frozenset(*handlers_of(cell) for cell in self.program.all_cells)
 
     @cached_property
     def machines(self) -> tuple[n.Machine, ...]:
         """The state machines of all cells, including interior cells."""
-        return tuple(m for cell in self.program.all_cells for m in sections(cell, n.Machine))
+        return tuple(*sections(cell, n.Machine) for cell in self.program.all_cells)
 
     @cached_property
     def slot_names(self) -> frozenset[str]:
         """The slot names of all cells, including interior cells."""
-        return frozenset(s for cell in self.program.all_cells for s in slots_of(cell))
+        return frozenset(*slots_of(cell) for cell in self.program.all_cells)
 
     def parents(self, body: Body) -> dict[int, n.Node]:
         """Return the parent of each node in `body`, by the node's id. The result is cached."""

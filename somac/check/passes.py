@@ -1,7 +1,5 @@
 """The checker's passes and the order in which they run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from ..frontend import nodes as n
@@ -73,6 +71,7 @@ from .types.sum_types import check_sum_types
 from .types.time_units import check_time_units
 from .types.type_advice import check_type_misuse
 from .types.type_errors import with_type_errors
+lazy from .contracts.hidden_rows import check_hidden_rows
 
 CellPass = Callable[[n.Cell, CheckContext], Iterator[Diagnostic]]
 
@@ -95,8 +94,6 @@ def check_children(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
 def check_read_policies(context: CheckContext) -> Iterator[Diagnostic]:
     """Report what the policies hide from checks and loops. Those analyses take long to import."""
     if policies_of(context.program):
-        from .contracts.hidden_rows import check_hidden_rows
-
         yield from check_hidden_rows(context)
 
 

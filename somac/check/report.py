@@ -1,7 +1,5 @@
 """The text and JSON reports that `check` prints on stdout."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from pathlib import Path
@@ -10,6 +8,7 @@ from ..frontend.diagnostic_renderer import render
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.manifest_file import MANIFEST
 from ..frontend.source import NOWHERE, Source
+lazy from .codes import CODES
 
 _UNREADABLE_MANIFEST = "E270"
 
@@ -96,8 +95,6 @@ def _details(diagnostic: Diagnostic, path: str) -> dict[str, object]:
 
 def _general_fix(diagnostic: Diagnostic) -> str:
     """Return the manual's advice, for a diagnostic that has none of its own."""
-    from .codes import CODES  # lazy: it parses the whole page
-
     if diagnostic.severity is Severity.NOTE:
         return ""
     code = diagnostic.code

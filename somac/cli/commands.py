@@ -1,20 +1,20 @@
-"""Typer declarations of the commands. Each imports its implementation lazily."""
-
-from __future__ import annotations
+"""Typer declarations of the commands."""
 
 from contextlib import AbstractContextManager, nullcontext
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, cast
+from typing import Annotated, cast
 
 import typer
 from typer.core import TyperGroup
 
 from somart.operator_commands.bus_client import NodeEndpoint
 from somart.operator_commands.parameters import database_instead, database_of, stated_user
+lazy from somart.core.backends.backup_file import is_backup
+lazy from somart.core.node.database_url import DatabaseUrl
 
 from .. import __version__
-from .base.process_setup import exit_code
+from .base.process_setup import exit_code, with_deep_stack
 from .base.source_discovery import (
     MANIFEST,
     entry_of,
@@ -52,9 +52,42 @@ from .shell_completion import (
     handlers,
     starter_names,
 )
-
-if TYPE_CHECKING:
-    from somart.core.node.database_url import DatabaseUrl
+lazy from ..codegen.runtime_vendoring import BACKENDS
+lazy from ..data.import_options import ImportOptions
+lazy from ..data.schema_file import schema_path
+lazy from ..data.sql.selection import Selection
+lazy from ..lsp.server import serve as serve_editor
+lazy from .base.terminal import print_stderr
+lazy from .build_commands.build import build_package
+lazy from .build_commands.deploy import deploy as write_deployment
+lazy from .build_commands.openapi import write_openapi
+lazy from .data_commands.etcd_backup import back_up_etcd
+lazy from .data_commands.export import ExportOptions, export_data, output_of
+lazy from .data_commands.git_revision import checked_out, has_unmerged_commits, is_revision
+lazy from .data_commands.import_data import project_of, run_import
+lazy from .data_commands.migrate import Form, check_migration
+lazy from .data_commands.migrate_project import check_project
+lazy from .data_commands.migrate_write import write_migrations
+lazy from .data_commands.recover_rows import recover_rows
+lazy from .run_commands.cell_tests import CellTestOptions, test_program, watch_tests
+lazy from .run_commands.repl import repl as run_repl
+lazy from .run_commands.run import StoreOptions, run_program
+lazy from .run_commands.serve import serve as run_server
+lazy from .service_commands import top_and_show
+lazy from .service_commands.api_keys import new_key
+lazy from .service_commands.bus_tail import tail_bus
+lazy from .service_commands.purge import purge_cluster
+lazy from .service_commands.reshard import reshard as run_resharding
+lazy from .source_commands.check import check_program
+lazy from .source_commands.doc import document_program, print_language
+lazy from .source_commands.fix import fix_program
+lazy from .source_commands.fmt import format_paths
+lazy from .source_commands.inspect_commands import explain_code
+lazy from .source_commands.new import new_project
+lazy from .verify_commands.access import show_access
+lazy from .verify_commands.simulate import Wanted as WantedSimulation
+lazy from .verify_commands.simulate import simulate_program
+lazy from .verify_commands.verify import Wanted, verify_files
 
 app = typer.Typer(
     name="soma",
@@ -129,8 +162,6 @@ def run(
     ] = False,
 ) -> None:
     """Call a handler and print its result."""
-    from .run_commands.run import StoreOptions, run_program
-
     if database and fresh:
         raise typer.BadParameter("cannot be used with --database", param_hint="--fresh")
     if scratch and (data is not None or database or key_file):
@@ -149,8 +180,6 @@ def check(
     strict: Annotated[bool, typer.Option("--strict", help="Fail on warnings too.")] = False,
 ) -> None:
     """Check a program and report all errors and warnings."""
-    from .source_commands.check import check_program
-
     path = unchecked_entry() if json and file is None else program_path(file)
     _done(check_program(path, json, strict))
 
@@ -161,8 +190,6 @@ def fix(
     json: Json = False,
 ) -> None:
     """Apply automatic fixes."""
-    from .source_commands.fix import fix_program
-
     _done(fix_program(program_path(file), json))
 
 
@@ -183,8 +210,6 @@ def fmt(
     ] = False,
 ) -> None:
     """Format source files."""
-    from .source_commands.fmt import format_paths
-
     _done(format_paths(paths or ["."], check))
 
 
@@ -217,8 +242,6 @@ def verify(
     ] = None,
 ) -> None:
     """Prove rules and other properties, or find calls that violate them."""
-    from .verify_commands.verify import Wanted, verify_files
-
     options = Wanted(json, strict, full, explain, emit_tests, deep, thorough)
     options = options._replace(
         files=only_files or (), cells=only_cells or (), rules=only_rules or ()
@@ -252,8 +275,6 @@ def test(
     ] = None,  # noqa: PT028
 ) -> None:
     """Run the test cells of a program."""
-    from .run_commands.cell_tests import CellTestOptions, test_program, watch_tests
-
     reports = tuple(map(str, coverage_report or ()))
     has_coverage = coverage or bool(reports)
     tests = CellTestOptions(program_path(file), seed, only, junit, has_coverage, reports)
@@ -267,9 +288,7 @@ def test(
 )
 def serve(context: typer.Context) -> None:
     """Serve a program over HTTP (serve FILE --help lists the options)."""
-    from .run_commands.serve import serve as start
-
-    _done(start(context.args))
+    _done(run_server(context.args))
 
 
 @app.command()
@@ -292,10 +311,10 @@ def simulate(
     ] = None,
 ) -> None:
     """Run a program on a simulated cluster with injected faults."""
-    from .verify_commands.simulate import Wanted, simulate_program
-
     program = program_path(file)
-    wanted = Wanted(program, nodes, seed, seeds, minutes, faults, calls, only, trace, history)
+    wanted = WantedSimulation(
+        program, nodes, seed, seeds, minutes, faults, calls, only, trace, history
+    )
     _done(simulate_program(wanted))
 
 
@@ -325,9 +344,6 @@ def build(
     ] = False,
 ) -> None:
     """Compile a program to an installable Python package."""
-    from ..codegen.runtime_vendoring import BACKENDS
-    from .build_commands.build import build_package
-
     if runtime not in ("vendored", "shared"):
         raise typer.BadParameter("must be 'vendored' or 'shared'", param_hint="--runtime")
     if backend not in (None, *BACKENDS):
@@ -364,9 +380,7 @@ def deploy(
     ] = False,
 ) -> None:
     """Generate files for Docker, Kubernetes or systemd."""
-    from .build_commands.deploy import deploy
-
-    _done(deploy(kind, program_path(file), out, force, postgres, extras))
+    _done(write_deployment(kind, program_path(file), out, force, postgres, extras))
 
 
 @app.command()
@@ -386,16 +400,12 @@ def explain(
     as_json: Annotated[bool, typer.Option("--json", help="Print the plans as JSON.")] = False,
 ) -> None:
     """Look up a word in the manual, or show a query plan."""
-    from .source_commands.inspect_commands import explain_code
-
     _done(explain_code(" ".join([code, *(words or ())]), as_json))
 
 
 @app.command()
 def language() -> None:
     """Print the language on one page, as Markdown."""
-    from .source_commands.doc import print_language
-
     _done(print_language())
 
 
@@ -434,16 +444,12 @@ def new(
     ] = None,
 ) -> None:
     """Create a project from a template, or from an existing database."""
-    from .source_commands.new import new_project
-
     if source and template != "service":
         raise typer.BadParameter("it cannot be combined with --from", param_hint="--template")
     selection = None
     if schemas or tables or excluded:
         if not source:
             raise typer.BadParameter("--schema, --table and --exclude need --from")
-        from ..data.sql.selection import Selection
-
         selection = Selection(schemas or (), tables or (), excluded or ())
     _done(new_project(name, template, source, selection))
 
@@ -451,9 +457,7 @@ def new(
 @app.command()
 def repl() -> None:
     """Start an interactive session (:help lists its commands)."""
-    from .run_commands.repl import repl as start
-
-    _done(start())
+    _done(run_repl())
 
 
 @app.command()
@@ -469,8 +473,6 @@ def access(
     ] = False,
 ) -> None:
     """Show who can read and write each slot."""
-    from .verify_commands.access import show_access
-
     _done(show_access(program_path(file), write, check))
 
 
@@ -482,8 +484,6 @@ def doc(
     ] = Path("site"),
 ) -> None:
     """Generate HTML documentation for a program."""
-    from .source_commands.doc import document_program
-
     _done(document_program(program_path(file), out))
 
 
@@ -496,25 +496,19 @@ def openapi(
     ] = None,
 ) -> None:
     """Write the OpenAPI document of a program."""
-    from .build_commands.openapi import write_openapi
-
     _done(write_openapi(program_path(file), out))
 
 
 @app.command()
 def lsp() -> None:
     """Run the language server for an editor."""
-    from ..lsp.server import serve as start
-
-    _done(start())
+    _done(serve_editor())
 
 
 @app.command()
 def top(address: HttpAddress, json: Json = False) -> None:
     """Monitor a node: calls, errors and stuck entities."""
-    from .service_commands.top_and_show import top
-
-    _done(top(address, json))
+    _done(top_and_show.top(address, json))
 
 
 @app.command()
@@ -524,9 +518,7 @@ def show(
     json: Json = False,
 ) -> None:
     """Show an entity's state, history and valid transitions."""
-    from .service_commands.top_and_show import show
-
-    _done(show(address, entity, json))
+    _done(top_and_show.show(address, entity, json))
 
 
 bus = _group("bus", "Inspect the bus of a running node.")
@@ -536,8 +528,6 @@ bus = _group("bus", "Inspect the bus of a running node.")
 @connects_to_node
 def bus_tail(endpoint: NodeEndpoint, json: Json = False) -> None:
     """Print the messages that a node sends and receives."""
-    from .service_commands.bus_tail import tail_bus
-
     _done(tail_bus(endpoint, json))
 
 
@@ -560,8 +550,6 @@ def auth_new(
     ] = None,
 ) -> None:
     """Create an API key and print it once."""
-    from .service_commands.api_keys import new_key
-
     _done(new_key(user, role or [], keys, claims))
 
 
@@ -585,8 +573,6 @@ def backup_etcd(
     ],
 ) -> None:
     """Write a backup of a service that ran on etcd with Soma 0.8 or older."""
-    from .data_commands.etcd_backup import back_up_etcd
-
     raise typer.Exit(back_up_etcd(program, data, output))
 
 
@@ -635,8 +621,6 @@ def export(
     ] = "",
 ) -> None:
     """Write a snapshot to SQLite, PostgreSQL, JSON Lines or CSV."""
-    from .data_commands.export import ExportOptions, export_data, output_of
-
     if source is not None and source.startswith("postgres") and "://" in source:
         database, source = [source], None  # an error about the address would show the password
     origin: NodeEndpoint | DatabaseUrl | Path
@@ -741,11 +725,6 @@ def import_data(
 
     In place of HOST:PORT, name the directory of a project that is not running.
     """
-    from somart.core.backends.backup_file import is_backup
-
-    from ..data.import_options import ImportOptions
-    from .data_commands.import_data import project_of, run_import
-
     csv = {"separator": separator, "encoding": encoding, "decimal": decimal, "skip": skip}
     storing = into, key, state, field or [], existing, defer_rules, last_id
     options = ImportOptions(
@@ -767,8 +746,6 @@ def import_data(
     if project := project_of(endpoint):
         program = program or entry_of(project)
     if is_backup(source):
-        from .data_commands.recover_rows import recover_rows
-
         _done(recover_rows(endpoint, options, program_path(program), dry_run, key_file))
     else:
         _done(run_import(endpoint, options, program_path(program) if dry_run else None, key_file))
@@ -783,8 +760,6 @@ def purge(
     ] = True,
 ) -> None:
     """Erase deleted data from all nodes, and release its space."""
-    from .service_commands.purge import purge_cluster
-
     _done(purge_cluster(endpoint, vacuum))
 
 
@@ -803,10 +778,6 @@ def reshard(
     ] = None,
 ) -> None:
     """Add or drain a database of a sharded service while it runs."""
-    from somart.core.node.database_url import DatabaseUrl
-
-    from .service_commands.reshard import reshard
-
     with usage_errors():
         url = database_of(database)
     try:
@@ -815,7 +786,7 @@ def reshard(
         raise typer.BadParameter(str(error)) from None
     if url is None:
         raise typer.BadParameter("pass each shard as --database URL, or in SOMA_DATABASE_URL")
-    _done(reshard(url, added, drain or (), accept_stale or ()))
+    _done(run_resharding(url, added, drain or (), accept_stale or ()))
 
 
 ConvertedSlots = Annotated[
@@ -869,9 +840,6 @@ def migrate(
     ] = False,
 ) -> None:
     """Write a schema migration, or check one against stored data."""
-    from .base.process_setup import with_deep_stack
-    from .data_commands.migrate import Form, check_migration
-
     checks = check or draft or require_rolling or rollback
     if (write and (checks or json)) or (not write and (replace or convert or backfill)):
         raise typer.BadParameter(
@@ -879,8 +847,6 @@ def migrate(
         )
     program = program_path(None) if new is None else _new_version(new)
     if write:
-        from .data_commands.migrate_write import write_migrations
-
         if old is not None and Path(old).resolve() == Path(program).resolve():
             raise typer.BadParameter("OLD is the new program itself: omit it, or pass HEAD")
         with _previous_version(old, program, connect) if old else nullcontext() as named:
@@ -889,12 +855,8 @@ def migrate(
             arguments = named, program, key_file, convert or (), replace, slots
             _done(with_deep_stack(lambda: write_migrations(*arguments)))
     form: Form = "json" if json else "draft" if draft else "text"
-    if old is None and checks and not (draft or rollback):
-        from ..data.schema_file import schema_path
-        from .data_commands.migrate_project import check_project
-
-        if schema_path(program).exists():
-            _done(with_deep_stack(lambda: check_project(program, form, require_rolling)))
+    if old is None and checks and not (draft or rollback) and schema_path(program).exists():
+        _done(with_deep_stack(lambda: check_project(program, form, require_rolling)))
     with _previous_version(old, program, connect) as source:
         flags = checks, require_rolling, rollback, _note_unmerged(old, source, program)
         _done(check_migration(source, program, form, key_file, *flags))
@@ -902,8 +864,6 @@ def migrate(
 
 def _new_version(new: str) -> str:
     """Return the NEW of `soma migrate`, which cannot be a git revision."""
-    from .data_commands.git_revision import is_revision
-
     if not Path(new).exists() and is_revision(new, MANIFEST):
         raise typer.BadParameter(f"NEW is a file: run `git switch --detach {new}`, and omit NEW")
     return new
@@ -911,9 +871,6 @@ def _new_version(new: str) -> str:
 
 def _note_unmerged(old: str | None, source: object, program: str) -> bool:
     """Say so if OLD is a revision of another branch, whose additions look like removals here."""
-    from .base.terminal import print_stderr
-    from .data_commands.git_revision import has_unmerged_commits
-
     is_checked_out = isinstance(source, Path) and source != Path(old or "")
     if old and is_checked_out and has_unmerged_commits(old, program):
         print_stderr(f"~ {old} has commits that this branch lacks: merge it before you compare")
@@ -925,8 +882,6 @@ def _previous_version(
     old: str | None, program: str, connect: Connect
 ) -> AbstractContextManager[Path | NodeEndpoint | DatabaseUrl]:
     """Return the OLD of `soma migrate`. A file takes precedence over a git revision."""
-    from .data_commands.git_revision import checked_out, is_revision
-
     if old is None:
         if not is_revision("HEAD", program):
             raise typer.BadParameter("there is no git commit to compare with: pass OLD and NEW")

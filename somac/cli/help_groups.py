@@ -1,7 +1,5 @@
 """`soma --help`: the commands, grouped by task."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from typer.core import TyperGroup

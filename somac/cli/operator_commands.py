@@ -1,7 +1,5 @@
 """Adds the commands that built packages have too (`somart/operator_commands`) to `soma`."""
 
-from __future__ import annotations
-
 import inspect
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,6 +11,7 @@ from somart.operator_commands.commands import COMMANDS, GROUPS, Launcher, Operat
 from somart.operator_commands.parameters import Parameter
 
 from .options import Command, declaration, usage_errors
+lazy from .run_commands.repl import has_open_bracket
 
 _TYPES = {"string": str | None, "path": Path | None, "list": list[str] | None, "flag": bool}
 
@@ -53,6 +52,5 @@ def _in_signature(parameter: Parameter) -> inspect.Parameter:
 
 
 def _has_open_bracket(text: str) -> bool:
-    from .run_commands.repl import has_open_bracket  # lazy: it imports the compiler
-
+    """Return whether input is unfinished. Passing the function itself would import the compiler."""
     return has_open_bracket(text)

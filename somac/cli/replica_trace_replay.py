@@ -5,20 +5,28 @@ which writes reach a replica and when. Conflicts are resolved by
 `somart.core.protocols.conflict_resolution`, as in a real cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import trio
+
+lazy from somart.core.executor.app import App
+lazy from somart.core.model.slot_properties import SlotRules
+lazy from somart.core.protocols.conflict_resolution import (
+    BEGINNING,
+    HlcTimestamp,
+    LwwRegister,
+    deliverable,
+    latest,
+    tick,
+)
+lazy from somart.core.storage.rows import TableEntry
+lazy from somart.core.txn.program import ProgramSpec
 
 from .trace_replay import Steps, app_under_test, compiled, find_machine, take
-
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
-    from somart.core.protocols.conflict_resolution import HlcTimestamp, LwwRegister
-    from somart.core.txn.program import ProgramSpec
 
 Happening = Sequence[Any]  # the event's kind, its replica (from 1) and its arguments
 DOWN = "(down)"
@@ -81,8 +89,6 @@ class _ReplicatedWrite:
 
 class _ReplayReplica:
     def __init__(self, app: App, machine: str, entity: str, number: int) -> None:
-        from somart.core.protocols.conflict_resolution import BEGINNING
-
         self.app = app
         self.entity = entity
         self.name = str(number)
@@ -102,14 +108,10 @@ class _ReplayReplica:
 
     def take(self, target: str, takers: Any) -> None:
         """Move the entity to `target` in a separate transaction."""
-        import trio
-
         step = partial(take, self.app, self.cell, self.machine, self.entity, target, takers)
         trio.run(self.app.run, self.cell, True, step)
 
     def acknowledge(self, target: str, clock: int, takers: Any) -> _ReplicatedWrite:
-        from somart.core.protocols.conflict_resolution import LwwRegister, tick
-
         self.take(target, takers)
         self.stamp = tick(self.stamp, clock, self.name)
         self.delivered[self.name] = self.delivered.get(self.name, 0) + 1
@@ -118,8 +120,6 @@ class _ReplayReplica:
         )
 
     def hear(self, write: _ReplicatedWrite, causal: bool) -> None:
-        from somart.core.protocols.conflict_resolution import LwwRegister, deliverable, latest
-
         if causal and not deliverable(self.delivered, write.node, write.seen):
             raise ValueError(f"replica {self.name} received a write from {write.node} too early")
         self.delivered[write.node] = self.delivered.get(write.node, 0) + 1
@@ -130,9 +130,6 @@ class _ReplayReplica:
 
     def _put(self, state: str) -> None:
         """Store a replicated state directly, without requiring a transition to it."""
-        from somart.core.model.slot_properties import SlotRules
-        from somart.core.storage.rows import TableEntry
-
         name = f"{self.cell.soma_path}.#machine.{self.machine.decl.name}"
         with self.app.transaction() as transaction:
             table = self.app.engine.table(name, SlotRules(persistent=self.app.persistent))

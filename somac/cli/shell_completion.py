@@ -1,7 +1,5 @@
 """Shell tab completion."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -9,6 +7,15 @@ from typing import Any, NamedTuple
 from typer.core import TyperCommand
 
 from .base.source_discovery import MANIFEST, SUFFIX
+lazy from ..check.codes import CODES
+lazy from ..frontend.catalogue.annotations import HIDDEN_ANNOTATIONS
+lazy from ..frontend.program import bare_name, handlers_of
+lazy from ..load import load
+lazy from ..manifest import load_manifest
+lazy from ..reference.entries import entries
+lazy from ..reference.lookup import known_words
+lazy from .run_commands.serve import serve_parser
+lazy from .source_commands.new import starters
 
 
 def cell_files(incomplete: str) -> list[str]:
@@ -34,8 +41,6 @@ class ServeCommand(TyperCommand):
     """Completion for `soma serve`, whose options come from the node's parser, not from Typer."""
 
     def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
-        from .run_commands.serve import serve_parser
-
         options = re.findall(r"(?<=[ ,] )--[a-z][\w-]*", serve_parser().format_help())
         named = sorted({option for option in options if option.startswith(incomplete)})
         return [
@@ -50,28 +55,18 @@ def handlers(ctx: Any, incomplete: str) -> list[str]:
 
 def programs_or_handlers(incomplete: str) -> list[str]:
     """Complete the first argument of `run`: a program or, inside a project, a handler."""
-    from ..manifest import load_manifest
-
     entry = load_manifest(MANIFEST)[0].package.entry if Path(MANIFEST).is_file() else ""
     return [*_handlers(entry, incomplete), *cell_files(incomplete)]
 
 
 def explain_topics(incomplete: str) -> list[str]:
     """Complete the diagnostic codes, names and pages that `soma explain` accepts."""
-    from ..check.codes import CODES
-    from ..frontend.catalogue.annotations import HIDDEN_ANNOTATIONS
-    from ..reference.entries import entries
-    from ..reference.lookup import known_words
-
     hidden = {*HIDDEN_ANNOTATIONS, *(name for name, entry in entries().items() if entry.is_hidden)}
     words = (*CODES, *known_words())
     return [word for word in words if word.startswith(incomplete) and word not in hidden]
 
 
 def _handlers(path: str, incomplete: str) -> list[str]:
-    from ..frontend.program import bare_name, handlers_of
-    from ..load import load
-
     program = load(path).program
     if program is None:
         return []
@@ -83,8 +78,6 @@ def _handlers(path: str, incomplete: str) -> list[str]:
 
 def starter_names(incomplete: str) -> list[str]:
     """Complete the value of `soma new --template`."""
-    from .source_commands.new import starters
-
     return [name for name in starters() if name.startswith(incomplete)]
 
 

@@ -1,27 +1,28 @@
 """Replays a counterexample on a running program, for the tests of `verify --emit-tests`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from inspect import isawaitable
 from itertools import islice, product
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
+
+lazy import trio
 
 from somart.core.protocols.capabilities import delivers
+lazy from somart.core.errors import FAILURES
+lazy from somart.core.executor.app import App
+lazy from somart.core.node.doubles import Doubles
+lazy from somart.core.txn.cell import Cell
+lazy from somart.core.txn.machines.entity_state_machine import Machine
+lazy from somart.core.txn.program import ProgramSpec
+lazy from somart.core.values.each_steps import within_async
+lazy from somart.samples.entry import with_sample_settings
 
 from ..frontend.diagnostics import Severity
 from ..verify.model_checker import verify
 from ..verify.scheduler.liveness_verdicts import with_liveness
 from .pipeline.compile_pipeline import compile_for_models, read_runnable
-
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
-    from somart.core.txn.cell import Cell
-    from somart.core.txn.machines.entity_state_machine import Machine
-    from somart.core.txn.program import ProgramSpec
-
-    from ..verify.model_checker.results.report import VerifyReport
+lazy from ..verify.model_checker.results.report import VerifyReport
 
 Values = Sequence[Sequence[object]]  # candidate values for each parameter
 Takers = Sequence[tuple[str, Values]]
@@ -52,8 +53,6 @@ def journey(
     program: Path | ProgramSpec, machine: str, entity: str, steps: Steps
 ) -> list[TraceStep]:
     """Replay steps like `walk`, and also return what performed each one."""
-    import trio
-
     with app_under_test(compiled(program)) as app:
         cell, bound = find_machine(app, machine)
         path: list[TraceStep] = []
@@ -70,9 +69,6 @@ def journey(
 
 def app_under_test(spec: ProgramSpec) -> App:
     """Open a program in memory. A handler that would send fails."""
-    from somart.core.executor.app import App
-    from somart.core.node.doubles import Doubles
-
     app = App(spec)
     app.doubles = Doubles(app)
     return app
@@ -113,8 +109,6 @@ def _verified(source: Path) -> VerifyReport:
 
 def compiled(source: Path | ProgramSpec) -> ProgramSpec:
     """Return a runnable program, compiling it if needed. Raises ValueError if that fails."""
-    from somart.samples.entry import with_sample_settings
-
     if not isinstance(source, Path):
         return with_sample_settings(source)
     unit = read_runnable(str(source))
@@ -139,9 +133,6 @@ async def take(
 
     Raises SomaError if neither a handler nor a direct transition succeeds.
     """
-    from somart.core.errors import FAILURES
-    from somart.core.values.each_steps import within_async
-
     for name, method, values in _handlers(app, cell, takers):
         for args in islice(product(*values), TRIES_MAX):
             mark = cell.savepoint()

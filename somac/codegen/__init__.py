@@ -12,8 +12,6 @@ Reading order, from the lowest layer up:
 8. `generate` and `package`: whole programs, in memory or as a package.
 """
 
-from __future__ import annotations
-
 from .analysis.effect_analysis import may_change
 from .analysis.straight_line import straight_line_code
 from .cells.cell_modules import GeneratedModule

@@ -1,11 +1,8 @@
 """The entry point of code generation: turns a program into Python modules with line tables."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING
 
 from somart.core.base.lazy_dataclass import Frozen
 
@@ -42,9 +39,8 @@ from .naming.routines import Routines
 from .python.parameters import ParameterWriter
 from .python.python_types import MODULE, is_plain_type
 from .python.templates import render
-
-if TYPE_CHECKING:
-    from .reuse.cell_cache import CellCache
+lazy from .reuse.cell_cache import CellCache
+lazy from .typed_client import client_module
 
 _SCHEMA = "_schema.json"
 
@@ -84,8 +80,8 @@ def generate(
     routines, parameters, responses = context.routines, context.parameters, context.responses
     cells = [CellModules(x, new_context(), runtime) for x in program.cells if not is_plain_type(x)]
     files = cache.files_of(cells) if cache else [cell.generate(split=True) for cell in cells]
-    modules = [module for cell in files for module in cell.modules]
-    data_files = {name: text for cell in files for name, text in cell.data.items()}
+    modules = [*cell.modules for cell in files]
+    data_files = {**cell.data for cell in files}
     data_files[_SCHEMA] = json.dumps({**declared_types(program), "storage": storage_facts(program)})
     if parameters.types.cells:  # first, as modules are loaded into memory in this order
         text = parameters.types.module(file_name(program.source), runtime)
@@ -93,8 +89,6 @@ def generate(
     modules.append(_program_module(program, manifest, routines, runtime))
 
     def client() -> str:
-        from .typed_client import client_module
-
         return client_module(program, routines, responses, runtime)
 
     return GeneratedProgram(

@@ -1,16 +1,12 @@
 """Loads generated modules into a synthetic package, to run a program without writing files."""
 
-from __future__ import annotations
-
 from functools import cache
-from typing import TYPE_CHECKING
+
+lazy from somart.core.txn.program import ProgramSpec
 
 from ..compiled_program import CompiledModules
 from ..frontend.source import Source
 from .generate import GeneratedProgram
-
-if TYPE_CHECKING:
-    from somart.core.txn.program import ProgramSpec
 
 
 def load_in_memory(generated: GeneratedProgram) -> ProgramSpec:

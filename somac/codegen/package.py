@@ -4,20 +4,22 @@
 to a directory. The writer records which files it wrote, and replaces or deletes only those.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import keyword
 import re
 import sys
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+lazy import black  # takes 90 ms, so import it only for a build
+lazy from black.mode import TargetVersion
+
 from somart.core.base.build_certificate import CERTIFICATE, seal_certificate
 from somart.core.model.program_spec import FRONTEND_FOLDER
+lazy from somart.data_commands.evaluation import COMPILER
 
 from .. import __version__
 from .python.templates import render, template_folder
@@ -41,9 +43,9 @@ class PackageOptions:
     source: str = "app.cell"  # as shown in banners
     shared_runtime: bool = False
     with_compiler: bool = False  # for `soma eval`; a shared runtime comes with one
-    certificate: Mapping[str, Any] = field(default_factory=dict)
+    certificate: Mapping[str, Any] = frozendict()
     requires: tuple[str, ...] = ()  # the dependencies of Python handlers
-    data: Mapping[str, str | bytes] = field(default_factory=dict)  # sources, static files
+    data: Mapping[str, str | bytes] = frozendict()  # sources, static files
     backend: str | None = (
         None  # the only backend to vendor; by default, all that the program can use
     )
@@ -108,8 +110,6 @@ def package_files(modules: Mapping[str, str], options: PackageOptions) -> dict[s
 
 def _compiler_files() -> Iterator[tuple[str, bytes]]:
     """Yield a copy of the compiler, with its templates and the core of the runtime."""
-    from somart.data_commands.evaluation import COMPILER
-
     compiler = Path(__file__).resolve().parents[1]
     roots = {"somac": compiler, "somac/templates": template_folder()}
     for file, text in runtime_files():
@@ -174,9 +174,6 @@ def _pyproject(
 
 def format_module(text: str) -> str:
     """Format Python source with black, using the generated package's settings."""
-    import black  # takes 90 ms, so import it only for a build
-    from black.mode import TargetVersion
-
     mode = black.Mode(line_length=LINE_LENGTH, target_versions={TargetVersion.PY315})
     return black.format_str(text, mode=mode)
 

@@ -7,8 +7,6 @@ Language features are never optional: a node also evaluates the types and constr
 versions that share its data.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -103,14 +101,14 @@ def vendor_runtime(
     The `whole` runtime includes the parts that the program does not use. A `backend` excludes
     the other backends.
     """
-    identifiers = {name for source in modules for name in _identifiers(source)}
+    identifiers = {*_identifiers(source) for source in modules}
     chosen: set[str] = set()
     for name, part in PARTS.items():
         is_used = whole or part.markers is None or not identifiers.isdisjoint(part.markers)
         if is_used and backend in (None, *part.backends):
             chosen |= {name, *part.needs}
-    optional = {library for part in PARTS.values() for library in part.libraries}
-    omitted = optional - {library for name in chosen for library in PARTS[name].libraries}
+    optional = {*part.libraries for part in PARTS.values()}
+    omitted = optional - {*PARTS[name].libraries for name in chosen}
     return VendoredRuntime(
         {f"{VENDORED_NAME}/{path}": text for path, text in runtime_files(chosen)},
         tuple(line for library, line in REQUIREMENTS.items() if library not in omitted),
@@ -121,7 +119,7 @@ def vendor_runtime(
 def runtime_files(parts: Iterable[str] = ()) -> Iterator[tuple[str, str]]:
     """Yield the path and text of each file of the core, the public modules and `parts`."""
     root = runtime_folder()
-    inner = (path for name in (*_CORE_FOLDERS, *parts) for path in (root / name).rglob("*"))
+    inner = (*(root / name).rglob("*") for name in (*_CORE_FOLDERS, *parts))
     for path in sorted([*root.glob("*.py"), *inner]):
         if path.suffix in _SOURCE_SUFFIXES:
             yield path.relative_to(root).as_posix(), path.read_text("utf-8")

@@ -1,7 +1,5 @@
 """Generates a package's typed client, with a method for each handler callable over HTTP."""
 
-from __future__ import annotations
-
 import json
 import keyword
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Judges who can see and change what in each version, and whose login stays valid. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 
@@ -70,7 +68,7 @@ def exposure(strict: Schema, lax: Schema) -> str:
     if strict.access is None or lax.access is None:
         return ""
     tables = (name for name in strict.tables if name in lax.tables)
-    hiding = (policy for name in tables for policy in strict.access.stricter_than(lax.access, name))
+    hiding = (*strict.access.stricter_than(lax.access, name) for name in tables)
     texts = [f"rows that {title} hides" for title in dict.fromkeys(x.title for x in hiding)]
     lost = (name for name in lax.access.bypasses if name not in strict.access.bypasses)
     return ", and ".join([*texts, *(f"hidden rows through `{name}`" for name in lost)])

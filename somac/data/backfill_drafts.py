@@ -1,7 +1,5 @@
 """Drafts the backfills of `soma migrate --write`. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from somart.core.errors import SomaError

@@ -1,7 +1,5 @@
 """Judges half-finished `each` loops, the results of jobs, timers and settings. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -45,7 +43,7 @@ def loop_obstacle(loop: Loop | None, old: Schema, spec: ProgramSpec) -> str:
 
 def _declarations(types: StoredTypes, name: str) -> set[tuple[str, ...]]:
     """Return the variants and fields in a type at any depth, by their names in the source."""
-    parts = (part for inner in types.reachable(TypeName(name)) for part in types.parts(inner.name))
+    parts = (*types.parts(inner.name) for inner in types.reachable(TypeName(name)))
     return {(part.name, *sorted(f"{x.name}: {x.type}" for x in part.fields)) for part in parts}
 
 

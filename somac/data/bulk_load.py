@@ -1,7 +1,5 @@
 """The importer's side of a bulk load into empty slots (design/bulk.md)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Finds what a conversion of an imported cell has lost."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Applies the options of an import to each column, and reports what happens to its values."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from datetime import UTC
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """Judges the numbered migrations of a deploy. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
@@ -65,7 +63,7 @@ def _pending_findings(
     yield from hold_findings(cell.soma_name, held)
     for migration in (migration for migration in migrations if migration.number > done):
         title = f"migration {migration.number} of '{cell.soma_name}'"
-        for awaited in (pair for step in migration.rewrites for pair in step.awaited):
+        for awaited in (*step.awaited for step in migration.rewrites):
             yield version_finding(f"{title} may strand entities: {stranding(*awaited)}")
         if not versions.old.was_enforced and cell.soma_scale is not None:
             advice = "stop all nodes, or first deploy the upgraded program without the migration"
@@ -163,7 +161,7 @@ def _holders(schema: Schema, record: str) -> Iterator[str]:
                 arguments = (x.types for x in schema.handlers.values() if x.name == step.callee)
                 stored.append((flow.name, chain(step.variables.values(), *arguments)))
     for name, types in stored:
-        parts = (part for text in types for part in schema.types.reachable(parse_type(text)))
+        parts = (*schema.types.reachable(parse_type(text)) for text in types)
         if record in schema.types.records and any(part.name == record for part in parts):
             yield name
 

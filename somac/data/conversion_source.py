@@ -8,8 +8,6 @@
 Nothing is guessed: a value that does not follow from the types is a `todo`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable
 from itertools import count

@@ -3,8 +3,6 @@
 Nothing records whether such code has run, so removing its source may lose data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -101,9 +99,9 @@ def _successors(program: Program, body: Body) -> Iterator[Body]:
 
 def _mentions(program: Program, bodies: Sequence[Body], stored: str) -> bool:
     """Return whether some code reads a field, as `row.name` or `row["name"]`."""
-    fields = (field for record in program.records.values() for field in record.fields)
+    fields = (*record.fields for record in program.records.values())
     names = {stored, *(field.name for field in fields if stored_name(field) == stored)}
-    for node in (node for body in bodies for node in walk(body.root)):
+    for node in (*walk(body.root) for body in bodies):
         if isinstance(node, n.Field) and node.name in names:
             return True
         if isinstance(node, n.Method) and node.args and literal_string(node.args[0]) in names:

@@ -1,12 +1,10 @@
 """Tries a program on a copy of stored data: its schema, its migrations and its rules."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import trio
 
@@ -43,16 +41,13 @@ from somart.core.schema.unchecked_data import UncheckedData
 from somart.core.schema.validation import suspect_stored_rows
 from somart.core.storage.hints import pages, yield_to_requests
 from somart.core.txn.outbox.job_outbox import decode_job
+lazy from somart.core.executor.app import App
 
 from .conversion_findings import hold_findings
 from .deploy_plan import Deployed
 from .findings import KEPT, REVIEW, MigrationFinding, Versions, finding_of, warning
 from .layout_findings import scale_findings
 from .unfinished_loops import unfinished_loops
-
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
-
 
 EXAMPLES = 3
 """The keys of a violated constraint that are shown with their reasons."""
@@ -276,7 +271,7 @@ class DataCheck:
         """Validate all constraints afresh, and the types of the slots."""
         app = self._app
         rules = app.rules or Rules(app)
-        for decl in (one for cell in app.cells.values() for one in cell.soma_slots.values()):
+        for decl in (*cell.soma_slots.values() for cell in app.cells.values()):
             if not app.spec.types.constraints_in(decl.declared.row):
                 rules.add_type(decl.table, decl.declared.row)
         async with trio.open_nursery() as nursery:
@@ -319,8 +314,8 @@ class DataCheck:
 
 def _constraints(types: StoredTypes, row: TypeName) -> Counter[object]:
     """Count the uses of each constraint in a type. A migration may rename or move their fields."""
-    parts = (part for inner in types.reachable(row) for part in types.parts(inner.name))
+    parts = (*types.parts(inner.name) for inner in types.reachable(row))
     pending = [row, *(field.declared for part in dict.fromkeys(parts) for field in part.fields)]
     for declared in pending:  # grows during iteration
         pending += declared.args
-    return Counter(constraint for declared in pending for constraint in declared.constraints)
+    return Counter(*declared.constraints for declared in pending)

@@ -1,10 +1,7 @@
 """What a deploy will do, and whether it can roll out and back (`soma migrate`). No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from somart.core.migrations.history import held_back
 from somart.core.model.index_spec import parse_index
@@ -12,16 +9,14 @@ from somart.core.model.migration_spec import MigrationSpec
 from somart.core.schema.coexistence import since_migrations
 from somart.core.schema.model import SLOT, Declaration, Schema, converted_tables, schema_of
 from somart.core.schema.type_changes import ORPHANS
+lazy from somart.core.txn.cell import Cell
+lazy from somart.core.txn.program import ProgramSpec
 
 from ..plan.descriptions import column_text
 from .access_findings import exposure
 from .conversion_findings import rollout_finding
 from .findings import MigrationFinding, Versions
 from .rollback_plan import rollback_of
-
-if TYPE_CHECKING:
-    from somart.core.txn.cell import Cell
-    from somart.core.txn.program import ProgramSpec
 
 
 @dataclass(frozen=True)

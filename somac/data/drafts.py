@@ -1,7 +1,5 @@
 """The declarations and inline migrations that `soma migrate --draft` prints. No I/O."""
 
-from __future__ import annotations
-
 import re
 
 from somart.core.model.stored_types import (

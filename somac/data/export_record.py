@@ -5,8 +5,6 @@
 It is the first line of JSON Lines, a file beside CSV, and a comment on each table in SQLite.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 An old node keeps the fields that it does not know, and only a declared result removes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ..frontend.program import Program

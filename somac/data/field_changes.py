@@ -1,7 +1,5 @@
 """Finds the fields that a stored value loses and gains, at any depth. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -8,7 +8,7 @@ deploy.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from somart.core.schema.comparison import is_validated_later
 from somart.core.schema.difference import CONTINUES, Difference, is_renaming
@@ -16,11 +16,9 @@ from somart.core.schema.file_changes import MISPLACES_FILES
 from somart.core.schema.model import Schema
 from somart.core.schema.scale_changes import STOP
 from somart.core.schema.type_changes import WIDENS
+lazy from somart.core.txn.program import ProgramSpec
 
 from .drafts import draft_of
-
-if TYPE_CHECKING:
-    from somart.core.txn.program import ProgramSpec
 
 Weight = Literal["breaks", "stop", "adds"]
 Caveat = Literal["depends on data", "no old form", "not ready", "review", "sign in again"]

@@ -1,7 +1,5 @@
 """Compares the rows that an import has read from a table with those that its slot holds."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import dataclass

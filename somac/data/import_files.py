@@ -1,7 +1,5 @@
 """Sends the files of an export to the node that imports its rows (design/schemas.md)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

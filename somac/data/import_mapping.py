@@ -1,7 +1,5 @@
 """Matches the tables and columns of an import to slots and fields, and decodes its rows."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace

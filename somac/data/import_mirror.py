@@ -1,7 +1,5 @@
 """Makes slots equal to their tables, for `soma import --existing mirror`."""
 
-from __future__ import annotations
-
 import secrets
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence

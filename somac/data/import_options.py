@@ -1,7 +1,5 @@
 """The options of `soma import`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -15,7 +13,7 @@ class ImportOptions:
     form: str = ""
     query: str = ""
     header: str = ""
-    csv: Mapping[str, str | int | None] = field(default_factory=dict)
+    csv: Mapping[str, str | int | None] = frozendict()
     timezone: str = ""
     into: str = ""
     key: str = ""

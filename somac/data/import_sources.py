@@ -1,7 +1,5 @@
 """Reads the rows of CSV, JSON Lines, SQLite and PostgreSQL for `soma import`, as a stream."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
@@ -25,6 +23,9 @@ from somart.core.std.csv.csv_records import CSVError, Record
 from somart.core.std.csv.csv_sheet import CSVOptions, Sheet, csv_codec
 from somart.core.std.csv.csv_writer import unescape_formula
 from somart.core.std.texts.strings import WHITE_SPACE
+lazy from somart.core.node.database_url import DatabaseUrl
+lazy from somart.postgres.database_checks import require_driver
+lazy from somart.postgres.store.connections.connection import connect
 
 from .import_options import ImportOptions
 from .sql.catalog import Table
@@ -258,12 +259,7 @@ def _sqlite_rows(path: Path, query: str) -> Iterator[SourceRow]:
 
 
 def _postgres_rows(options: ImportOptions) -> Iterator[SourceRow]:
-    from somart.postgres.database_checks import require_driver
-
     require_driver()
-    from somart.core.node.database_url import DatabaseUrl
-    from somart.postgres.store.connections.connection import connect
-
     if not options.into:
         raise SomaError("--query needs --into SLOT")
     table, query = SourceTable("the query", "row"), f"({options.query.rstrip('; ')}\n) as _row"

@@ -1,7 +1,5 @@
 """Finds the slot of each table of a database, by the project's record or else by its name."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Sends the rows of `soma import` to a node in batches (design/schemas.md)."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Judges the changes of cells, `scale`, slot properties and state machines. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import PurePath

@@ -4,13 +4,12 @@ Each kind of declaration has its judges. A new kind fails the type check until i
 cannot pass as compatible unexamined.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, assert_never, get_args
+from typing import assert_never, get_args
 
 from somart.core.bus.program_fingerprint import difference, digests_of
 from somart.core.schema.model import schema_of
+lazy from somart.core.txn.program import ProgramSpec
 
 from ..frontend import nodes as n
 from ..manifest import Manifest
@@ -25,9 +24,6 @@ from .conversion_findings import (
     rekeying_findings,
 )
 from .findings import MigrationFinding, Versions, Weight
-
-if TYPE_CHECKING:
-    from somart.core.txn.program import ProgramSpec
 
 Judge = Callable[[Versions], Iterable[MigrationFinding]]
 Declaration = n.Memory | n.Section | n.Cell | n.Alias | n.Use | Manifest
@@ -76,8 +72,8 @@ def judges_of(kind: type[Declaration]) -> tuple[Judge, ...]:
 
 def findings_of(versions: Versions) -> tuple[MigrationFinding, ...]:
     """Return the findings of all judges, the most severe first."""
-    judges = dict.fromkeys(judge for kind in get_args(Declaration) for judge in judges_of(kind))
-    findings = [*dict.fromkeys(finding for judge in judges for finding in judge(versions))]
+    judges = dict.fromkeys(*judges_of(kind) for kind in get_args(Declaration))
+    findings = [*dict.fromkeys(*judge(versions) for judge in judges)]
     deployed = versions.deployed
     mismatch = deployed and difference(digests_of(deployed), digests_of(versions.spec))
     if mismatch and all(finding.weight == "adds" for finding in findings):

@@ -1,7 +1,5 @@
 """Composes the text of one migration file: its snapshots and its steps. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from itertools import count

@@ -1,7 +1,5 @@
 """Finds the migrations that a program lacks for the data of a previous version. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
@@ -429,9 +427,7 @@ def _with_snapshots(old: Schema, program: Program) -> StoredTypes:
     """Return the types of a schema together with those of a program's migration files."""
     own, types = old.types, stored_types(program)
     declared = [_declared(table) for table in old.tables.values() if table.kind == SLOT]
-    declared += (
-        x for handler in old.handlers.values() for x in _parameters(handler).types.values()
-    )
+    declared += (*_parameters(handler).types.values() for handler in old.handlers.values())
     # A scalar's name keeps its meaning where the schema uses it, which may be as documentation.
     used = {inner.name for kind in declared for inner in own.reachable(kind)}
 

@@ -5,8 +5,6 @@ The schema file therefore acknowledges a removal for the comparison of sources. 
 the rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from typing import NamedTuple

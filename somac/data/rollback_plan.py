@@ -1,7 +1,5 @@
 """Says whether the old version can take over again after a deploy. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from somart.core.model.migration_spec import MigrationSpec
@@ -53,7 +51,7 @@ def _caveats(versions: Versions, changes: Sequence[Difference]) -> Iterator[str]
     has_lost_rule = any(old.tables[name].gained(new.tables[name]) for name in common)
     if has_lost_rule or any(is_validated_later(new, change) for change in changes):
         yield "new rows may violate the constraints of the old version"
-    steps = (step for x in old.tables.values() if x.workflow for step in x.workflow.steps)
+    steps = (*x.workflow.steps for x in old.tables.values() if x.workflow)
     has_older_format = not all(step.is_described for step in steps)
     if has_older_format or any(change.stops_runs for change in changes):
         yield "the old version cannot continue all workflow runs of the new one"

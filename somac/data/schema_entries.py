@@ -4,8 +4,6 @@ Each slot and job has its own copy of the types that it uses. If one branch adds
 converts the type of its rows, the merged file thus still says in which form that slot was stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from itertools import count

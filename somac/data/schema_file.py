@@ -10,8 +10,6 @@ Each field has a line, in the order of the source, and no line sums up others. G
 the file much as it merges the source.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib

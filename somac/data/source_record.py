@@ -1,7 +1,5 @@
 """The file in which a project records the tables and columns that its slots were made from."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from collections.abc import Iterable, Iterator

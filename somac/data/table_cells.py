@@ -1,7 +1,5 @@
 """Values as the cells of CSV, SQL and JSON: how an export writes them and an import reads them."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -1,7 +1,5 @@
 """Prints stored types as the declarations that have the same stored form. No I/O."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable

@@ -1,11 +1,9 @@
 """Finds the half-finished `each` loops in stored data that a program cannot continue."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator
 from dataclasses import replace
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from somart.core.base import limits
 from somart.core.executor.job_binding import cell_of, find_handler
@@ -17,15 +15,13 @@ from somart.core.txn.outbox.job_outbox import decode_job
 from somart.core.txn.outbox.job_runs import JobRun
 from somart.core.txn.outbox.job_status import STATUSES
 from somart.core.values.each_steps import loops_of
+lazy from somart.core.backends.sqlite.engine import StandaloneEngine
+lazy from somart.core.executor.app import App
+lazy from somart.core.storage.interface import TableHandle
+lazy from somart.core.txn.cell import Cell
 
 from .background_findings import FINISH_FIRST, loop_obstacle
 from .findings import MigrationFinding
-
-if TYPE_CHECKING:
-    from somart.core.backends.sqlite.engine import StandaloneEngine
-    from somart.core.executor.app import App
-    from somart.core.storage.interface import TableHandle
-    from somart.core.txn.cell import Cell
 
 
 async def unfinished_loops(app: App, old: Schema) -> list[MigrationFinding]:

@@ -1,7 +1,5 @@
 """Judges whether each version can read the rows, jobs and runs of the other. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 
@@ -104,7 +102,7 @@ def constraint_findings(versions: Versions) -> Iterator[MigrationFinding]:
     """Yield the rules, invariants and `unique` properties that stored rows may violate."""
     old, new = versions.old, versions.new
     shared = (name for name, table in old.tables.items() if table.kept and name in new.tables)
-    gained = (title for name in shared for title in new.tables[name].gained(old.tables[name]))
+    gained = (*new.tables[name].gained(old.tables[name]) for name in shared)
     for title in dict.fromkeys(gained):
         yield MigrationFinding(
             "adds", f"{title} is new or changed", VALIDATED, caveat="depends on data"
@@ -114,7 +112,7 @@ def constraint_findings(versions: Versions) -> Iterator[MigrationFinding]:
 def job_findings(versions: Versions) -> Iterator[MigrationFinding]:
     """Yield the changes of handlers with which waiting jobs still run."""
     old, new = versions.old, versions.new
-    calls = (call for table in old.tables.values() if table.kept for call in table.calls)
+    calls = (*table.calls for table in old.tables.values() if table.kept)
     for stored, count in (call for call in calls if call[0] in new.handlers):
         was, now = old.handlers[stored], new.handlers[stored]
         texts = [

@@ -1,7 +1,5 @@
 """Generation of deployment files for Docker, Compose, Kubernetes and systemd."""
 
-from __future__ import annotations
-
 from .manifests import KINDS, WriteOutcome, files_for, with_existing_volume, write_generated
 from .settings import DeploymentSpec, deployment_spec, on_postgres
 

@@ -1,7 +1,5 @@
 """The deployment files for each platform, rendered from templates."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import asdict, replace
 from enum import Enum

@@ -1,7 +1,5 @@
 """The settings for deployment files, mostly derived from the program's `scale` sections."""
 
-from __future__ import annotations
-
 import math
 import re
 import shlex
@@ -201,7 +199,7 @@ def _replicas(scales: list[dict[str, int | str]]) -> int:
 
 
 def _starts_sessions(program: Program, manifest: Manifest) -> bool:
-    bodies = [body for cell in program.live for body in all_bodies(cell)]
+    bodies = [*all_bodies(cell) for cell in program.live]
     operations = effects_of(program).in_bodies(bodies, Effect.ANY)
     return bool(manifest.login) or any(operation.name == "sign_in" for operation in operations)
 
@@ -223,7 +221,7 @@ def on_postgres(facts: DeploymentSpec, program: Program) -> DeploymentSpec:
         )
     encrypted = False
     for cell in program.all_cells:
-        for slot in (slot for memory in sections(cell, n.Memory) for slot in memory.slots):
+        for slot in (*memory.slots for memory in sections(cell, n.Memory)):
             annotations = slot_annotations(program, slot)
             if is_shared_slot(program, cell, slot):
                 encrypted |= annotations.encrypted

@@ -1,7 +1,5 @@
 """Syntax highlighting of code blocks, with Pygments."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from pygments import highlight

@@ -1,7 +1,5 @@
 """The documentation page of a program: its types and cells. Comments are rendered as Markdown."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from textwrap import indent
@@ -29,7 +27,7 @@ _MARKUP = re.compile(r"([\\`*_\[\]<>#|])")
 def program_page(program: Program, title: str, access: Table | None = None) -> SitePage:
     """Build a program's documentation page, omitting private handlers and test cells."""
     program = without_migration_files(without_generated_code(program))
-    machines = [machine for cell in program.live for machine in sections(cell, n.Machine)]
+    machines = [*sections(cell, n.Machine) for cell in program.live]
     blocks = [f"# {_escape_markdown(title)}", _head(program)]
     if scales := top_level_scales(program):
         blocks += ["## Replication", *(f"`{' '.join(_source_text(s).split())}`" for s in scales)]

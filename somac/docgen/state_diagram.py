@@ -4,8 +4,6 @@ States are stacked vertically so that no edge crosses a state. Edges that skip s
 right, and back edges to the left.
 """
 
-from __future__ import annotations
-
 from html import escape
 
 from ..frontend import nodes as n

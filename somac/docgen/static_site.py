@@ -1,7 +1,5 @@
 """The HTML of `soma doc`: one page with a table of contents and a search, which needs no server."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

@@ -5,8 +5,6 @@
 Any other result is `Derived` from all arguments, so a new builtin cannot hide a client's text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 

@@ -4,8 +4,6 @@ It knows the control flow of the language. Each client's `Operations` say what b
 slots do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import reduce
@@ -536,7 +534,7 @@ class Evaluator:
 @per_program
 def _waits(program: Program) -> dict[Span, n.Step]:
     """Return the `until` steps of all workflows, by the span of their condition."""
-    nodes = (node for flow in program.workflows for node in walk(flow.node))
+    nodes = (*walk(flow.node) for flow in program.workflows)
     return {x.value.span: x for x in nodes if isinstance(x, n.Step) and x.kind == UNTIL}
 
 

@@ -1,7 +1,5 @@
 """Evaluates one body to terms. Each node is evaluated once, and no call is entered."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache, partial

@@ -3,8 +3,6 @@
 A body is evaluated when a query first reaches it, and at most once.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from functools import cache, cached_property, partial
@@ -75,7 +73,7 @@ class TermGraph:
 
     def _indirect_calls(self) -> list[tuple[Term, Term]]:
         callers = self._indirect_callers
-        return [call for body in callers for call in self._evaluation(body)[0].indirect_calls]
+        return [*self._evaluation(body)[0].indirect_calls for body in callers]
 
     @cached_property
     def _indirect_callers(self) -> list[Body]:

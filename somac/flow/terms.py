@@ -132,7 +132,7 @@ class Entries(Term):
     `others` are the values at unknown positions, or under one of the computed `keys`.
     """
 
-    known: Mapping[str | int, Term] = field(default_factory=dict)
+    known: Mapping[str | int, Term] = frozendict()
     others: Sequence[Term] = ()
     keys: Sequence[Term] = ()
     base: Term | None = None

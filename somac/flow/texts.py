@@ -8,8 +8,6 @@ The strings of a function's result are found once, with its parameters in them, 
 its own arguments there. The work therefore grows with the program, and not with its paths of calls.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -187,7 +185,7 @@ class TextFinder:
         return self._invoked(term, path, is_closed)
 
     def _any_of(self, terms: Iterable[Term], path: Path, is_closed: bool) -> list[Text]:
-        return [text for term in terms for text in self._known(term, path, is_closed)]
+        return [*self._known(term, path, is_closed) for term in terms]
 
     def _scalar(self, term: t.Scalar, path: Path, is_closed: bool) -> list[Text]:
         is_followed = term.is_numeric and self._reading.follows_numbers

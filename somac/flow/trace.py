@@ -1,7 +1,5 @@
 """What one entry point does: its requirements, its operations, and where it puts values."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager

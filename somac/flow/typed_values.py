@@ -1,7 +1,5 @@
 """Gives values the structure of their declared types: rows, arguments and converted results."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -16,6 +14,7 @@ from ..frontend.declarations.policies import CALLER_FIELDS
 from ..frontend.program import Program
 from . import values as v
 from .values import Origin, Row, Value
+lazy from ..resolve.stored.constant_values import param_default
 
 _CREDENTIALS = (*CALLER_FIELDS, "headers", "cookies", "ip")
 _AMOUNT = re.compile(r"-?\d{1,30}([./]\d{1,30})?")
@@ -51,8 +50,6 @@ def default_value(program: Program, param: n.Param) -> Value:
 
 
 def _default(program: Program, param: n.Param) -> runtime.Value:
-    from ..resolve.stored.constant_values import param_default  # loads the runtime's operators
-
     return param_default(param, program)
 
 

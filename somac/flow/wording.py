@@ -1,7 +1,5 @@
 """The program's own words for the lines of the table. They decide nothing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from textwrap import dedent, shorten

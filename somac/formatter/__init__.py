@@ -5,8 +5,6 @@ The source is parsed, and its tokens and comments are laid out again. `tokens` s
 line, and `line_breaking` breaks lines that are too long or hold several statements.
 """
 
-from __future__ import annotations
-
 from somart.core.base.lazy_dataclass import Frozen
 
 from ..frontend import nodes as n

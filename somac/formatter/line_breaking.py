@@ -6,8 +6,6 @@ those are expanded instead. The author can keep three things expanded: a `{` fol
 a list with a trailing comma, and a pipeline with one step per line.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator
 from itertools import accumulate, pairwise

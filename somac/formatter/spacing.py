@@ -1,7 +1,5 @@
 """Spacing within a line: the spaces between tokens, and the commas that the source omitted."""
 
-from __future__ import annotations
-
 from ..frontend.syntax.lexer import CLOSERS, OPENERS, RESERVED
 from .token_roles import TokenRoles
 from .tokens import FormatTokens

@@ -4,8 +4,6 @@ Brackets and operators are unambiguous. Only the tree shows where a statement be
 opens type arguments, and which `{ }` holds a list.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from itertools import pairwise
 

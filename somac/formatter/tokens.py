@@ -5,8 +5,6 @@ line is `above` the next token, and an inline block comment becomes part of a ne
 Commas are optional in most lists, so they are dropped here and inserted again later.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -4,9 +4,8 @@ The fields that can hold nodes are determined once per class, from its annotatio
 inspects no others. Traversal is iterative, and the parser limits the depth of the tree.
 """
 
-from __future__ import annotations
-
 import re
+from annotationlib import type_repr
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache
@@ -35,7 +34,7 @@ def _find_child_fields(kind: type[Node]) -> tuple[str, ...]:
     return tuple(
         name
         for name, written in kind.kinds.items()
-        if name != "span" and any(w not in _PLAIN for w in _WORD.findall(written))
+        if name != "span" and any(w not in _PLAIN for w in _WORD.findall(type_repr(written)))
     )
 
 

@@ -1,7 +1,5 @@
 """The operations of a constant that depend on static types."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Protocol
 

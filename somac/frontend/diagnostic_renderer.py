@@ -1,7 +1,5 @@
 """Renders diagnostics as terminal text or as JSON data."""
 
-from __future__ import annotations
-
 import unicodedata
 
 from .diagnostics import Diagnostic, Severity

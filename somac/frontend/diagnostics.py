@@ -4,8 +4,6 @@ Compiler passes create diagnostics, `somac.frontend.diagnostic_renderer` renders
 `somac.cli` prints them. `somac.check.codes` explains the codes.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from enum import Enum
 

@@ -1,7 +1,5 @@
 """Which files each file imports, and so which declaration a name in it refers to."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePath

@@ -1,10 +1,11 @@
 """Reads `soma.toml` for the loader, which needs only a few keys and reports no errors."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
+lazy import tomllib
+
+lazy from somart.core.base.text_decoding import decode_text
 
 MANIFEST = "soma.toml"
 MANIFEST_BYTES = 1024 * 1024  # a manifest is written by hand
@@ -17,10 +18,6 @@ def manifest_in(folder: Path, key: bytes) -> Mapping[str, Any]:
             raw = file.read(MANIFEST_BYTES)
         if key not in raw.replace(b"\0", b""):  # it may be UTF-16
             return {}
-        import tomllib
-
-        from somart.core.base.text_decoding import decode_text
-
         return tomllib.loads(decode_text(raw))
     except OSError, ValueError:
         return {}

@@ -6,15 +6,13 @@ Equality ignores spans, so two trees are equal if the programs differ only in la
 from __future__ import annotations
 
 from dataclasses import field
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from somart.core.base.lazy_dataclass import Frozen
+lazy from somart.core.values.scalars import Primitive
 
 from .catalogue.operators import MAP_LITERAL as MAP_LITERAL
 from .source import NOWHERE, Span
-
-if TYPE_CHECKING:
-    from somart.core.values.scalars import Primitive
 
 
 class Node(Frozen):

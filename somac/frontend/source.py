@@ -1,7 +1,5 @@
 """Source files and spans."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from dataclasses import dataclass, field
 from itertools import accumulate

@@ -1,7 +1,5 @@
 """Text edits, which leave everything outside their ranges unchanged."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from somart.core.base.lazy_dataclass import Frozen

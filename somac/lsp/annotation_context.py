@@ -1,7 +1,5 @@
 """Finds the annotations that may stand at the cursor, from the text before it."""
 
-from __future__ import annotations
-
 import re
 
 from ..frontend.catalogue.annotations import HANDLER_TARGETS, AnnotationInfo, Target, annotations_of

@@ -1,7 +1,5 @@
 """Quick fixes and renaming."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -48,7 +46,7 @@ def _token_fixes(found: DocumentAnalysis) -> Iterator[tuple[QuickFix, int]]:
     sources = (d.span.source for d in found.diagnostics if d.foreign and d.span is not None)
     source = next((one for one in sources if one.text == found.text), None)
     fixes = [] if source is None else token_fixes(source.text, source.path)
-    edits = tuple(edit for fix in fixes for edit in fix.edits)
+    edits = tuple(*fix.edits for fix in fixes)
     for line in sorted({fix.line for fix in fixes}):
         yield QuickFix("replace tokens from other languages", edits), line
 

@@ -4,8 +4,6 @@ The document need not parse. The context is read from the text around the cursor
 from the last version that parsed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -190,8 +188,8 @@ def _members(
     cells = () if program is None else program.declared_cells
     if named := [one for one in cells if one.name == name]:
         modules = program.modules if program else ()
-        written = (c for module in modules for c in module.cells)
-        constants = (k for c in written if c.span == named[0].span for k in sections(c, n.Const))
+        written = (*module.cells for module in modules)
+        constants = (*sections(c, n.Const) for c in written if c.span == named[0].span)
         return [
             *(CompletionCandidate(one.name, one.kind.value, one.declaration) for one in owned),
             *(CompletionCandidate(one.name, "constant", one.span.text) for one in constants),

@@ -1,7 +1,5 @@
 """The documents that are open in the editor, and their analyses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path

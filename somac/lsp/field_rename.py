@@ -1,7 +1,5 @@
 """Renames a record field so that the program still checks and its stored data stays readable."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator
@@ -37,7 +35,7 @@ def rename_field(program: Program, at: Occurrence, new: str) -> Changes:
     for record in fields:
         if any(field.name == new for field in program.records[record].fields):
             raise CannotRename(f"{record} already has a field '{new}'")
-    mentions = (one for found in uses.index(owners).mentions.values() for one in found)
+    mentions = (*found for found in uses.index(owners).mentions.values())
     changes = [(one, f"{new}: {old}" if one.is_key else new) for one in mentions]
     stored = _stored_types(program)
     for field in {f.span: f for name, f in fields.items() if name in stored and not f.was}.values():

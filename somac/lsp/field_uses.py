@@ -5,8 +5,6 @@ records that are used in place of its record. Each such use links two owners of 
 and linked owners can only be renamed together.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
@@ -111,10 +109,10 @@ class FieldUses:
                 seen.add(one.name if one.kind == "Record" else "")
                 yield one
                 inner = (one.item, *one.parts, *(self._declarations.fields(one) or {}).values())
-                pending += (member for part in inner if part for member in part.options)
+                pending += (*part.options for part in inner if part)
 
     def _within(self, kind: Type) -> set[Owner]:
-        return {owner for one in self._nested(kind) for owner in self._own(one)}
+        return {*self._own(one) for one in self._nested(kind)}
 
     def _join(self, owners: Sequence[Owner]) -> None:
         for owner in owners:
@@ -194,7 +192,7 @@ class FieldUses:
                 begin = value.span.end
 
     def _scan_properties(self, slot: n.Slot) -> None:
-        for argument in (a for one in slot.all_properties if one.name != "evict" for a in one.args):
+        for argument in (*one.args for one in slot.all_properties if one.name != "evict"):
             self._scan_path(argument.span, self._declarations.type(slot.type).element)
 
     def _scan_target_fields(self, cell: n.Cell) -> None:

@@ -1,7 +1,5 @@
 """Finds the fields that can follow `form.`, `form.fields.` and longer paths into a `Form<T>`."""
 
-from __future__ import annotations
-
 import re
 
 from somart.core.model.stored_types import HIDDEN, SUBMISSION

@@ -1,7 +1,5 @@
 """Hover information, in Markdown, for the word under the cursor."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

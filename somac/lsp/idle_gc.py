@@ -4,8 +4,6 @@ Collecting the syntax trees of a large program blocks all threads for 0.1 s or m
 would happen after each analysis, just as the next keystroke arrives.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 

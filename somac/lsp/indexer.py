@@ -1,7 +1,5 @@
 """Construction of a program's symbol index from its declarations and bodies."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 
@@ -69,7 +67,7 @@ class _SymbolIndexer:
         for name, one in self.program.settings.items():
             self.settings[name] = Symbol(SymbolKind.SETTING, name, declaration=one.span.text)
             self._record_word(self.settings[name], one.span, name, declares=True)
-        for alias in (alias for module in self.program.modules for alias in module.aliases):
+        for alias in (*module.aliases for module in self.program.modules):
             name = re.findall(r"\w+", alias.span.text)[1]  # loading may have prefixed it
             self.types[alias.name] = Symbol(SymbolKind.TYPE, name, declaration=alias.span.text)
             self._record_word(self.types[alias.name], alias.span, name, declares=True)
@@ -83,7 +81,7 @@ class _SymbolIndexer:
             self._use_slots(cell)
         # The rules and policies of foreign keys and tenant fields have no text of their own.
         generated = {x.declaration.span for c in self.program.all_cells for x in foreign_keys(c)}
-        slots = (slot for cell in self.program.all_cells for slot in slots_of(cell).values())
+        slots = (*slots_of(cell).values() for cell in self.program.all_cells)
         generated.update(slot.tenant.span for slot in slots if slot.tenant)
         for body in self.resolution.bodies():
             if body.root.span not in generated:
@@ -215,7 +213,7 @@ class _SymbolIndexer:
             named += ((name, note.span) for note in notes for name in note.names)
         if shard := scale_entries(cell).get("shard"):
             named += ((name, shard.span) for name in shards_of(cell))
-        properties = [prop for machine in sections(cell, n.Machine) for prop in machine.properties]
+        properties = [*machine.properties for machine in sections(cell, n.Machine)]
         for flow in (flow for flow in self.program.workflows if flow.cell == cell.name):
             properties += flow.node.properties
         for prop in (prop for prop in properties if prop.name == ROWS):

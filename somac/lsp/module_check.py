@@ -4,8 +4,6 @@ Such a check must report nothing that the rest would resolve. It therefore decid
 names and types, and only about names that the other files cannot supply.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
@@ -66,7 +64,7 @@ class ModuleCheck:
 
 def _overridable_names(module: Program) -> set[str]:
     """Return the builtins and types in use whose names a declaration in another file may take."""
-    nodes = (node for cell in module.cells for node in walk(cell))
+    nodes = (*walk(cell) for cell in module.cells)
     used = {node.name for node in nodes if isinstance(node, n.TypeRef | n.Record | n.Call)}
     return {CLAIMS, *used} - module.type_names - module.handlers.keys()
 

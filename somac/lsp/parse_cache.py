@@ -1,7 +1,5 @@
 """Keeps the parse result of each file, so that an edit parses only the file that has changed."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 from dataclasses import replace

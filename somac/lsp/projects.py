@@ -1,7 +1,5 @@
 """Finds the programs that a file is part of, since a file does not say who imports it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import islice
 from pathlib import Path

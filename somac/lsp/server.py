@@ -6,8 +6,6 @@ waits for a check. Each loads its own program, because the analyses that a progr
 thread-safe.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -4,8 +4,6 @@ Each publication replaces all diagnostics of a file. Without these, a warning ab
 disappear and return at every keystroke.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from ..frontend.diagnostics import Diagnostic

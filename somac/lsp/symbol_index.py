@@ -1,7 +1,5 @@
 """The index of the declarations and uses of each name in a program."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Cached `verify` results for saved documents."""
 
-from __future__ import annotations
-
 from somart.core.protocols.capabilities import delivers
 
 from ..frontend.diagnostics import Severity

@@ -10,8 +10,6 @@ in a table of the page `/parts` becomes a link, and:
 The way is all that the page computes and tests before it shows the button.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import reduce

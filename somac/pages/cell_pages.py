@@ -1,7 +1,5 @@
 """What the pages of one cell share, and the code that their lowering adds to the program."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
@@ -84,7 +82,7 @@ class CellPages:
 
     def tenant_slot_in(self, code: list[n.Node]) -> n.Slot | None:
         """Return a slot with a tenant whose rows some code lists, itself or through handlers."""
-        effects, nodes = effects_of(self.program), [node for root in code for node in walk(root)]
+        effects, nodes = effects_of(self.program), [*walk(root) for root in code]
         callees = filter(None, (self.types.handler(x.name) for x in nodes if isinstance(x, n.Call)))
         slots = [self.types.slot(x.target, {}) for x in nodes if isinstance(x, n.Field)]
         for body in effects.graph.reachable(handler_body(*callee) for callee in callees):

@@ -1,7 +1,5 @@
 """The labels and the values of the columns of a `table` or a `show`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

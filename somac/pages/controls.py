@@ -1,7 +1,5 @@
 """The controls of a form, which follow from the types and the names of its fields."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ..frontend import nodes as n

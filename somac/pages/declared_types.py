@@ -3,8 +3,6 @@
 Pages are lowered before the type checker can run, because that needs their forms.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Replaces the pages and lookups of a program by the handlers that they are lowered to."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ..frontend import nodes as n

@@ -1,7 +1,5 @@
 """Gives each file with pages the library `ui`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ..frontend import nodes as n
@@ -11,7 +9,7 @@ LIBRARY = "ui"
 
 def first_page(cells: Iterable[n.Cell]) -> n.Node | None:
     """Return the first page or lookup of some cells."""
-    parts = (part for cell in cells for part in cell.sections)
+    parts = (*cell.sections for cell in cells)
     return next((part for part in parts if isinstance(part, n.Page | n.Lookup)), None)
 
 

@@ -11,8 +11,6 @@ becomes, for a page that has the tenant `org`:
     on _supplier_label(org, _wanted: Int?) { … suppliers[_wanted] … }
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from ..frontend import nodes as n

@@ -13,8 +13,6 @@ becomes
     }
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
@@ -70,7 +68,7 @@ class LoweredPage:
         lines.append(s.let(_TITLE, s.text(label_of(n.Param(page.name, s.ANY)))))
         lines.append(s.let(_PARTS, items(()), n.TypeRef(s.LIST.name, (s.ANY,))))
         lines += self._lines(page.body.statements)
-        notices = [notice for button in self._buttons for notice in button.notice()]
+        notices = [*button.notice() for button in self._buttons]
         parts = s.binary(items(notices), "+", _PARTS) if notices else _PARTS
         lines.append(s.do(self._pages.draw("page", _TITLE, parts)))
         body = replace(s.block(lines), span=page.body.span)
@@ -82,7 +80,7 @@ class LoweredPage:
 
     def _add_query_record(self) -> n.TypeRef:
         page = self._scope.page
-        fields = [field for table in self._tables.values() for field in table.query_fields()]
+        fields = [*table.query_fields() for table in self._tables.values()]
         fields += (replace(x, type=without_notes(x.type, SOURCES)) for x in self._own_filters)
         names = [field.name for field in fields]
         if twice := next((name for name in names if names.count(name) > 1), None):
@@ -93,7 +91,7 @@ class LoweredPage:
         return self._pages.output.add_record(f"{page.name}_query", fields, keyword_span(page))
 
     def _lines(self, parts: Sequence[Any]) -> s.Lines:
-        return [line for part in parts for line in placed_lines(self._part(part), part)]
+        return [*placed_lines(self._part(part), part) for part in parts]
 
     def _part(self, part: n.Node) -> s.Lines:
         match part:

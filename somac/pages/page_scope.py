@@ -1,7 +1,5 @@
 """One page: its parameters, its variables and its address."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ..frontend import nodes as n

@@ -1,7 +1,5 @@
 """The rows of a table or a lookup: the query that lists them, and the way back to one of them."""
 
-from __future__ import annotations
-
 from copy import copy
 from dataclasses import replace
 from functools import reduce

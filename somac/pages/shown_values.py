@@ -3,8 +3,6 @@
 A post computes its arguments and its `from` row again, and they may have changed since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from ..frontend import nodes as n
@@ -25,7 +23,7 @@ def arguments_digest(
     The `fixed` values are in the button's address.
     """
     own = [*fixed, *(n.Name(param.name) for param in scope.params)]
-    parts = (part for argument in arguments for part in _steady_parts(scope, argument))
+    parts = (*_steady_parts(scope, argument) for argument in arguments)
     computed = [x for x in parts if names_in([x]) - {scope.request} and x not in own]
     if not computed:
         return None

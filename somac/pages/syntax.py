@@ -1,7 +1,5 @@
 """Builds the nodes that pages need beyond those of `workflows/syntax.py`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
@@ -38,7 +36,7 @@ def placed_lines(lines: Iterable[n.Stmt], construct: n.Node) -> s.Lines:
 
 def names_in(nodes: Iterable[n.Node]) -> set[str]:
     """Return the names that some code uses or assigns."""
-    inner = (node for root in nodes for node in walk(root))
+    inner = (*walk(root) for root in nodes)
     return {node.name for node in inner if isinstance(node, n.Name | n.Call | n.Assign)}
 
 

@@ -10,8 +10,6 @@ becomes, in outline:
     [Ui.filters(…), Ui.table(…), Ui.pager(…)]
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import reduce

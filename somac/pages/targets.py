@@ -1,7 +1,5 @@
 """The route that a button calls: which arguments it is given, and which its form asks for."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from somart.core.model.stored_types import FORM_PART_LEVELS
@@ -133,7 +131,7 @@ class Target:
     @property
     def arguments(self) -> list[n.Expr]:
         """The values that the button passes."""
-        fields = (value for given in self.partial.values() for value in given.values())
+        fields = (*given.values() for given in self.partial.values())
         return [*self.given.values(), *fields]
 
     @property
@@ -199,7 +197,7 @@ class Target:
                 continue
             lines.append(line)
             calls = (edge.callee for node in nodes for edge in graph.edges_at(body, node))
-            reached = (node for callee in graph.reachable(calls) for node in walk(callee.root))
+            reached = (*walk(callee.root) for callee in graph.reachable(calls))
             if any(isinstance(node, n.Require) for node in (*nodes, *reached)):
                 end = len(lines)
         return lines[:end]

@@ -1,7 +1,5 @@
 """Upper bounds on the numbers and the Lists in a handler, in terms of its arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from fractions import Fraction

@@ -7,8 +7,6 @@ With optional filters on `status` and `region`, and an order by `total`:
     total desc, key   ->  total desc, key, region, status
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from somart.core.model import query as q

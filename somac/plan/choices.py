@@ -4,8 +4,6 @@ require contains(["at", "total", "best"], column) else 422 "unknown column"
 if column == "best" { … } else { rows |> sort_by(column) }      →      "at" or "total"
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
@@ -76,7 +74,7 @@ def _known(values: Iterable[str]) -> Choices:
 
 def _either(branches: Iterable[Choices]) -> Choices:
     listed = list(branches)
-    values = dict.fromkeys(value for branch in listed for value in branch.values)
+    values = dict.fromkeys(*branch.values for branch in listed)
     certain = {value for x in listed for value in x.values if value not in x.doubtful}
     is_complete = all(branch.is_complete for branch in listed)
     return Choices(tuple(values), is_complete, frozenset(values.keys() - certain))
@@ -209,7 +207,7 @@ class _Finder:
         """Return those of a variable's `choices` that pass the tests on the way to `node`."""
         is_doubtful = False
         excluded = set[str]()
-        for test in (part for whole in self._tests(node) for part in _conjuncts(whole)):
+        for test in (*_conjuncts(whole) for whole in self._tests(node)):
             listed = self._listed(node, test)
             if listed is None:
                 is_doubtful |= self._mentions(test.node, node)
@@ -268,7 +266,7 @@ class _Finder:
         match test.node:
             case subject if test.arms:
                 if self._is_same(node, subject):
-                    patterns = (pattern for arm in test.arms for pattern in arm.patterns)
+                    patterns = (*arm.patterns for arm in test.arms)
                     values = [x.value if type(x) is n.LiteralPattern else None for x in patterns]
             case n.Binary("||", left, right):
                 first, second = (self._listed(node, _Test(side, True)) for side in (left, right))

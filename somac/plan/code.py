@@ -1,7 +1,5 @@
 """What the planner needs to know about code: what it calls, and whether it only reads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cached_property
 from typing import NamedTuple
@@ -22,6 +20,7 @@ from ..resolve.code.name_resolution import BuiltinCall, FoundSlot, HandlerCall, 
 from ..resolve.code.scopes import Var
 from ..resolve.stored.backfills import backfills_of
 from ..typecheck import infer
+lazy from ..resolve.stored.constant_values import default_literal
 
 Args = tuple[n.Expr, ...]
 
@@ -76,8 +75,6 @@ class Code:
 
     def default(self, param: n.Param) -> n.Expr | None:
         """Return a literal for the value of an omitted argument, or None if it has none."""
-        from ..resolve.stored.constant_values import default_literal  # loads the runtime's values
-
         return default_literal(param, self.program)
 
     def call(self, body: Body, node: n.Node) -> tuple[Target | None, Args]:
@@ -140,9 +137,7 @@ class Code:
             for other in bodies:
                 if id(other.root) not in self._spread:
                     self._spread[id(other.root)] = list(self._spreads(other))
-            self._replaced[id(body.root)] = {
-                x for one in bodies for x in self._spread[id(one.root)]
-            }
+            self._replaced[id(body.root)] = {*self._spread[id(one.root)] for one in bodies}
         return self._replaced[id(body.root)]
 
     def _spreads(self, body: Body) -> Iterator[tuple[str, str]]:

@@ -16,6 +16,7 @@ from somart.core.model.index_spec import (
     Step,
 )
 from somart.core.model.query import KEY, TUPLE_KEY, Columns
+lazy from somart.core.storage.value_codec import encode
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -49,7 +50,7 @@ class Term(NamedTuple):
 
     body: Body
     node: n.Node
-    bound: Mapping[Var | None, Path | Term] = {}
+    bound: Mapping[Var | None, Path | Term] = frozendict()
 
     def at(self, node: n.Node) -> Term:
         return self._replace(node=node)
@@ -244,8 +245,6 @@ class ColumnFinder:
         return Path((("key", position.value),), part) if part.kind in ("Int", "String") else None
 
     def _defaulted(self, value: Path | None, default: n.Expr) -> Path | None:
-        from somart.core.storage.value_codec import encode  # too slow to import for every check
-
         if value is None:
             return None
         if isinstance(default, n.Int | n.Bool) or (

@@ -4,8 +4,6 @@ The result is equivalent to the lambda, except where it is None: only the lambda
 `somart/core/queries/conditions.py` evaluates it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from functools import reduce
 from typing import cast

@@ -1,7 +1,5 @@
 """Adds up the reads of a handler, from the plans of its queries and through all that it calls."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property, reduce
@@ -533,7 +531,7 @@ def _with_policy_filters(
 
 
 def _reading_operands(costs: ProgramCosts, condition: Condition) -> int:
-    terms = (x for operand in operands_of(condition) for x in inlined_terms(costs.code, operand))
+    terms = (*inlined_terms(costs.code, operand) for operand in operands_of(condition))
     effects = (costs.code.effects_in(term.body, term.node) for term in terms)
     return sum(bool(effect & (Effect.READ_SLOT | Effect.STATE)) for effect in effects)
 

@@ -1,7 +1,5 @@
 """Where the values of a body go, and whether memory can change before they get there."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from functools import cached_property

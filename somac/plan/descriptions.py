@@ -1,7 +1,5 @@
 """How much a plan reads, and its columns and conditions as a program would write them."""
 
-from __future__ import annotations
-
 import json
 from enum import Enum, auto
 
@@ -17,6 +15,7 @@ from somart.core.model.index_spec import (
 )
 from somart.core.model.query_plan import Access, Plan, Route
 from somart.core.model.row_expression import GROUP_KEY, Tree, tree_of
+lazy from somart.core.storage.value_codec import decode
 
 from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import BUILTINS
@@ -84,8 +83,6 @@ def column_text(column: str) -> str:
 
 
 def _tree_text(tree: Tree) -> str:
-    from somart.core.storage.value_codec import decode  # too slow to import for every check
-
     if tree[0] == "path":
         return column_text(str(Column(tuple(map(tuple, tree[3])))))
     if tree[0] == "value":

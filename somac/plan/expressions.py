@@ -1,13 +1,12 @@
 """Reads a pure expression of a row as a column (`somart/core/model/row_expression.py`)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import reduce
 
 from somart.core.model.index_spec import ITEMS, STATE
 from somart.core.model.query import Columns, opposite
 from somart.core.model.row_expression import Tree, path_tree, step_of, subtrees
+lazy from somart.core.storage.value_codec import encode
 
 from ..frontend import nodes as n
 from ..frontend.catalogue import builtins
@@ -73,8 +72,6 @@ def pattern_constant(pattern: n.Pattern) -> n.Expr | None:
 
 
 def _constant(value: object) -> Tree:
-    from somart.core.storage.value_codec import encode  # too slow to import for every check
-
     return ["value", *encode(value)]
 
 

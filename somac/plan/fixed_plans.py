@@ -1,7 +1,5 @@
 """Finds the queries that have one plan whatever their operands, and need none of their lambdas."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from somart.core.model.query import UNEQUAL, Comparison, Shape, Split
@@ -54,7 +52,7 @@ def fixed_plan(program: Program, instance: Instance, run: Run) -> FixedPlan | No
     if not (plan := plans.plan(case)).is_direct:
         return None
     operands = tuple(x.operand for clause in case.clauses for x in clause)
-    terms = (term for operand in operands for term in inlined_terms(plans.code, operand))
+    terms = (*inlined_terms(plans.code, operand) for operand in operands)
     if any(plans.code.effects_in(term.body, term.node) for term in terms):
         return None
     is_single = stages[-1].method in _SINGLE

@@ -1,7 +1,5 @@
 """Finds the packed column over which the store can evaluate `agg`, `sum_by`, `avg_by` or `sum`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import chain
 from typing import NamedTuple
@@ -44,8 +42,8 @@ class _GroupKeys(NamedTuple):
 
     paths: list[tuple[str, Path]]
     regroups: bool = False
-    samples: Mapping[str, list[Tree]] = {}
-    lookups: Mapping[str, FoundSlot] = {}
+    samples: Mapping[str, list[Tree]] = frozendict()
+    lookups: Mapping[str, FoundSlot] = frozendict()
 
 
 class FoldReader:

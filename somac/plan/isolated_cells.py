@@ -1,7 +1,5 @@
 """Plans the cells that share no data one by one, so that an edit leaves the others unplanned."""
 
-from __future__ import annotations
-
 from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import Effect
 from ..frontend.program import Program, is_computed, per_program

@@ -4,8 +4,6 @@
 customers with `country == c`. `somart/core/queries/joins.py` reads those keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

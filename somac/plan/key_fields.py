@@ -1,7 +1,5 @@
 """Guesses which field of a slot's rows repeats their key. A wrong guess only costs time."""
 
-from __future__ import annotations
-
 from ..frontend import nodes as n
 from ..resolve.code.name_resolution import FoundSlot
 from .code import Code

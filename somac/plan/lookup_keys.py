@@ -5,8 +5,6 @@ for all orders that agree in `customer` and in `date_parts(day).month`. The stor
 and the lambda then runs once per group, on a row with only that customer and one of those days.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ All orders of one event have the `org` of that event. A query with `o.event == e
 the caller's membership once, for `events[e].org`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

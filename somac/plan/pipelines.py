@@ -87,7 +87,7 @@ class Instance:
     """
 
     body: Body
-    params: Mapping[Var, Pipelines] = field(default_factory=dict)
+    params: Mapping[Var, Pipelines] = frozendict()
     result: Pipelines = ()
     deferred: dict[int, Pipelines] = field(default_factory=dict)
     stages: dict[int, tuple[n.Expr, Stage]] = field(default_factory=dict)  # each after its input
@@ -414,7 +414,7 @@ class _Tracer:
         instance.runs[id(node)] = Run(node, self._extended(found, last) if last else found, last)
 
     def _extended(self, given: Pipelines, stage: Stage) -> Pipelines:
-        return tuple(one for before in given for one in before.then(self._instance, stage))
+        return tuple(*before.then(self._instance, stage) for before in given)
 
     def _builder(self, node: n.Node, given: Pipelines) -> StageBuilder:
         unmapped = (one for one in given if head_length(one.steps) == len(one.steps))

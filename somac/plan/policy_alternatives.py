@@ -5,8 +5,6 @@ one caller, and the first a share of all rows. They compare different columns, s
 an index of its own (design/storage.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import reduce
 
@@ -39,7 +37,7 @@ def alternatives_of(
     """Return the columns that only some alternatives in the readings of one policy compare."""
     columns: dict[str, None] = {}
     are_personal = True
-    for part in (part for condition in conditions for part in parts_of(condition)):
+    for part in (*parts_of(condition) for condition in conditions):
         if not (isinstance(part, Junction) and part.op == "||"):
             continue
         clauses = [clause for clause in _possible_clauses(part) if clause]
@@ -63,7 +61,7 @@ def _possible_clauses(condition: Condition) -> q.Clauses:
             clauses = reduce(q.both, map(_possible_clauses, parts))
             return [tuple(x for x in clause if x is not q.OPAQUE) for clause in clauses]
         case Junction(_, parts):
-            return [clause for part in parts for clause in _possible_clauses(part)]
+            return [*_possible_clauses(part) for part in parts]
         case Split(_, then, otherwise):
             return _possible_clauses(then) + _possible_clauses(otherwise)
     return q.NEVER if condition is False else q.ALWAYS

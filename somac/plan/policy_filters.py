@@ -5,8 +5,6 @@
 queries. `somart/core/queries/policies.py` evaluates the filters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from functools import partial
 from itertools import combinations
@@ -84,7 +82,7 @@ def _policy_filter(code: Code, source: Source, policy: RowPolicy) -> PolicyFilte
     cell, slot = source.slot
     if slot.name in shards_of(cell):  # a read of the caller's rows would involve all shards
         alternatives = alternatives._replace(personal=())
-    used = {column for reading in readings for column in reading.columns}
+    used = {*reading.columns for reading in readings}
     parents = tuple(key for key in parent_tenants(code, source.slot) if key.tenant in used)
     comparisons = (x for whole in conditions for x in parts_of(whole) if isinstance(x, Comparison))
     shares = frozenset(id(x) for x in comparisons if not is_of_caller(x))
@@ -105,7 +103,7 @@ def _readings(code: Code, source: Source, policy: RowPolicy) -> Iterator[Reading
             reader = _PolicyReader(code, source, policy, columns)
             reading = reader.reading()
             operands = operands_of(reading.condition)
-            if {x for term in operands for x in reader.uses(term)} == {*columns}:
+            if {*reader.uses(term) for term in operands} == {*columns}:
                 yield reading
 
 

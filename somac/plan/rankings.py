@@ -4,8 +4,6 @@ After `agg("customer", "total:sum") |> sort_by("total_sum", "desc") |> take(10)`
 each group whose sum is below the tenth. The sort and the `take` still run, and settle the ties.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

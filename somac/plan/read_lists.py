@@ -4,8 +4,6 @@ A result may stand for more items than the builtin gives: `take` keeps them all,
 of them. The statement then fetches more than the handler reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import reduce
 

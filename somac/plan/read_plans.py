@@ -1,7 +1,5 @@
 """Decides which handlers read in one statement on PostgreSQL, and why the others do not."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from somart.core.model import read_plan as r

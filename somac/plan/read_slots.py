@@ -1,7 +1,5 @@
 """Adds the reads of slots and state machines to a read plan, with those of their policies."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial, reduce
@@ -168,7 +166,7 @@ class SlotReads:
         build = self._build
         columns = (x for policy in policies for reading in policy.readings for x in reading.columns)
         values = {column: build.fixed_value(condition, column) for column in columns}
-        for key in (key for policy in policies for key in policy.parents):
+        for key in (*policy.parents for policy in policies):
             reference = build.fixed_value(condition, key.column)
             if values[key.tenant] == build.unit != reference:
                 is_given = build.negated(build.is_unit(reference))
@@ -222,7 +220,7 @@ def _is_narrowed(query: PendingQuery) -> bool:
     """Return whether a query would read far fewer rows without a statement."""
     stages = [stage for stage, _ in query.stages]
     is_count = bool(query.steps) and query.steps[-1].name == "count"
-    joins = (join for stage in stages for join in stage.joins)
+    joins = (*stage.joins for stage in stages)
     has_cheap_join = any(join.intersects or (is_count and join.is_exact) for join in joins)
     return has_cheap_join or any(stage.substrings for stage in stages)
 

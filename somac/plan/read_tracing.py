@@ -1,7 +1,5 @@
 """Evaluates a handler and its helpers symbolically, to find the terms of all that they read."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import product

@@ -1,7 +1,5 @@
 """The index columns by which a checked rule finds the rows that refer to a changed row."""
 
-from __future__ import annotations
-
 from somart.core.model.query import Columns
 
 from ..frontend import nodes as n

@@ -1,7 +1,5 @@
 """Says what would keep a query from reading a whole slot."""
 
-from __future__ import annotations
-
 from somart.core.model import query as q
 from somart.core.model.query_plan import Plan
 

@@ -3,8 +3,6 @@
 A stage is a method of `somart.core.std.queries.LazyQuery`, which must add the same steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping
 from enum import IntEnum
 from itertools import product

@@ -4,8 +4,6 @@
 contains `q`. `somart/core/queries/substrings.py` evaluates the condition.
 """
 
-from __future__ import annotations
-
 from somart.core.model import query as q
 from somart.core.model.index_spec import FIELD, OPTIONAL_FIELD
 from somart.core.model.query import Comparison
@@ -28,7 +26,7 @@ def required_substrings(columns: ColumnFinder, scope: Term, test: Term, holds: b
     parts = [part for part in parts_of(condition) if isinstance(part, Comparison)]
     if reader.may_fail or not any(part.op == q.SUBSTRING for part in parts):
         return None
-    terms = (x for operand in operands_of(condition) for x in inlined_terms(columns.code, operand))
+    terms = (*inlined_terms(columns.code, operand) for operand in operands_of(condition))
     is_pure = not any(columns.code.effects_in(term.body, term.node) for term in terms)
     return condition if is_pure else None
 

@@ -11,8 +11,6 @@ as in `let f = g => { g(g) }  f(f)`. A lambda that passes a function to its own 
 therefore rejected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """What a handler reads: a bound, or the reasons why it has none."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from enum import IntEnum
 from typing import NamedTuple

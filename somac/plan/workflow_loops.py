@@ -1,7 +1,5 @@
 """The loops of lowered workflows, in which reaching a step is a `return`."""
 
-from __future__ import annotations
-
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.program import Program
@@ -53,7 +51,7 @@ def always_leaves(program: Program, node: n.Node | None) -> bool:
 
 def _is_exhaustive(arms: tuple[n.Arm, ...]) -> bool:
     """Return whether some arm always matches. `check` rejects a `match` that lacks a variant."""
-    patterns = [pattern for arm in arms if arm.guard is None for pattern in arm.patterns]
+    patterns = [*arm.patterns for arm in arms if arm.guard is None]
     if all(n.LiteralPattern(n.Bool(value)) in patterns for value in (True, False)):
         return True
     return any(isinstance(x, n.Wildcard | n.Binding | n.VariantPattern) for x in patterns)

@@ -1,7 +1,5 @@
 """The rules of a program, from its cells and from `[verify.rules]` of soma.toml."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -176,7 +174,7 @@ def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:
             yield part
 
     def cell(one: n.Cell) -> n.Cell:
-        return replace(one, sections=tuple(new for old in one.sections for new in section(old)))
+        return replace(one, sections=tuple(*section(old) for old in one.sections))
 
     cells = tuple(map(cell, program.cells))
     return program.with_cells(cells), rules
@@ -218,7 +216,7 @@ def named_states(value: object) -> tuple[str, ...]:
 
 def state_rules(program: Program, manifest: Manifest) -> list[StateRule]:
     """Return the well-formed properties of entities in `[verify]`. The search reports others."""
-    machines = [machine for cell in program.all_cells for machine in sections(cell, n.Machine)]
+    machines = [*sections(cell, n.Machine) for cell in program.all_cells]
     wanted = {key: manifest.verify.get(key) for key in DATA_KEYS - {x.name for x in machines}}
     together = wanted.get(TOGETHER)
     pairs = together.items() if isinstance(together, Mapping) else ()
@@ -233,7 +231,7 @@ def state_rules(program: Program, manifest: Manifest) -> list[StateRule]:
 def final_states_of(table: Mapping[str, Any], machine: str) -> frozenset[str] | None:
     """Return a machine's `final` states in `[verify]`, or None if no property requires progress."""
     parts = [part for part in (table, table.get(machine)) if isinstance(part, Mapping)]
-    after = [rules for part in parts for rules in part.get("after", {}).values()]
+    after = [*part.get("after", {}).values() for part in parts]
     if not any(part.get("eventually") or part.get("deadlock_free") for part in (*parts, *after)):
         return None
-    return frozenset(state for part in parts for state in part.get("final", ()))
+    return frozenset(*part.get("final", ()) for part in parts)

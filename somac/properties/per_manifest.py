@@ -1,7 +1,5 @@
 """Shares work on a program and its manifest among liveness, rules and policies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import wraps
 from typing import cast

@@ -1,7 +1,5 @@
 """`python -m somac.reference` writes the generated pages in ./docs/reference."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

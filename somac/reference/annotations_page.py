@@ -1,7 +1,5 @@
 """Generator of docs/reference/annotations.md."""
 
-from __future__ import annotations
-
 from ..frontend.catalogue.annotations import Target, annotations_of
 from .manual import pages
 

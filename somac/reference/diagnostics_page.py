@@ -1,7 +1,5 @@
 """Generator of docs/reference/diagnostics.md, the index of the compiler's diagnostics."""
 
-from __future__ import annotations
-
 from ..check.codes import CODES, INTRODUCTION
 
 

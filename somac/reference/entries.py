@@ -1,7 +1,5 @@
 """Parser for builtins.txt. The format is described at the top of that file."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from importlib.resources import files

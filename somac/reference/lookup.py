@@ -4,8 +4,6 @@ Keywords, types and annotations occur on most pages, so their sections are decla
 is found in the pages: by their names, headings, the first columns of their tables, and their text.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from enum import IntEnum, auto

@@ -6,8 +6,6 @@
 Page names are unique. The folder in a page's address only tells it from a word such as `rules`.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from functools import cache

@@ -1,7 +1,5 @@
 """Generator of docs/reference/builtins.md, with the common builtins first."""
 
-from __future__ import annotations
-
 from ..frontend.catalogue.builtins import BUILTINS
 from .entries import BuiltinDoc, documented, entries
 

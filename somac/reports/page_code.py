@@ -1,7 +1,5 @@
 """Prints the handlers that a page is lowered to, as source that can replace the page."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ..formatter import format_text
@@ -32,7 +30,7 @@ def _code_of(program: Program, page: n.Handler) -> str:
 
     generated = [(c, x) for c in program.live for x in sections(c, n.Handler) if x.page_role]
     own = [handler for _, handler in generated if is_within(handler)]
-    nodes = [node for handler in own for node in walk(handler)]
+    nodes = [*walk(handler) for handler in own]
     called = {bare_name(node.name) for node in nodes if isinstance(node, n.Call)}
     forms = (form_record(program, node) for node in nodes if isinstance(node, n.TypeRef))
     inputs = {record.name for record in forms if record}

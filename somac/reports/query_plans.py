@@ -1,7 +1,5 @@
 """Descriptions of how a program reads its slots, for `soma explain app.cell:41`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 
@@ -73,7 +71,7 @@ def plans(program: Program) -> Iterator[QueryPlan]:
             by_read.setdefault(id(case.pipeline.read), []).append(case)
         for cases in by_read.values():
             cases.sort(key=lambda case: not case.is_restricted)
-            narrowed = (case for join in planned.joins(run) for case in join.narrowed)
+            narrowed = (*join.narrowed for join in planned.joins(run))
             own = [case for case in narrowed if case.pipeline.read is cases[0].pipeline.read]
             yield _query_plan(program, body, run, cases, own)
         for join in planned.joins(run):
@@ -91,7 +89,7 @@ def _query_plan(
     if joined:
         start, *rest = _alternatives(program, joined)
         lines += [f"or if few rows of the join match, {start}", *rest]
-    indexes = dict.fromkeys(x for case in (*cases, *joined) for x in planned.plan(case).indexes)
+    indexes = dict.fromkeys(*planned.plan(case).indexes for case in (*cases, *joined))
     return QueryPlan(pipeline.read, run.node, body, source.slot[1], (*indexes,), (*lines,))
 
 

@@ -1,7 +1,5 @@
 """Says for `soma explain` which handlers read in one statement on PostgreSQL."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -9,6 +7,7 @@ from ..frontend.program import Program
 from ..frontend.source import Span
 from ..resolve.access.tenants import tenant_code
 from ..resolve.annotations.scale_settings import has_shards
+lazy from ..codegen import straight_line_code
 
 
 class StatementVerdict(NamedTuple):
@@ -42,8 +41,6 @@ class StatementVerdict(NamedTuple):
 
 def statement_verdicts(program: Program) -> Iterator[StatementVerdict]:
     """Yield a verdict for each handler that clients can call and that reads the database."""
-    from ..codegen import straight_line_code  # `soma check` does not load the code generator
-
     code = straight_line_code(program)
     for routine in code.routines:
         if not (plan := code.plan(routine)) or id(routine.source.root) in tenant_code(program):

@@ -1,7 +1,5 @@
 """Says for `soma explain` which handlers make all writers of a slot wait on PostgreSQL."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Set
 from itertools import chain
@@ -77,7 +75,7 @@ def _causes_by_body(program: Program) -> defaultdict[int, list[_Cause]]:
     effects, planned = effects_of(program), plans_of(program)
     causes: defaultdict[int, list[_Cause]] = defaultdict(list)
     for body, _, run in planned.runs:
-        partners = [case for join in planned.joins(run) for case in join.partners]
+        partners = [*join.partners for join in planned.joins(run)]
         for case in (*planned.cases(run), *partners):
             if not _is_confined(planned.plan(case), _selective_columns(case)):
                 reason = "a query's lock covers no field that `==` compares with a variable"

@@ -175,7 +175,7 @@ class BatchedReads:
     def is_prefetched(self, body: Body, read: n.Node) -> bool:
         """Return whether a lookup gets its rows for many iterations of its `for` loop at once."""
         loops = (one for one in self.resolution.nodes(body) if isinstance(one, n.For))
-        steps = (step for loop in loops for step in flattened(self.key_slice(body, loop).steps))
+        steps = (*flattened(self.key_slice(body, loop).steps) for loop in loops)
         return any(step.node is read and step.operation for step in steps)
 
 
@@ -242,7 +242,7 @@ class _Slicer:
 
     def _inputs(self, values: Iterable[n.Node]) -> Names:
         found = (var for value in values for one in walk(value) if (var := self._scopes.var(one)))
-        return frozenset(name for var in found for name in self._learned.get(var, (var.name,)))
+        return frozenset(*self._learned.get(var, (var.name,)) for var in found)
 
     def _source(self, loop: n.For) -> tuple[n.Expr, ...]:
         """Return a loop's known items, or the two bounds of its `range`."""
@@ -325,7 +325,7 @@ class _Slicer:
             is_used = isinstance(step.node, n.Let) and self._scopes.var(step.node) in needed
             if step.operation or step.callee or is_used or any(blocks):
                 kept.append(step._replace(blocks=blocks))
-                nodes = (one for value in step.values if value for one in walk(value))
+                nodes = (*walk(value) for value in step.values if value)
                 needed.update((var, None) for one in nodes if (var := self._scopes.var(one)))
         return kept[::-1]
 

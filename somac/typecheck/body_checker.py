@@ -1,7 +1,5 @@
 """The traversal of one body in execution order: statements, branches, loops and lambdas."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple, assert_never
 
@@ -587,7 +585,7 @@ class BodyChecker:
         result, _ = self.apply(closure.node, argument, tests)
         self.flow.undo(mark)
         trial, context.facts, self._is_trial = context.facts, facts, was_trial
-        for trap in (x for traps in trial.traps.values() for x in traps.values()):
+        for trap in (*traps.values() for traps in trial.traps.values()):
             if trap.message:
                 context.add_trap(trap)
         if tests:

@@ -5,20 +5,20 @@
 `frontend/expansion/constant_evaluator.py` reaches this module through `Program.type_constant`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
 from operator import attrgetter
 from types import SimpleNamespace
-from typing import TYPE_CHECKING
 
 from somart.core import ops
 from somart.core.model.stored_types import Encoded
 from somart.core.storage.default_codec import encode_default
 from somart.core.values import Value
 from somart.core.values.response_marker import response_property
+lazy from somart.core import std
+lazy from somart.core.queries.sorting import Order
+lazy from somart.core.validation.codecs import TESTED_CODECS, Codecs
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -31,10 +31,6 @@ from .conversions import Conversion
 from .model import Type
 from .program_types import infer
 from .rules.orders import enums_in, has_typed_items, key_count, named_fields, sort_keys
-
-if TYPE_CHECKING:
-    from somart.core.queries.sorting import Order
-    from somart.core.validation.codecs import Codecs
 
 _FIELD_READERS: dict[str, Callable[[Value, str], Value]] = {
     "entry": ops.entry,
@@ -60,8 +56,6 @@ def _program_of(constant: n.Expr, program: Program) -> Program:
 
 
 def _escaped(part: Interpolation, value: Value, encoded: Container[int]) -> str:
-    from somart.core import std
-
     escape: Callable[[Value], str] = getattr(std, part.escaping(id(part.hole.expr) in encoded))
     if not part.opening:
         return escape(value)
@@ -99,16 +93,11 @@ class CheckedConstant:
     def _applied(self, how: Conversion | None, value: Value) -> Value:
         if how is None:
             return value
-        from somart.core import std
-
         name, args = how.runtime_call("")
         function = attrgetter(name)(SimpleNamespace(ops=ops, std=std, codecs=self._codecs))
         return function(self._applied(how.first, value), *args)
 
     def call(self, node: n.Call, name: str, values: list[Value]) -> Value:
-        from somart.core import std
-        from somart.core.validation.codecs import TESTED_CODECS
-
         match node.args:
             case _, n.Str(type=n.TypeRef() as declared), *_:
                 name, values = f"typed_{name}", [values[0], runtime_type(declared), *values[2:]]
@@ -120,8 +109,6 @@ class CheckedConstant:
             TESTED_CODECS.reset(token)
 
     def markup(self, parts: Sequence[str | n.Hole], value: Callable[[n.Hole], Value]) -> Value:
-        from somart.core import std
-
         template = read_template(parts)
         if template.problems:
             raise NotConstant(template.problems[0].message)
@@ -143,8 +130,6 @@ class CheckedConstant:
         return None
 
     def _time_arithmetic(self, function: str, node: n.Binary, left: Value, right: Value) -> Value:
-        from somart.core import std
-
         if function == "time_between":
             return std.time_between(right, left)
         if self._types.of(node.right).is_time:
@@ -173,8 +158,6 @@ class CheckedConstant:
         return None
 
     def _sorted_items(self, items: Type) -> Callable[..., Value] | None:
-        from somart.core import std
-
         if not has_typed_items(items):
             return None
         order = self._order(enums_in(self._types.declarations, items.element))
@@ -183,8 +166,6 @@ class CheckedConstant:
         )
 
     def _sorted_rows(self, args: Sequence[n.Expr]) -> Callable[..., Value] | None:
-        from somart.core import std
-
         keys = sort_keys(self._types.declarations, args, self._types.of)
         fields = self._fields(args[0], [key.by for key in keys])
 
@@ -196,15 +177,11 @@ class CheckedConstant:
         return sort if fields or keys[1:] else None
 
     def _extreme(self, name: str, fields: dict[str, Type]) -> Callable[..., Value] | None:
-        from somart.core import std
-
         if not fields:
             return None
         return lambda rows, key, *_: std.extreme_by(rows, self._field_order(fields), key, name)
 
     def _aggregated(self, rows: n.Expr, columns: Sequence[n.Expr]) -> Callable[..., Value] | None:
-        from somart.core import std
-
         fields, count = self._fields(rows, columns), key_count(columns, self._types.of)
         if fields:
             return partial(std.aggregated, "agg", order=self._field_order(fields), key_count=count)
@@ -215,10 +192,8 @@ class CheckedConstant:
 
     def _field_order(self, fields: dict[str, Type]) -> Order:
         declarations = self._types.declarations
-        enums = (name for field in fields.values() for name in enums_in(declarations, field))
+        enums = (*enums_in(declarations, field) for field in fields.values())
         return self._order(enums, {name: field.kind for name, field in fields.items()})
 
     def _order(self, enums: Iterable[str], kinds: dict[str, str] | None = None) -> Order:
-        from somart.core.queries.sorting import Order
-
         return Order(kinds or {}, {name: tuple(self._program.sums[name]) for name in enums})

@@ -1,7 +1,5 @@
 """The state of checking one body, and the reporting of mismatches."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 from ..frontend import nodes as n

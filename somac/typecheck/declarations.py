@@ -1,7 +1,5 @@
 """The types that a program declares, and whether a value fits one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
@@ -59,7 +57,7 @@ class Declarations:
         self._fields = {
             name: self._record_fields(name, record) for name, record in program.records.items()
         }
-        fields = (field for record in self._fields.values() for field in record.values())
+        fields = (*record.values() for record in self._fields.values())
         self.has_deep_patches = any(map(self.whole, fields))
         self._policy_spans = {
             part.span

@@ -7,8 +7,6 @@
 Only the code that has made a String decides, and never its content, which a client may choose.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator
 from enum import Flag, auto
 from functools import reduce

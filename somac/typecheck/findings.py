@@ -1,7 +1,5 @@
 """What the checker finds out about a program, for diagnostics and for code generation."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple

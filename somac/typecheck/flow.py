@@ -1,7 +1,5 @@
 """What is known at one point of a body: the types of variables, and which values are present."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 
 from . import model as t

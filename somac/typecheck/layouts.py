@@ -1,7 +1,5 @@
 """Finds the records with wire names in a type. `core/model/wire_form.py` describes layouts."""
 
-from __future__ import annotations
-
 from somart.core.model.stored_types import NO_OPTIONS
 from somart.core.model.wire_form import EITHER, FIELDS, ITEMS, PARTS, Layout
 

@@ -1,7 +1,5 @@
 """Narrowing: what a condition or a write shows about values that may be `()`."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable
 from operator import eq, ge, gt, le, lt, ne

@@ -7,8 +7,6 @@ A variable has the origins of all its assignments, and a slot those of all its w
 of a call comes only from that call's arguments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
@@ -154,8 +152,8 @@ class ValueOrigins:
                 if isinstance(node, n.Let | n.Assign | n.For | n.Lambda):
                     writes.setdefault(scopes.var(node), []).append(node)
                 elif isinstance(node, n.Match):
-                    patterns = (pattern for arm in node.arms for pattern in arm.patterns)
-                    for binding, _ in (pair for x in patterns for pair in _bindings(x)):
+                    patterns = (*arm.patterns for arm in node.arms)
+                    for binding, _ in (*_bindings(x) for x in patterns):
                         writes.setdefault(scopes.var(binding), []).append(node)
         return self._writes[id(body.root)]
 
@@ -343,7 +341,7 @@ class ValueOrigins:
             yield None
         match name, args[1:]:
             case "map", [function]:
-                yield from (x for item in part.within([function]) for x in self._returned(item))
+                yield from (*self._returned(item) for item in part.within([function]))
             case "reduce", [start, function]:
                 yield from (part.of(start), *self._returned(part.of(function)))
             case (("push" | "list"), added):
@@ -355,9 +353,7 @@ class ValueOrigins:
             case (("enumerate" | "zip"), _):
                 names = ("left", "right") if name == "zip" else ("value",)
                 for side, source in zip(names, args, strict=False):
-                    sides = (
-                        x for pair in part.within([source]) for x in pair.within([source], side)
-                    )
+                    sides = (*pair.within([source], side) for pair in part.within([source]))
                     yield from (item.of(source, EACH) for item in sides)
             case (("pluck" | "distinct"), [field]):
                 column = literal_string(field) or EACH

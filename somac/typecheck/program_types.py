@@ -1,7 +1,5 @@
 """The types of a whole program. Bodies are checked one by one, callees first."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from copy import copy
 from functools import cached_property
@@ -213,12 +211,12 @@ class ProgramTypes:
     @cached_property
     def traps(self) -> list[Trap]:
         """The code that does not do what it appears to, in source order."""
-        found = (trap for traps in self.facts.traps.values() for trap in traps.values())
+        found = (*traps.values() for traps in self.facts.traps.values())
         return sorted(found, key=lambda trap: (trap.node.span.source.path, trap.node.span.start))
 
     def has_invalid_operand(self, operands: Iterable[n.Node]) -> bool:
         """Return whether a warning blames the program's text for one of these arguments."""
-        codes = (code for node in operands for code in self.facts.traps.get(id(node), ()))
+        codes = (*self.facts.traps.get(id(node), ()) for node in operands)
         return any(code in (UNUSABLE_ARGUMENT, INVALID_LITERAL) for code in codes)
 
     @property

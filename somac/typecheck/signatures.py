@@ -1,7 +1,5 @@
 """What the checker knows about a handler from the rest of the program."""
 
-from __future__ import annotations
-
 from functools import cached_property
 
 from ..frontend import nodes as n

@@ -7,8 +7,6 @@ A unit follows a value through variables, constants, fields, slots, parameters a
 the values say nothing, a name such as `trial_days` does. Units only lead to diagnostics.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Finds what the condition of an `until` may read. The runtime records the rows themselves."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from somart.core.model.workflow_spec import UNTIL, WorkflowSpec, generated_name
@@ -80,7 +78,7 @@ def _unwatched(problem: str, node: n.Node, fix: str) -> InvalidWorkflow:
 
 
 def _tables_of(program: Program, reads: Iterable[Operation]) -> tuple[str, ...]:
-    return tuple(sorted({name for read in reads for name in _tables(program, read)}))
+    return tuple(sorted({*_tables(program, read) for read in reads}))
 
 
 def _tables(program: Program, read: Operation) -> Iterator[str]:

@@ -1,7 +1,5 @@
 """Questions about the code of a workflow: where its steps are, where it ends and what it uses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace
@@ -73,7 +71,7 @@ def is_cleanup(step: n.Step, rest: Code, flow: n.Workflow) -> bool:
     if not any(step.span in block and block <= {x.span for x in calls} for block in blocks):
         return False
     reached = rest[: next((at for at, line in enumerate(rest, 1) if leaves(line)), None)]
-    nodes = (node for statement in (step, *reached) for node in walk(statement))
+    nodes = (*walk(statement) for statement in (step, *reached))
     return not any(isinstance(node, n.End) and node.state for node in nodes)
 
 
@@ -112,10 +110,10 @@ def _names_in(node: n.Node) -> set[str]:
             return _names_in(iterable) | (_names_in(body) - {name})
         case n.Lambda(name, result):
             return _names_in(result) - {name}
-    names = {name for child in children(node) for name in _names_in(child)}
+    names = {*_names_in(child) for child in children(node)}
     if isinstance(node, n.Arm):
-        parts = (part for pattern in node.patterns for part in walk(pattern))
-        return names - {name for part in parts for name in bound_names(part)}
+        parts = (*walk(pattern) for pattern in node.patterns)
+        return names - {*bound_names(part) for part in parts}
     return names | ({node.name} if isinstance(node, n.Name | n.Assign | n.Call) else set())
 
 

@@ -1,7 +1,5 @@
 """Decides whether runs and jobs may store a secret, and whether the compiler can encrypt them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
@@ -24,7 +22,7 @@ def stored_secret(sequential: Program, body: Body, variables: Iterable[str]) -> 
     """Return the source of a secret in a workflow's stored variables, jobs or errors, or ""."""
     flow = secret_flow(sequential)
     reached = call_graph(sequential).reachable([body])
-    nodes = (node for callee in reached for node in walk(callee.root))
+    nodes = (*walk(callee.root) for callee in reached)
     sources = [flow.in_variable(body, name) for name in variables]
     sources += (flow.in_value(part) for node in nodes for part in _stored_parts(node))
     return next(filter(None, sources), flow.in_error(body))

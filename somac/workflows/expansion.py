@@ -1,7 +1,5 @@
 """Replaces the workflows of a program by the sections that they are lowered to."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ..frontend import nodes as n
@@ -55,7 +53,7 @@ def expand(program: Program) -> tuple[Program, list[Diagnostic]]:
     def expanded(cell: n.Cell) -> n.Cell:
         """Put the workflows last, so that a cell's own machine stays its first."""
         kept = (section for section in cell.sections if id(section) not in lowered)
-        added = (x for flow in sections(cell, n.Workflow) for x in lowered[id(flow)].sections)
+        added = (*lowered[id(flow)].sections for flow in sections(cell, n.Workflow))
         return with_cancellations(replace(cell, sections=(*kept, *added)), cancelling)
 
     cells = (*map(expanded, program.cells), *(flow.record for flow in lowered.values()))

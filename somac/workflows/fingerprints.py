@@ -6,8 +6,6 @@ At `a`, the effect `count += 1` is `behind`, and `log(n)`, `g()` and `close()` a
 digest of `close()` is followed by one of its condition. `f(n)` and `log(n)` are `trailing`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -60,7 +58,7 @@ class Fingerprints:
         self._flow, self._stored_callee = flow, stored_callee
         self._body = with_explicit_ends(flow)
         self._undos = [node.body for node in walk(self._body) if isinstance(node, n.Undo)]
-        placed = [x for block in (self._body, *self._undos) for x in self._statements(block, ())]
+        placed = [*self._statements(block, ()) for block in (self._body, *self._undos)]
         self._placed = [statement for statement, _ in placed]
         self._branches = {statement.span: branches for statement, branches in placed}
         self._effects = {x.span: self._effect(x) for x, _ in placed if self._may_have_effect(x)}

@@ -1,7 +1,5 @@
 """The stored form of a workflow: its slots, and the position, variables and jobs of each step."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from somart.core.model import workflow_spec as w
@@ -178,8 +176,8 @@ class Layout:
             for step in migration.steps
             if isinstance(step, n.RunConversion) and step.workflow == flow.name
         ]
-        self.moves = [move for step in self.conversions for move in step.moves]
-        self.skipped = {name for move in self.moves for name in move.skipped}
+        self.moves = [*step.moves for step in self.conversions]
+        self.skipped = {*move.skipped for move in self.moves}
         self._check_placement(self.outline.code)
         self.fingerprints = Fingerprints(flow, self._stored_callee)
         self.steps = self._steps()

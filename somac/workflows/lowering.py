@@ -12,8 +12,6 @@ becomes
 with the jobs of its steps, and handlers that wake, abort and cancel a run.
 """
 
-from __future__ import annotations
-
 from somart.core.model import workflow_spec as w
 
 from ..frontend import nodes as n

@@ -145,7 +145,7 @@ class Outline:
         return self._bound([step.result] if step.result else [])
 
     def _bound(self, patterns: Iterable[n.Node]) -> Scope:
-        nodes = (node for pattern in patterns for node in walk(pattern))
+        nodes = (*walk(pattern) for pattern in patterns)
         return {name: self._stored.declared_by(x, name) for x in nodes for name in bound_names(x)}
 
     def declared_by(self, node: n.Let | n.For) -> Scope:

@@ -5,8 +5,6 @@
 becomes the call `_wf_flow__cancel(id)`.
 """
 
-from __future__ import annotations
-
 from somart.core.model.workflow_spec import generated_name
 
 from ..frontend import nodes as n
@@ -44,7 +42,7 @@ def may_precede_row(program: Program, reading: Body, slot: str, flow: n.Workflow
     statements = tuple(x for x in flow.body.statements if not isinstance(x, n.Undo))
     first = {node.span for node in walk(up_to_boundaries(statements))}
     code = [(reading, [node for node in walk(reading.root) if node.span in first])]
-    for edge in (edge for body in starters for edge in graph.callers(body)):
+    for edge in (*graph.callers(body) for body in starters):
         if not edge.caller.is_test:
             nodes = walk(edge.caller.root)
             code.append((edge.caller, [x for x in nodes if x.span.end > edge.node.span.end]))

@@ -12,8 +12,6 @@ is read as
 `typecheck/rules/suspensions.py` has the rules for a suspension and an `undo`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from somart.core.model.workflow_spec import UNTIL

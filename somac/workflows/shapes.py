@@ -5,8 +5,6 @@
 is stored as `List`. Its shape says that the items are Maps, and that their `cents` is an Int.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from somart.core.model.workflow_spec import ITEMS, RECORD, SEPARATOR, VARIANT

@@ -17,8 +17,6 @@ becomes, for an `[outside]` handler `f` with the parameter `x`:
 and a `_failed` callback, which aborts the run.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from somart.core.model import workflow_spec as w

@@ -8,8 +8,6 @@ A stored type selects the codec, and is what a deploy compares. It never changes
 code after a step has the checker's types whatever is stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import NamedTuple

@@ -5,8 +5,6 @@
 is `if a == "x" { return }`. Where an expression is expected, a `str` is the name of a variable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import reduce
@@ -32,7 +30,7 @@ def flattened(node: n.Block) -> n.Block:
     """Return a block with its `Statements` spliced in."""
     written: Iterable[Any] = node.statements
     groups = (item.items if isinstance(item, Statements) else [item] for item in written)
-    return replace(node, statements=tuple(item for group in groups for item in group))
+    return replace(node, statements=tuple(*group for group in groups))
 
 
 class Placer:

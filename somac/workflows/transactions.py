@@ -17,8 +17,6 @@ gives the code after `a` a handler of its own:
 of the `RUN_OPERATIONS`, which the runtime performs.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
@@ -57,7 +55,7 @@ class Header(NamedTuple):
     returns: n.TypeRef | None = None
     annotations: tuple[str, ...] = ()
     was: n.Was | None = None
-    defaults: Mapping[str, n.Expr] = {}
+    defaults: Mapping[str, n.Expr] = frozendict()
 
 
 RETURNS_BOOL = Header(s.BOOL)
@@ -74,8 +72,8 @@ class Transactions:
         self._successors: defaultdict[str, dict[str, None]] = defaultdict(dict)
         program = layout.resolution.program
         self._may_lose_state = layout.rows and may_lose_rows(program, layout.cell, layout.rows)
-        rules = (rule for cell in program.all_cells for rule in sections(cell, n.DataRule))
-        flows = [flow for cell in program.all_cells for flow in sections(cell, n.Workflow)]
+        rules = (*sections(cell, n.DataRule) for cell in program.all_cells)
+        flows = [*sections(cell, n.Workflow) for cell in program.all_cells]
         may_admit_late = bool(layout.as_system and flows[1:])  # the start of a child run
         self._has_commit_checks = may_admit_late or any(rule.enforced for rule in rules)
 
@@ -139,7 +137,7 @@ class Transactions:
         """Return code that tells the runtime each new value that `undo` needs, and those names."""
         names = () if point.context.in_undo else free_names(undo.node for undo in point.undos)
         needed = (variable for name, variable in point.scope.items() if name in names)
-        spans = {span for x in needed for span in self._layout.stored.assignments(x)}
+        spans = {*self._layout.stored.assignments(x) for x in needed}
         assigned = set[str]()
 
         def noting(node: n.Node) -> n.Node:

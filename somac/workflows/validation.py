@@ -1,7 +1,5 @@
 """The rules that a workflow must follow before it can be lowered."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from somart.core.model import workflow_spec as w
@@ -38,7 +36,7 @@ def stray_parts(cell: n.Cell, is_top_level: bool) -> Problems:
                 fix = "correct the name, or delete the migration once it has run everywhere"
                 yield f"cell '{cell.name}' has no workflow '{node.workflow}'", node, fix
             elif isinstance(node, n.StateConversion) and node.machine in names:
-                states = {state for move in node.moves for state in move}
+                states = {*move for move in node.moves}
                 if any(step.name in states for step in steps_in(names[node.machine])):
                     fix = f"write `convert workflow {node.machine}`"
                     yield "`convert state` would move runs without their jobs", node, fix
@@ -91,7 +89,7 @@ def _header(program: Program, cell: n.Cell, flow: n.Workflow) -> Problems:
             yield "`keep` takes a duration", prop, "write `keep(30d)`"
         if prop.name == "accepts" and [*map(type, prop.args)] != [n.Str]:
             yield "`accepts` takes a digest in quotes", prop, "copy it from `soma migrate --check`"
-    for entry in (x for scale in sections(cell, n.Scale) for x in scale.entries):
+    for entry in (*scale.entries for scale in sections(cell, n.Scale)):
         if entry.key == "consistency" and entry.value != "strong":
             message = f"with `consistency: {entry.value}`, two nodes could both continue a run"
             yield message, flow, "move the workflow to a `strong` cell"

@@ -1,24 +1,25 @@
 """The ASGI application, which starts the program at server startup or on the first request."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
+
+lazy import anyio.to_thread
 
 from ..core.errors import SomaError
 from ..core.node.database_url import VARIABLE
 from ..core.node.store_choice import choose_store, load_variables
 from .handover import STOPPING, is_stopping, mark, on_sigterm, unmark
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
-    from ..core.operations.site import Site
-    from ..core.txn.program import ProgramSpec
-    from ..embedded import EmbeddedApp
-    from .messages import Receive, Scope, Send
+lazy from ..core.executor.app import App, configured
+lazy from ..core.node.lifespan import app_lifespan, storage_of
+lazy from ..core.operations.site import Site
+lazy from ..core.txn.program import ProgramSpec
+lazy from ..embedded import EmbeddedApp
+lazy from .messages import Receive, Scope, Send
+lazy from .request_handler import AsgiExchange
+lazy from .site_setup import SiteBuilder
+lazy from .websocket_session import AsgiSocketSession
 
 ONE_PROCESS = "only one process can use a data directory: start the server with one worker"
 
@@ -56,8 +57,6 @@ class AsgiApp:
 
         Frameworks forward requests to a mounted application, but not lifespan events.
         """
-        import anyio.to_thread
-
         self._stopping = False
         marker = choose_store(self._spec).data / STOPPING
         with on_sigterm(lambda: self._begin_to_stop(marker)):
@@ -95,20 +94,14 @@ class AsgiApp:
             await self._run_lifespan(receive, send)
             return
         if self._app is None:
-            import anyio.to_thread
-
             await anyio.to_thread.run_sync(lambda: self.app)
         portal = self.app.portal
         if scope["type"] == "http":
-            from .request_handler import AsgiExchange
-
             await AsgiExchange(self._site, portal, scope, send).run(receive)
         elif scope["type"] == "websocket" and not self._site.has_socket:
             await receive()  # websocket.connect
             await send({"type": "websocket.close"})  # the server responds with 403
         elif scope["type"] == "websocket":
-            from .websocket_session import AsgiSocketSession
-
             await AsgiSocketSession(self._site, portal, scope, send).run(receive)
         else:
             raise ValueError(f"unsupported ASGI scope type '{scope['type']}'")
@@ -130,8 +123,6 @@ class AsgiApp:
     # --- program startup --------------------------------------------------------------------------
 
     def _open(self, environment: Mapping[str, str]) -> EmbeddedApp:
-        from ..embedded import EmbeddedApp
-
         seeds = self._spec.manifest.seeds and not environment.get(VARIABLE)
         if seeds or environment.get("SOMA_SEEDS"):
             raise SomaError("a cluster member cannot run under an ASGI server: start it as a node")
@@ -145,10 +136,6 @@ class AsgiApp:
     @asynccontextmanager
     async def _serving(self, environment: Mapping[str, str]) -> AsyncIterator[App]:
         """Open the program and its site. Runs in the program's event loop."""
-        from ..core.executor.app import configured
-        from ..core.node.lifespan import app_lifespan, storage_of
-        from .site_setup import SiteBuilder
-
         spec = configured(self._spec)
         storage = storage_of(spec)
         builder = SiteBuilder(spec, storage, environment)

@@ -1,18 +1,14 @@
 """Passes a deferred request body from an ASGI server to the program's event loop."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import trio
 
 from ..core.http.messages.incoming_body import IncomingBody
 from ..core.http.messages.message import RequestRejected
 from .messages import Message, Receive
-
-if TYPE_CHECKING:
-    from ..core.base.byte_budget import Lease
-    from ..core.node.event_loop_thread import LoopPortal
+lazy from ..core.base.byte_budget import Lease
+lazy from ..core.node.event_loop_thread import LoopPortal
 
 
 class BodyRelay:

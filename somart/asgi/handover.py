@@ -1,7 +1,5 @@
 """The handover of a data directory from a stopping worker to its successor, as at a reload."""
 
-from __future__ import annotations
-
 import signal
 import threading
 import time

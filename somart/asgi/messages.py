@@ -1,7 +1,5 @@
 """Conversion of requests and responses to and from ASGI 3.0 (HTTP and WebSocket 2.4). No I/O."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping
 from typing import Any

@@ -1,9 +1,7 @@
 """Handling of one HTTP request from an ASGI server."""
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import anyio
 
@@ -31,11 +29,9 @@ from .messages import (
     start_of,
 )
 from .stream_relay import StreamRelay
-
-if TYPE_CHECKING:
-    from ..core.base.byte_budget import Lease
-    from ..core.node.event_loop_thread import LoopPortal
-    from ..core.operations.site import Site
+lazy from ..core.base.byte_budget import Lease
+lazy from ..core.node.event_loop_thread import LoopPortal
+lazy from ..core.operations.site import Site
 
 
 class AsgiExchange:

@@ -1,9 +1,6 @@
 """Construction of the `Site` under ASGI, from the manifest and the environment."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from ..core.backends.sqlite.engine import StandaloneEngine
 from ..core.errors import SomaError
@@ -17,12 +14,9 @@ from ..core.node.single_node import NodeAddresses, StandaloneStatus
 from ..core.operations.access_log import ServerLog
 from ..core.operations.log_format import WARNING
 from ..core.operations.site import Site, dashboard_warning
-from ..core.txn.program import served_cell
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
-    from ..core.node.backend_interface import DatabaseStorage
-    from ..core.txn.program import ProgramSpec
+from ..core.txn.program import ProgramSpec, served_cell
+lazy from ..core.executor.app import App
+lazy from ..core.node.backend_interface import DatabaseStorage
 
 
 class _HostLog(ServerLog):

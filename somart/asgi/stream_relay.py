@@ -1,7 +1,5 @@
 """A channel that passes chunks of bytes from one event loop to another."""
 
-from __future__ import annotations
-
 import trio
 
 from ..core.http.servers.socket_streams import Disconnected

@@ -1,8 +1,6 @@
 """WebSocket sessions under ASGI: messages go to `on ws(message)`, and events go to the client."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import anyio
 
@@ -10,10 +8,8 @@ from ..core.http.messages.message import RequestRejected
 from ..core.http.servers.websocket import SocketAccess, broadcast
 from .messages import Receive, Scope, Send, client_address, header, is_local, request_of
 from .stream_relay import StreamRelay
-
-if TYPE_CHECKING:
-    from ..core.node.event_loop_thread import LoopPortal
-    from ..core.operations.site import Site
+lazy from ..core.node.event_loop_thread import LoopPortal
+lazy from ..core.operations.site import Site
 
 GOING_AWAY = 1001
 UNSUPPORTED_DATA = 1003

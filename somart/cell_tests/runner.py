@@ -1,7 +1,5 @@
 """The runner for test cells: assertions, property tests and their report."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
@@ -11,7 +9,7 @@ from itertools import cycle, islice
 from os.path import relpath
 from pathlib import Path
 from time import perf_counter
-from typing import TYPE_CHECKING, Any, TextIO
+from typing import Any, TextIO
 
 from ..core import ops
 from ..core.backends.sqlite.engine import StandaloneEngine
@@ -30,9 +28,7 @@ from ..core.validation.handler_signature import start_hook
 from ..core.values import Value
 from ..core.values.file_references import described_text
 from .scenario import AssertionFailed, Scenario, compares
-
-if TYPE_CHECKING:
-    from ..core.txn.cell import Cell
+lazy from ..core.txn.cell import Cell
 
 FAILED = "FAILED"
 SEEDS = 1_000_000_000  # short enough to retype by hand

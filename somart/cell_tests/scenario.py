@@ -1,11 +1,9 @@
 """The context of one `test "name" { … }` block: its own app, caller and clock."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from inspect import iscoroutinefunction
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..core import ops
 from ..core.context.call_context import PYTHON, SYSTEM, Identity, call_scope
@@ -21,9 +19,10 @@ from ..core.validation.codecs import TESTED_CODECS
 from ..core.validation.request_type import COMMAND_LINE, request_value
 from ..core.values import Value, text
 from ..core.values.file_references import described_text
-
-if TYPE_CHECKING:
-    from .scenario_client import ScenarioClient
+lazy from ..core.http.access.session_roles import SessionRoles
+lazy from ..core.node.event_loop_thread import LoopPortal
+lazy from ..core.node.manual_clock import TestClock, doubles_of
+lazy from .scenario_client import ScenarioClient
 
 COMPARE: dict[str, Callable[[Value, Value], Value]] = {
     "==": ops.eq,
@@ -54,9 +53,6 @@ class Scenario:
 
     def __init__(self, spec: ProgramSpec, cell: type[Cell]) -> None:
         """Start the program with empty memory. The caller must close `portal`."""
-        from ..core.node.event_loop_thread import LoopPortal  # these load trio
-        from ..core.node.manual_clock import TestClock, doubles_of
-
         self._clock = TestClock(self, has_secrets=False)
         self.portal: LoopPortal[App] = LoopPortal(self._clock.running(spec, None), spec.name, 0)
         self.cell: Cell = getattr(self.portal.value, cell.__name__)
@@ -111,7 +107,6 @@ class Scenario:
 
     def send_request(self, method: Value, path: Value, options: Value = None, *_: Value) -> Value:
         """Send a request through the server, and return its `status`, `headers` and `body`."""
-        from .scenario_client import ScenarioClient  # lazy: it loads the server and httpx
 
         async def connect() -> ScenarioClient:
             return ScenarioClient(self.portal.value)
@@ -146,8 +141,6 @@ class Scenario:
         handler = app.spec.exposure.session_roles
         if handler is None or self._states_roles or request["user"] is None:
             return request
-        from ..core.http.access.session_roles import SessionRoles  # lazy: it loads the server
-
         claims = wire_claims(app.spec, app.codecs, request["claims"])
         source = SessionRoles(app, handler)
         roles = self.run(source.read, source.of_login(Identity(request["user"], (), claims)))

@@ -1,13 +1,10 @@
 """The `send_request` of test blocks: a client that calls the real server without a socket."""
 
-from __future__ import annotations
-
 import io
 import math
 import secrets
 import sys
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
 
 import httpx
 
@@ -31,9 +28,7 @@ from ..core.validation.claims import wire_claims
 from ..core.values import Value
 from ..http_client.request import body_of, client_request
 from ..tokens.bearer_tokens import load_tokens
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
+lazy from ..core.executor.app import App
 
 _CALL = "send_request(method, path, options)"
 _OPTIONS = ("headers", "query", "json", "form", "files", "body", "signed")

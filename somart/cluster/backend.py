@@ -1,10 +1,7 @@
 """The backend of a server process that is a member of an embedded cluster."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -16,7 +13,7 @@ from ..core.http.auth.credentials import Credentials, credentials_of
 from ..core.http.auth.retired_secrets import mark_in_use
 from ..core.http.auth.session_keys import SessionKeyRing
 from ..core.http.servers.application import JOIN_SECONDS, NodeStatusSource
-from ..core.node.backend_interface import StartupError
+from ..core.node.backend_interface import NodeContext, StartupError
 from ..core.node.purge import Replication, run_purge
 from ..core.operations.log_format import split_level
 from ..core.operations.site import Site
@@ -38,13 +35,10 @@ from .quorum_loss_recovery import (
     write_recovery_backup,
 )
 from .sharing.own_data import OwnData
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
-    from ..core.jobs.dispatcher import JobOwnership
-    from ..core.jobs.timers import TimerGate
-    from ..core.node.backend_interface import NodeContext
-    from ..core.node.options import ServeOptions
+lazy from ..core.executor.app import App
+lazy from ..core.jobs.dispatcher import JobOwnership
+lazy from ..core.jobs.timers import TimerGate
+lazy from ..core.node.options import ServeOptions
 
 _CLUSTER = "cluster: "
 """Prefix of log lines about the cluster."""

@@ -1,13 +1,11 @@
 """Starts a process as a cluster node: loads its id and data and assembles its components."""
 
-from __future__ import annotations
-
 import math
 import random
 import secrets
 import time
+from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -39,16 +37,12 @@ from .replication.core import ClusterCore
 from .replication.status import raft_status, status_of
 from .replication.version_vector import member_of
 from .timer_leadership import TimerLeadership
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from ..core.bus.server import Bus
-    from ..core.node.options import ServeOptions
-    from ..core.protocols.wire.raft_messages import ServiceMessage
-    from ..core.txn.event_hub import EventHub
-    from ..core.txn.program import ProgramSpec
-    from .raft.service import ConsensusService
+lazy from ..core.bus.server import Bus
+lazy from ..core.node.options import ServeOptions
+lazy from ..core.protocols.wire.raft_messages import ServiceMessage
+lazy from ..core.txn.event_hub import EventHub
+lazy from ..core.txn.program import ProgramSpec
+lazy from .raft.service import ConsensusService
 
 READY_POLL_SECONDS = 0.02
 ELECTION_SECONDS = 1.0

@@ -3,12 +3,9 @@
 This happens before the engine opens the directory, so a rejected node leaves it unchanged.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import apsw
 
@@ -35,9 +32,7 @@ from ..core.schema.model import KEY, decode_record, schema_of
 from ..core.schema.scale_changes import scale_changes
 from .membership.member_table import JOINING
 from .node_assembly import voter_count
-
-if TYPE_CHECKING:
-    from ..core.txn.program import ProgramSpec
+lazy from ..core.txn.program import ProgramSpec
 
 DATABASE = "soma.db"
 _SYSTEM = ("#cluster.", "#raft.")

@@ -5,8 +5,6 @@ have no quorum without it. It then drains its clients, hands off its data and an
 departure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import trio

@@ -5,8 +5,6 @@ by id. Raft identifies them by origin (`{id}~{epoch}`), so a node with a wiped d
 different voter.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Collection, Container
 from typing import get_args

@@ -10,8 +10,6 @@ A commit enters at the top, and each layer passes down what it does not handle. 
 delegates the methods of `Store` to the layers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import Any, Protocol

@@ -6,8 +6,6 @@ transactions are part of the Raft entry instead: each node delivers them when it
 even if the node that ran the handler has died.
 """
 
-from __future__ import annotations
-
 from ..core.protocols.wire.messages import Signal
 from ..core.txn.event_hub import FORMAT_2, Event, EventHub
 from ..core.values import json_codec

@@ -4,16 +4,11 @@ Restarted with its usual options, it knows nothing of the old cluster and founds
 out when a member of the old cluster dials its address and requests it by id.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from ..core.protocols.wire.clocks import Clock
 from ..core.protocols.wire.handshake import Hello
-
-if TYPE_CHECKING:
-    from .strong.tables import StrongTables
+lazy from .strong.tables import StrongTables
 
 CLAIM_EXPIRY_MS = 30_000
 """Members redial a missing node every few seconds. After this long, assume they have stopped."""

@@ -1,7 +1,5 @@
 """Callbacks from a node's components to their host, which is a process or the simulator."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from ..core.protocols.wire.handshake import Hello

@@ -8,18 +8,13 @@ Such a job is enqueued without a node if it has a limit (`at_once`, `rate`). The
 of these, so it can count them. A new first node waits briefly while the old one stops its jobs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
-from typing import TYPE_CHECKING
 
 from ..core.backends.placement import STRONG
 from ..core.base import limits
 from .engine import ClusterEngine
 from .replication.core import ClusterCore
-
-if TYPE_CHECKING:
-    from ..core.txn.cell import Cell
+lazy from ..core.txn.cell import Cell
 
 
 class ClusterJobOwnership:

@@ -3,23 +3,18 @@
 The checks run before the directory is opened, so a rejected node leaves it unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from ..core.errors import SomaError
 from ..core.node.single_node import REMOVE_SEEDS, replicas_of
 from .data_preflight import DataPreflight
 from .eventual.standalone_import import quarantine_database
 from .seed_probe import probe_seeds
-
-if TYPE_CHECKING:
-    from ..core.node.options import ServeOptions
-    from ..core.protocols.wire.cluster_options import ClusterOptions
-    from ..core.txn.program import ProgramSpec
+lazy from ..core.node.options import ServeOptions
+lazy from ..core.protocols.wire.cluster_options import ClusterOptions
+lazy from ..core.txn.program import ProgramSpec
 
 _CHOICES = "use --merge to add it to the cluster, or --discard-local to archive it"
 _DISCARD = "use --discard-local to archive it"

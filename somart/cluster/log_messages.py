@@ -3,8 +3,6 @@
 The lines about members that leave or die come from `membership/swim.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from .membership.member_table import (

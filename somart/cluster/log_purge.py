@@ -1,10 +1,7 @@
 """Removes deleted data from a member's Raft log and replication logs (design/schemas.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import msgspec
 import trio
@@ -18,10 +15,8 @@ from .online_backup import confirm_read
 from .raft.errors import ConsensusFailure
 from .raft.proposal import Proposal, RangeProposal, TransactionId, unpack
 from .raft.replicated_state import WINDOW_KEYS, CommandOutcome
-
-if TYPE_CHECKING:
-    from .bootstrap import ClusterNode
-    from .raft.service import ConsensusService
+lazy from .bootstrap import ClusterNode
+lazy from .raft.service import ConsensusService
 
 
 async def await_replication(member: ClusterNode) -> None:

@@ -1,9 +1,7 @@
 """What a deploy needs from a member of an embedded cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import trio
 
@@ -13,11 +11,9 @@ from ..core.operations.status.error_stats import NodeReport, decode_report
 from ..core.schema.check import identify
 from ..core.storage.hints import yield_to_requests
 from .membership.member_table import DEAD, LEFT
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
-    from ..core.operations.dashboard.peer_reports import QueryPeer
-    from .bootstrap import ClusterNode
+lazy from ..core.executor.app import App
+lazy from ..core.operations.dashboard.peer_reports import QueryPeer
+lazy from .bootstrap import ClusterNode
 
 
 class MemberDeploy:

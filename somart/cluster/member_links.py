@@ -1,20 +1,15 @@
 """Wraps a server's bus driver to reject incompatible peers and to send secrets before any data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
 
 from ..core.protocols.wire.handshake import FEATURES, Hello, too_old
 from ..core.protocols.wire.io_actions import DropLink, Output, Send
 from ..core.protocols.wire.messages import EncryptedTables, Message, SessionKeys
 from ..core.protocols.wire.raft_messages import RaftAnnouncement
-
-if TYPE_CHECKING:
-    from ..core.bus.server import BusDriver
-    from ..core.http.auth.retired_secrets import RetiredKeyRing
-    from ..core.http.auth.session_keys import SessionKeyRing
-    from .strong.raft_driver import RaftSequencer
+lazy from ..core.bus.server import BusDriver
+lazy from ..core.http.auth.retired_secrets import RetiredKeyRing
+lazy from ..core.http.auth.session_keys import SessionKeyRing
+lazy from .strong.raft_driver import RaftSequencer
 
 
 class MemberLinks:

@@ -1,7 +1,5 @@
 """Tells an operator which voters a node without a majority lacks, and what to do about it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from .membership.swim import Membership

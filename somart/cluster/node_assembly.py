@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from random import Random
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -33,12 +32,10 @@ from .replication.member_records import (
     stored_record,
 )
 from .timer_leadership import TimerLeadership
-
-if TYPE_CHECKING:
-    from ..core.txn.event_hub import EventHub
-    from ..core.txn.program import ProgramSpec
-    from .engine import ClusterEngine
-    from .raft.service import ServiceConfig
+lazy from ..core.txn.event_hub import EventHub
+lazy from ..core.txn.program import ProgramSpec
+lazy from .engine import ClusterEngine
+lazy from .raft.service import ServiceConfig
 
 
 @dataclass(frozen=True, slots=True)

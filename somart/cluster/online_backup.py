@@ -1,10 +1,7 @@
 """Backs up a cluster: its memory at one commit, and the high-water marks of its ids."""
 
-from __future__ import annotations
-
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -16,14 +13,10 @@ from ..standalone.backup_tables import TableBackup
 from .engine import ClusterEngine
 from .eventual.remote_reads import await_response
 from .eventual.replica_state import entry_of_write, from_wire
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from ..core.txn.program import ProgramSpec
-    from .bootstrap import ClusterNode
-    from .ids.id_allocator import IdAllocator
-    from .raft.errors import ConsensusFailure
+lazy from ..core.txn.program import ProgramSpec
+lazy from .bootstrap import ClusterNode
+lazy from .ids.id_allocator import IdAllocator
+lazy from .raft.errors import ConsensusFailure
 
 ALLOCATOR_SECONDS = 3.0
 """How long to wait for the id allocator to grant a block."""

@@ -1,7 +1,5 @@
 """Fetches another node's error report over a separate admin connection."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ..core.bus.channel import LinkError

@@ -6,8 +6,6 @@ a backup, quarantines its old data and founds a new cluster from the backup, all
 process. The new cluster name keeps the old nodes out, so the two histories never mix.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any

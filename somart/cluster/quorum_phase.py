@@ -5,8 +5,6 @@ requests a read index from the leader, and has caught up once it has applied the
 which covers all acknowledged writes. See `protocols/cluster_phase.py` for the phases.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from ..core.backends.placement import STRONG

@@ -6,8 +6,6 @@ the other would never have a quorum again (Ongaro, "Consensus: Bridging Theory a
 and §4.3).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container
 from functools import partial
 

@@ -6,8 +6,6 @@ members are not waited for. The gate opens once per process, so that a later fau
 does not take a healthy one out of a load balancer.
 """
 
-from __future__ import annotations
-
 from .driver import NodeDriver
 from .membership.member_table import JOINING
 from .replication.version_vector import member_of

@@ -3,8 +3,6 @@
 Such a node cannot dial them as a joining node does, because a member would admit it with its data.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -9,22 +9,16 @@ side of a partition has one. Cells without `scale` run their blocks on every nod
 has its own memory.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ..core.jobs.leader_schedule import decide_every, recheck_delay
 from ..core.jobs.timers import LATER, RUN, SKIP, Tick, Timer, TimerDecision
 from ..core.protocols.wire.clocks import Clock
 from .membership.member_table import JOINING
 from .replication.core import ClusterCore
 from .strong.raft_driver import RaftSequencer
-
-if TYPE_CHECKING:
-    from ..core.model.program_spec import ScaleSpec
-    from ..core.storage.interface import Reader
-    from ..core.txn.cell import Cell
-    from .job_ownership import ClusterJobOwnership
+lazy from ..core.model.program_spec import ScaleSpec
+lazy from ..core.storage.interface import Reader
+lazy from ..core.txn.cell import Cell
+lazy from .job_ownership import ClusterJobOwnership
 
 
 class TimerLeadership:

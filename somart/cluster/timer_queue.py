@@ -4,8 +4,6 @@ The driver checks for work after every message, so both checks are plain attribu
 `TimerQueue.next_deadline` and `WakeupFlag.is_set`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heappop, heappush
 

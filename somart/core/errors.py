@@ -4,8 +4,6 @@
 prints after `error: `. `kind` classifies the error for Python callers.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, NamedTuple

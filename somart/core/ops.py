@@ -4,8 +4,6 @@ See docs/reference/language.md for the rules. Each operator tests its common cas
 walk a List or Map may pause.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextvars import ContextVar
 from decimal import Decimal

@@ -4,8 +4,6 @@ A part is a directory beside `core`, and is entered through its `entry.py`. A bu
 only the parts that its program can use (`somac/codegen/runtime_vendoring.py`).
 """
 
-from __future__ import annotations
-
 from functools import cache
 from importlib import import_module
 from typing import Any

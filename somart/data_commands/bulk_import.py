@@ -3,8 +3,6 @@
 It rejects nothing. Rows that it defers, or all if it declines, take the path of `row_import.py`.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import stat
@@ -14,7 +12,7 @@ from contextlib import aclosing, closing, suppress
 from hashlib import sha256
 from pathlib import Path
 from tempfile import gettempdir
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 import apsw
 import msgspec
@@ -36,9 +34,7 @@ from ..core.txn.transaction import CURRENT, fetched
 from ..core.validation.declared_types import WITHIN
 from ..core.validation.mismatch import TypeMismatch
 from ..core.values import Value
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
+lazy from ..core.executor.app import App
 
 _FILE = "soma.import-"
 
@@ -257,7 +253,7 @@ class _Load:
             yield progress
 
     async def _copy_stored(self, loaded: Sequence[TableHandle], total: int) -> AsyncGenerator[str]:
-        read = dict.fromkeys(other for table in loaded for other in self._checks.tables_read(table))
+        read = dict.fromkeys(*self._checks.tables_read(table) for table in loaded)
         copied = 0
         for table in (table for table in read if table not in loaded):
             async with aclosing(self._loader.watched_pages(table)) as stored:

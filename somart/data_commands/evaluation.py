@@ -3,8 +3,6 @@
 The only Python that this executes is what the node's own compiler has generated.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys
@@ -15,7 +13,7 @@ from inspect import isawaitable
 from pathlib import Path
 from time import monotonic
 from types import FunctionType, MethodType, ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 import trio
@@ -44,9 +42,7 @@ from ..core.values.file_references import described
 from ..core.values.json_codec import InvalidJSON, parse_json, to_json
 from .handler_calls import HandlerCalls
 from .literals import Literals, inert_text
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
+lazy from ..core.executor.app import App
 
 COMPILER = "_compiler"
 """The directory of a package to which `soma build --eval` copies the compiler."""
@@ -111,7 +107,7 @@ def _hint(app: App, request: EvalRequest, error: SomaError) -> str:
         return ": pass --write"
     if error.kind != UNDEFINED_VARIABLE:
         return ""
-    names = (name for cell in app.cells.values() for name in cell.soma_slots)
+    names = (*cell.soma_slots for cell in app.cells.values())
     slots = dict.fromkeys(name for name in names if not is_generated(name))
     return f" (read a slot with `.get(key)`, `.keys` or `.values`; slots: {', '.join(slots)})"
 

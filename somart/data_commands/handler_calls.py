@@ -1,10 +1,7 @@
 """Lets the code of `soma eval` call the running program's handlers, within its own transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from inspect import isawaitable
-from typing import TYPE_CHECKING
 
 from ..core.errors import SomaError
 from ..core.txn.cell import Cell
@@ -16,9 +13,7 @@ from ..core.validation.python_arguments import arguments_of
 from ..core.validation.request_type import COMMAND_LINE, request_value, with_request
 from ..core.values import Value
 from ..core.values.from_python import to_python
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
+lazy from ..core.executor.app import App
 
 
 class HandlerCalls:

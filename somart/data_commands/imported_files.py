@@ -1,9 +1,6 @@
 """The files that `soma import` sends ahead of one batch of rows, which name them by SHA-256."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
 from ..core.base import limits
@@ -11,9 +8,7 @@ from ..core.errors import SomaError
 from ..core.executor.file_transfer import FileScope
 from ..core.values import Value, Variant
 from ..core.values.file_references import FileReference, reference_of, replace_references
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
+lazy from ..core.executor.app import App
 
 EXPORTED_ID = "soma-export-1"
 """The id of every file in an export, with the number of its format. No stored file has it."""

@@ -1,7 +1,5 @@
 """Writes values as source code: the String `Hello {0}` becomes `"Hello \\u007b0\\u007d"`."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable

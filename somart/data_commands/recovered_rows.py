@@ -1,10 +1,8 @@
 """The node's side of a recovery: stores rows of a backup, and checks their rules together."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
 from ..core.errors import TOO_LARGE, SomaError
 from ..core.model.rule_spec import FIXED_TENANT, FOREIGN_KEY, TENANT_REFERENCE
@@ -17,9 +15,7 @@ from ..core.txn.slots.slot import Slot
 from ..core.txn.transaction import CURRENT, fetched, repeatable
 from ..core.values import Value, equal, text
 from .staged_changes import OUTAGES, OVERRIDE, Write, read_ahead, written_since
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
+lazy from ..core.executor.app import App
 
 Checks = Literal["all", "references", "none"]
 """The rules that a transaction checks. The node validates the others afterwards."""

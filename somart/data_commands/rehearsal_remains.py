@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ..core.base import limits
 from ..core.context.call_context import BY_HAND, SYSTEM, call_scope
@@ -23,10 +23,8 @@ from ..core.txn.transaction import CURRENT, fetched, repeatable
 from ..core.values import Value
 from ..core.values.slot_keys import unescaped
 from ..core.values.string_format import excerpt
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
-    from ..core.txn.cell import Cell
+lazy from ..core.executor.app import App
+lazy from ..core.txn.cell import Cell
 
 _JOB, _RUN, _STATE = "job", "unfinished run", "state"
 _SHOWN_NAMES = 5

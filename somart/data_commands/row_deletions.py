@@ -1,9 +1,7 @@
 """The node's side of a recovery from history: lists deleted rows with their last versions."""
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ..core.base import limits
 from ..core.errors import SomaError
@@ -16,9 +14,7 @@ from ..core.txn.slots.slot_history import Position, SlotHistory, Version, prefix
 from ..core.txn.transaction import CURRENT
 from ..core.values import Value
 from ..core.values.slot_keys import escaped
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
+lazy from ..core.executor.app import App
 
 
 class Change(NamedTuple):

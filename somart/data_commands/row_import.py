@@ -3,12 +3,10 @@
 See design/schemas.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 import msgspec
 import trio
@@ -48,10 +46,8 @@ from .recovered_rows import Checks, Outcome, RecoveredRow, RecoveredRows
 from .rehearsal_remains import RehearsalRemains
 from .row_deletions import deletions_after
 from .staged_changes import OUTAGES, OVERRIDE, STAGED, Deletion, StagedChanges, Write, written_since
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
-    from ..core.txn.cell import Cell
+lazy from ..core.executor.app import App
+lazy from ..core.txn.cell import Cell
 
 _DIGEST_ROWS = 4 * limits.IMPORT_ROWS
 _StepName = (
@@ -160,7 +156,7 @@ async def import_rows(app: App, command: Command, log: Callable[[str], None]) ->
     elif request.step == "store":
         await step.store_all(rows)
     elif request.step == "files":
-        await step.expect_files([write for row in rows for write in row])
+        await step.expect_files([*row for row in rows])
     elif request.step == "content":
         await receive_content(app, request.token, request.content)
     elif request.step == "stage":
@@ -170,7 +166,7 @@ async def import_rows(app: App, command: Command, log: Callable[[str], None]) ->
     elif request.step == "deletions":
         await step.list_deletions()
     elif request.step == "has":
-        await step.count_stored([write for row in rows for write in row])
+        await step.count_stored([*row for row in rows])
     elif request.step in ("remains", "discard"):
         remains = RehearsalRemains(app, request.by)
         step.response.remains = await remains.describe()
@@ -285,7 +281,7 @@ class _Step:
         changes = STAGED.get(self._app)
         if changes is None or changes.token != self._request.token:
             changes = STAGED[self._app] = StagedChanges(self._request.token)
-        changes.writes += [write for row in rows for write in row]
+        changes.writes += [*row for row in rows]
         changes.deletions += self._request.deletions
 
     async def commit_staged(self) -> None:
@@ -410,7 +406,7 @@ class _Step:
     ) -> ImportResponse:
         transaction, unchanged, rejected = CURRENT.get(), 0, []
         transaction.row_limit, transaction.unchecked = 0, self._request.defer_rules
-        writes, rules = [write for row in rows for write in row], self._app.rules
+        writes, rules = [*row for row in rows], self._app.rules
         if transaction.may_batch:
             await fetched(lambda: prefetch(self._rows_of(writes)))
         # Rejected rows count too, so that their ids are still free once they are corrected.

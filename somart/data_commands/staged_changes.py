@@ -1,11 +1,8 @@
 """The changes of a mirror or a recovery, which arrive in several requests and commit together."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
 from ..core.base import limits
@@ -16,9 +13,7 @@ from ..core.storage.rows import Key
 from ..core.txn.slots.slot import Slot
 from ..core.txn.transaction import CURRENT, Mark, Transaction, fetched, prefetch, repeatable
 from ..core.values import Value
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
+lazy from ..core.executor.app import App
 
 Write = tuple[str, Value, Value]
 """The name of a target, a key (None to append), and a value or state."""

@@ -1,12 +1,14 @@
 """What the HTTP client takes from the running attempt of a job, and what it reports to it."""
 
-from __future__ import annotations
-
 import math
 import re
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+lazy from datetime import UTC
+lazy from email.utils import parsedate_to_datetime
+
+lazy import trio
 
 from ..core.base import limits
 from ..core.context.external_effects import SAFE_METHODS, end_request, note_in_flight
@@ -27,8 +29,6 @@ def default_timeout_ms() -> float:
 
 def _outside_attempt() -> Attempt | None:
     """Return the attempt whose deadline applies to the running code, if there is one."""
-    import trio
-
     attempt = ATTEMPT.get()
     if attempt is None or attempt.scope.deadline == math.inf:
         return None
@@ -98,9 +98,6 @@ def retry_after_ms(headers: Mapping[str, str]) -> int:
 
 
 def _unix_seconds(http_date: str) -> float | None:
-    from datetime import UTC
-    from email.utils import parsedate_to_datetime
-
     try:
         parsed = parsedate_to_datetime(http_date)
     except ValueError, OverflowError:

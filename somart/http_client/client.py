@@ -1,7 +1,5 @@
 """The HTTP client behind `http_get`, `http_post` and `http_request`, with its limits."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping, Sequence
@@ -9,7 +7,10 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import httpx
+lazy import trio
 
 from ..core.base import limits
 from ..core.base.error_tracking import guard_sentry_events
@@ -33,10 +34,7 @@ from .public_addresses import NotPublic, is_public, may_be_public
 from .response_body import BodySink, BodyTooLarge
 from .streaming import LambdaFailed, StreamSink
 from .tracing import client_span
-
-if TYPE_CHECKING:
-    import httpx
-    import trio
+lazy from .request_body import RequestBody
 
 _MAX_HEADER_BYTES = 64 * 1024
 _HEADERS_FOR_ANY_ORIGIN = frozenset(
@@ -149,15 +147,11 @@ class HTTPFailure(Exception):
 
 async def send(request: ClientRequest) -> ClientResponse:
     """Return the whole response, whatever its status, after redirects. Raises HTTPFailure."""
-    import trio
-
     note_endpoint(has_failed=request.is_untrusted)  # the job may time out before any response
     async with AsyncExitStack() if request.stream is None else request.stream.network_wait as wait:
         await wait.enter_async_context(waiting())
         await ready()
         guard_sentry_events()
-        import httpx
-
         timeout_ms = request.timeout_ms or default_timeout_ms()
         try:
             with trio.fail_after(timeout_ms / 1000) as timer:
@@ -179,8 +173,6 @@ async def send(request: ClientRequest) -> ClientResponse:
 
 
 def _failure(error: Exception) -> HTTPFailure:
-    import httpx
-
     below = error.__cause__  # httpcore's error, which wraps the operating system's
     first = below.args[0] if below is not None and below.args else None
     detail = reason(first if isinstance(first, Exception) else error) or type(error).__name__
@@ -201,8 +193,6 @@ def _failure(error: Exception) -> HTTPFailure:
 
 
 async def _follow_redirects(request: ClientRequest, timer: trio.CancelScope) -> ClientResponse:
-    import httpx
-
     url = _parse_url(request.url)
     if request.query:
         url = url.copy_merge_params(tuple(request.query))
@@ -268,10 +258,6 @@ def _is_undelivered(response: httpx.Response, request: ClientRequest) -> bool:
 
 async def _exchange(sender: httpx.AsyncClient, request: httpx.Request) -> httpx.Response:
     """Send one request, and tell the running job whether it may have had an effect."""
-    import httpx
-
-    from .request_body import RequestBody
-
     assert isinstance(request.stream, httpx.SyncByteStream)
     request.stream = RequestBody(request.stream)
     begin_effect()
@@ -310,8 +296,6 @@ async def _is_public(url: httpx.URL) -> bool:
 
 
 def _parse_url(url: str) -> httpx.URL:
-    import httpx
-
     try:
         return httpx.URL(url)
     except (httpx.InvalidURL, ValueError) as error:
@@ -350,8 +334,6 @@ def _sink_for(response: httpx.Response, request: ClientRequest) -> BodySink:
 async def _read_response(
     response: httpx.Response, request: ClientRequest, redirected: bool
 ) -> ClientResponse:
-    import trio
-
     if sum(len(name) + len(value) for name, value in response.headers.raw) > _MAX_HEADER_BYTES:
         raise HTTPFailure(Cause.HEADERS, "response headers too large")
     headers = {name.lower(): value for name, value in response.headers.items()}

@@ -1,27 +1,21 @@
 """Limits on concurrent outgoing requests, in all and per host, so that no host can take all."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import AsyncIterator, Hashable, Iterator
 from contextlib import asynccontextmanager, contextmanager
-from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
+
+lazy import trio
 
 from ..core.base import limits, system
 from ..core.context.job_context import ATTEMPT
-
-if TYPE_CHECKING:
-    import trio
 
 _by_loop: WeakKeyDictionary[trio.lowlevel.TrioToken, ConnectionLimits] = WeakKeyDictionary()
 
 
 def connection_limits() -> ConnectionLimits:
     """Return the limits of the running event loop."""
-    import trio
-
     loop = trio.lowlevel.current_trio_token()
     if loop not in _by_loop:
         _by_loop[loop] = ConnectionLimits(_most_connections())
@@ -40,8 +34,6 @@ class ConnectionLimits:
     """Admits requests in FIFO order, first for their host and then for the node."""
 
     def __init__(self, total: int) -> None:
-        import trio
-
         self._all = trio.CapacityLimiter(total)
         self._per_host = min(limits.HTTP_HOST_CONNECTIONS, total // 2)
         self._hosts: dict[Hashable, trio.CapacityLimiter] = {}
@@ -52,8 +44,6 @@ class ConnectionLimits:
     @asynccontextmanager
     async def admit(self, host: Hashable, timer: trio.CancelScope) -> AsyncIterator[None]:
         """Hold a connection to `host` during the block. `timer` times the request."""
-        import trio
-
         task = trio.lowlevel.current_task()
         if task in self._admitted:  # from a stream's lambda: waiting could deadlock
             yield
@@ -90,8 +80,6 @@ async def _acquired(limiter: trio.CapacityLimiter, timer: trio.CancelScope) -> A
 
 @contextmanager
 def _paused(timer: trio.CancelScope) -> Iterator[None]:
-    import trio
-
     left, timer.deadline = timer.deadline - trio.current_time(), math.inf
     try:
         yield

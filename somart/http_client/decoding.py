@@ -1,7 +1,5 @@
 """Decode a response body: its content encodings in bounded steps, then its character set."""
 
-from __future__ import annotations
-
 import codecs
 import re
 import zlib

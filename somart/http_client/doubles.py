@@ -1,18 +1,15 @@
 """Stubbed HTTP exchanges. Only the transport is replaced, so the rest of the client runs."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import parse_qs
+
+lazy import httpx
 
 from ..core.base.url_credentials import without_userinfo
 from ..core.values import Value, text
 from ..core.values.json_codec import parse_if_json, to_json
 from ..core.values.media_types import essence
 from .decoding import body_text
-
-if TYPE_CHECKING:
-    import httpx
 
 Response = tuple[int, dict[str, str], bytes]
 
@@ -52,7 +49,6 @@ def _event(item: Value) -> str:
 
 def mock_client(result: Response | Exception) -> httpx.AsyncClient:
     """Return a client without connections that gives this response, or fails."""
-    import httpx
 
     def respond(_: httpx.Request) -> httpx.Response:
         if isinstance(result, Exception):

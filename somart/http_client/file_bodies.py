@@ -1,7 +1,5 @@
 """Sends and receives a `File` without holding it in memory (design/files.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import unquote, urlsplit
 

@@ -1,7 +1,5 @@
 """The builtins `http_get` and `http_post`. Failures are returned as a Map with `error`."""
 
-from __future__ import annotations
-
 from ..core.base import limits
 from ..core.base.pacing import walked
 from ..core.base.url_credentials import redacted

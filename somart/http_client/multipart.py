@@ -1,7 +1,5 @@
 """The `files` option of `http_request`: a multipart form, as browsers send it (RFC 7578)."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from binascii import Error as NotBase64
 from collections.abc import Mapping

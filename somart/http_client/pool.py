@@ -3,23 +3,21 @@
 Untrusted URLs have a pool of their own, so they never get a connection that was not checked.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from importlib import import_module
-from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
+lazy import ssl
+lazy from http.cookiejar import CookieJar, DefaultCookiePolicy
+
+lazy import httpx
+lazy import trio
 
 from ..core.base import limits
 from ..core.executor.reentrant_calls import HEADER, header_for
 from .decoding import ACCEPTED_ENCODINGS
 from .proxies import ProxyError
-
-if TYPE_CHECKING:
-    import ssl
-
-    import httpx
-    import trio
+lazy from ..core.base.name_lookups import use_lookup_threads
+lazy from .public_transport import PublicTransport
 
 _Pools = dict[tuple[str | None, bool], "httpx.AsyncClient"]
 """The clients by their proxy, and by whether they are for untrusted URLs."""
@@ -28,8 +26,6 @@ _clients: WeakKeyDictionary[trio.lowlevel.TrioToken, _Pools] = WeakKeyDictionary
 
 async def ready() -> None:
     """Load httpx and the trusted certificates in a thread, so that handlers keep running."""
-    import trio
-
     if not _import_libraries.cache_info().currsize:
         await trio.to_thread.run_sync(_import_libraries)
 
@@ -52,10 +48,6 @@ def untrusted_client() -> httpx.AsyncClient:
 
 
 def _pooled_client(proxy: str | None, is_untrusted: bool) -> httpx.AsyncClient:
-    import trio
-
-    from ..core.base.name_lookups import use_lookup_threads
-
     known = _clients.setdefault(trio.lowlevel.current_trio_token(), {})
     key = proxy, is_untrusted
     if key not in known:
@@ -66,12 +58,6 @@ def _pooled_client(proxy: str | None, is_untrusted: bool) -> httpx.AsyncClient:
 
 
 def _new_client(proxy: str | None, is_untrusted: bool) -> httpx.AsyncClient:
-    from http.cookiejar import CookieJar, DefaultCookiePolicy
-
-    import httpx
-
-    from .public_transport import PublicTransport
-
     pool_limits = httpx.Limits(
         max_connections=None,  # see `connection_limits.py`
         max_keepalive_connections=limits.HTTP_IDLE_CONNECTIONS,
@@ -92,8 +78,6 @@ def _new_client(proxy: str | None, is_untrusted: bool) -> httpx.AsyncClient:
 
 
 def _parse_proxy(url: str) -> httpx.Proxy:
-    import httpx
-
     try:
         parsed = httpx.URL(url)
         if parsed.host and 0 < port_of(parsed) < 2**16:
@@ -112,8 +96,6 @@ def port_of(url: httpx.URL) -> int:
 @cache
 def _ssl_context() -> ssl.SSLContext:
     """Return a TLS context that trusts the system's certificate authorities."""
-    import ssl
-
     return ssl.create_default_context()
 
 
@@ -130,8 +112,6 @@ async def _add_caller_header(request: httpx.Request) -> None:
 
 async def _close_on_exit(pooled: httpx.AsyncClient) -> None:
     """Close the client's connections when the event loop ends."""
-    import trio
-
     try:
         await trio.sleep_forever()
     finally:

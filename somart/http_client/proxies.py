@@ -1,7 +1,5 @@
 """Choose the proxy for a URL from the environment, by curl's conventions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import ip_address, ip_network
 

@@ -3,8 +3,6 @@
 The networks are listed here, because `is_global` of `ipaddress` differs between versions of Python.
 """
 
-from __future__ import annotations
-
 import socket
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 

@@ -4,8 +4,6 @@ It works below the connection pool, so the pool, the `Host` header and the check
 all use the name in the URL.
 """
 
-from __future__ import annotations
-
 import ssl
 from contextlib import suppress
 from ipaddress import ip_address

@@ -4,12 +4,11 @@ The response is a Map of `status`, `headers` (with lowercase names), `url` (afte
 `body`. If no response arrives, `status` is 0 and `error` gives the reason.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Mapping
 from contextlib import nullcontext
 from typing import Any
+lazy from urllib.parse import urlencode
 
 from ..core.base import limits
 from ..core.base.pacing import walked
@@ -175,8 +174,6 @@ def _body(given: Mapping[str, Any], kind: str) -> bytes:
     if kind == "json":
         return to_json(current_codecs().to_wire(given["json"]), walked).encode()
     if kind == "form":
-        from urllib.parse import urlencode
-
         return urlencode(_pairs(given, "form")).encode()
     body = given["body"]
     if is_file_value(body):

@@ -4,8 +4,6 @@ httpx sends a body from an async generator, which httpcore does not close if the
 cancelled meanwhile. trio would report each such generator with a ResourceWarning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import httpx

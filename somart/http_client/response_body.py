@@ -1,11 +1,11 @@
 """Collect a response body in memory, or in a file that gets its name once it is complete."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from types import TracebackType
 from typing import BinaryIO
+
+lazy import trio
 
 
 class BodyTooLarge(Exception):
@@ -27,8 +27,6 @@ class BodySink:
 
     async def __aenter__(self) -> BodySink:
         if self.path is not None:
-            import trio
-
             self._file = await trio.to_thread.run_sync(self._open)
         return self
 
@@ -38,8 +36,6 @@ class BodySink:
         An error or a cancellation is left for `check` to raise, so that the caller can first end
         its loop over the response.
         """
-        import trio
-
         if self._error is not None or self.truncated:
             return False
         try:
@@ -66,8 +62,6 @@ class BodySink:
         if self._file is None:
             self.data += chunk
         elif chunk:
-            import trio
-
             await trio.to_thread.run_sync(self._file.write, chunk)
 
     async def finish(self) -> None:

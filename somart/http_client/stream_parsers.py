@@ -1,7 +1,5 @@
 """Incremental parsers that split a streamed response into lines or server-sent events."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

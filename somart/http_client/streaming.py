@@ -3,8 +3,6 @@
 See design/jobs.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import AsyncExitStack
 from inspect import isawaitable

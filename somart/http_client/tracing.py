@@ -1,18 +1,14 @@
 """The span and the trace headers of an outgoing request, by OpenTelemetry's HTTP conventions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+
+lazy import httpx
 
 from ..core.base.url_credentials import redacted
 from ..core.context import trace_context
 from ..core.context.trace_context import CLIENT, CURRENT, ERROR_TYPE, HEADER, STATE_HEADER
 from .pool import port_of
-
-if TYPE_CHECKING:
-    import httpx
 
 
 @contextmanager

@@ -4,8 +4,6 @@ Authlib builds the requests and validates the ID token's claims. Requests are se
 verified, by the code that does so for access tokens, so both have the same keys and limits.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -3,15 +3,12 @@
 A login in progress is a signed cookie, so any node can finish it (design/access-control.md).
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 import secrets
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 import jwt
@@ -52,9 +49,7 @@ from ..core.validation.results import is_response
 from ..core.values import Value
 from ..core.values.json_codec import parse_json, to_json
 from .code_flow import CodeFlow, LoginAttempt, login_failed
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App, BoundHandler
+lazy from ..core.executor.app import App, BoundHandler
 
 _LOCAL_PATH = re.compile(r"/(?!/)[^\\\x00-\x1f\x7f]*")
 """Browsers read `//host` and `/\\host` as another site, and skip control characters."""

@@ -4,8 +4,6 @@ RE2 lacks their lookarounds and backreferences, and `re` cannot be interrupted. 
 matches as `re` does, within a time limit.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import lru_cache

@@ -4,8 +4,6 @@
 only the operator can find out how many were drawn since the backup (design/bulk.md).
 """
 
-from __future__ import annotations
-
 from ..core.backends.backup_file import BackupError, BackupReader
 from .parameters import UsageError
 

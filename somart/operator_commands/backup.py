@@ -1,13 +1,11 @@
 """The `backup` and `restore` commands."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..core import parts
 from ..core.backends.backup_file import (
@@ -23,11 +21,12 @@ from ..core.base.system import sync_file
 from ..core.errors import SomaError
 from .bus_client import NodeEndpoint, operator_name, with_bus
 from .terminal import print_error, print_stderr, print_stdout, progress
-
-if TYPE_CHECKING:
-    from ..core.bus.channel import Channel
-    from ..core.node.database_url import DatabaseUrl
-    from ..core.protocols.wire.messages import Message
+lazy from ..core.bus.channel import Channel
+lazy from ..core.http.auth.retired_secrets import ended_sessions_warning
+lazy from ..core.node.database_url import DatabaseUrl
+lazy from ..core.node.store_choice import LOCAL_ONLY, key_file_of
+lazy from ..core.protocols.wire.messages import BACKED_UP, BACKUP, Chunk, Command, Done, Message
+lazy from .cluster import query_node
 
 AHEAD = 8
 """The number of chunk requests kept in flight."""
@@ -87,9 +86,6 @@ def stream_backup(source: NodeEndpoint | DatabaseUrl, key_file: Path | None) -> 
 
 def confirm_backup(source: NodeEndpoint | DatabaseUrl) -> None:
     """Tell a node that its backup is written, for its metric. The backup is valid regardless."""
-    from ..core.protocols.wire.messages import BACKED_UP, Command, Done
-    from .cluster import query_node
-
     if isinstance(source, NodeEndpoint):
         query_node(source, Command(BACKED_UP), Done, [])
 
@@ -147,8 +143,6 @@ def _revision(summary: RestoreSummary) -> str:
 
 
 def _copy_database(url: DatabaseUrl, write: Callable[[bytes], None], key_file: Path | None) -> None:
-    from ..core.node.store_choice import key_file_of
-
     postgres = parts.load("postgres", "operator_entry")
     postgres.write_backup(url, key_file_of(key_file), operator_name(), write)
 
@@ -177,8 +171,6 @@ class _BackupWriter:
         self.failure = f"{address} closed the connection"
 
     async def use(self, channel: Channel) -> None:
-        from ..core.protocols.wire.messages import BACKUP, Chunk, Command, Done
-
         async def receive(batch: Sequence[tuple[Message, int]]) -> None:
             for message, _ in batch:
                 if isinstance(message, Done):
@@ -205,7 +197,7 @@ def _write_all(file: int, data: bytes) -> None:
 
 def _load_index_functions() -> None:
     """Let indexes call builtins, which in a node the program has imported."""
-    from ..core import std  # noqa: F401
+    import_module("..core.std", __package__)
 
 
 def restore_data(file: str, data: str) -> int:
@@ -235,9 +227,6 @@ def restore_into_database(
     file: str, url: DatabaseUrl, key_file: Path | None, prog: str, moved_from: Path | None
 ) -> int:
     """Restore a backup into an unused database. Return the exit code."""
-    from ..core.http.auth.retired_secrets import ended_sessions_warning
-    from ..core.node.store_choice import LOCAL_ONLY, key_file_of
-
     if moved_from is not None and (warning := ended_sessions_warning(moved_from)):
         print_stderr(warning)
     _load_index_functions()

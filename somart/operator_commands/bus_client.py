@@ -1,20 +1,29 @@
 """Bus connections for the commands that inspect or administer a running node."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy import getpass
+lazy import socket
+
+lazy import trio
 
 from ..core.base.system import user_id
 from ..core.errors import SomaError
 from .terminal import INTERRUPTED, broken_pipe_exit_code, print_error, print_stderr
-
-if TYPE_CHECKING:
-    from ..core.bus.channel import Channel
-    from ..core.protocols.wire.handshake import Role
-    from ..core.protocols.wire.transport_security import BusSecurity
+lazy from ..core.bus.channel import Channel, LinkError
+lazy from ..core.bus.operator_key import dial_with_key
+lazy from ..core.protocols.wire.cluster_config import ClusterConfig
+lazy from ..core.protocols.wire.cluster_options import (
+    TlsFiles,
+    address_of,
+    bus_address_for,
+    split_address,
+)
+lazy from ..core.protocols.wire.handshake import NOT_AUTHENTICATED, Hello, Role
+lazy from ..core.protocols.wire.transport_security import BusSecurity, BusSecurityError
+lazy from ..core.protocols.wire.transport_security import MutualTls as MutualTls
+lazy from .http_commands import is_connected, takes_http_commands
 
 MISUSE = 2
 TLS_OPTIONS = "TLS needs all of --tls-cert, --tls-key and --tls-ca"
@@ -39,9 +48,6 @@ class NodeEndpoint:
 
 def operator_name() -> str:
     """Return the user and host, for the audit record of a command."""
-    import getpass
-    import socket
-
     try:
         user = getpass.getuser()
     except KeyError, OSError:  # a container's user may have no name
@@ -59,13 +65,6 @@ def with_bus(
 
     If the node has no bus, call `over_http` instead, which may raise SomaError.
     """
-    import trio
-
-    from ..core.bus.channel import LinkError
-    from ..core.protocols.wire.cluster_options import address_of, split_address
-    from ..core.protocols.wire.handshake import NOT_AUTHENTICATED
-    from ..core.protocols.wire.transport_security import BusSecurityError
-
     if split_address(address_of(endpoint.address)) is None:
         print_error(f"'{endpoint.address}' is not a valid address: expected HOST:PORT or a URL")
         return MISUSE
@@ -114,10 +113,6 @@ def _secret(file: Path) -> bytes:
 
 
 def _protection(secret: bytes | None, tls: Tls) -> BusSecurity:
-    from ..core.protocols.wire.cluster_options import TlsFiles
-    from ..core.protocols.wire.transport_security import BusSecurity
-    from ..core.protocols.wire.transport_security import MutualTls as MutualTls
-
     files = [Path(file) for file in tls if file is not None]
     return BusSecurity(secret, MutualTls(TlsFiles(*files)) if files else None)
 
@@ -127,13 +122,6 @@ async def _dial(address: str, role: Role, protection: BusSecurity) -> Channel | 
 
     Return None if the node has no bus; the port above it may then belong to another node.
     """
-    from ..core.bus.channel import LinkError
-    from ..core.bus.operator_key import dial_with_key
-    from ..core.protocols.wire.cluster_config import ClusterConfig
-    from ..core.protocols.wire.cluster_options import address_of, bus_address_for
-    from ..core.protocols.wire.handshake import Hello
-    from .http_commands import is_connected, takes_http_commands
-
     if is_connected(address):
         return None
     if address != address_of(address):  # a URL, which may lead through a proxy or to a mount

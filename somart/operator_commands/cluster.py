@@ -1,19 +1,21 @@
 """The `cluster` commands, which talk to a running node over the bus or HTTP."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import trio
 
 from ..core.base.log_escaping import printable
 from .bus_client import NodeEndpoint, with_bus
 from .terminal import print_error, print_stdout
-
-if TYPE_CHECKING:
-    from ..core.bus.channel import Channel
-    from ..core.protocols.wire.messages import Command, Message
+lazy from ..core.bus.channel import Channel
+lazy from ..core.errors import SomaError
+lazy from ..core.node.store_choice import choose_store
+lazy from ..core.operations.dashboard.routes import STATUS
+lazy from ..core.protocols.wire.messages import Command, Done, Message, Status
+lazy from .http_commands import send_command
 
 RESPONSE_SECONDS = 10.0
 LEAVE_SECONDS = 200.0
@@ -31,8 +33,6 @@ _SHARD_HEAD = ("shard", "database", "ring", "rows", "status")
 
 def show_status(endpoint: NodeEndpoint, as_json: bool) -> int:
     """Print the cluster's status as seen by the node at `endpoint`. Return the exit code."""
-    from ..core.protocols.wire.messages import Status
-
     responses: list[Status] = []
     code = query_node(endpoint, None, Status, responses)
     if code or not responses:
@@ -46,8 +46,6 @@ def show_status(endpoint: NodeEndpoint, as_json: bool) -> int:
 
 def run_admin_command(endpoint: NodeEndpoint, name: str, member: str = "") -> int:
     """Run an operator command on a node and print its result. Return the exit code."""
-    from ..core.protocols.wire.messages import Command, Done
-
     responses: list[Done] = []
     seconds = LEAVE_SECONDS if name in ("leave", "recover", "complete") else RESPONSE_SECONDS
     code = query_node(endpoint, Command(name, member), Done, responses, seconds)
@@ -77,12 +75,6 @@ def query_node(
         await send_request(channel, command, kind, responses, seconds)
 
     def over_http() -> None:
-        from ..core.errors import SomaError
-        from ..core.node.store_choice import choose_store
-        from ..core.operations.dashboard.routes import STATUS
-        from ..core.protocols.wire.messages import Command, Done
-        from .http_commands import send_command
-
         database = choose_store(None, database=endpoint.database).database
         response = send_command(endpoint.address, command or Command(STATUS), database, seconds)
         if isinstance(response, Done) and not isinstance(response, kind):
@@ -103,7 +95,6 @@ async def send_request(
 
     Return after the first response, when the link closes, or after `seconds`.
     """
-    import trio
 
     async def receive(batch: Sequence[tuple[Message, int]]) -> None:
         responses.extend(message for message, _ in batch if isinstance(message, kind))

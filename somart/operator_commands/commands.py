@@ -1,14 +1,12 @@
 """The table of the operator's commands: their names, help, parameters and functions.
 
-Each function imports its implementation lazily, because `soma` reads this table for every command.
+The implementations are imported lazily, because `soma` reads this table for every command.
 """
-
-from __future__ import annotations
 
 import sys
 from collections.abc import Callable
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from .bus_client import NodeEndpoint
 from .parameters import (
@@ -30,9 +28,14 @@ from .parameters import (
     flag,
     stated_user,
 )
-
-if TYPE_CHECKING:
-    from ..core.node.database_url import DatabaseUrl
+lazy from ..core.node.database_url import DatabaseUrl
+lazy from ..core.protocols.wire.cluster_options import address_of, split_address
+lazy from ..core.protocols.wire.messages import COMPLETE, FORCE
+lazy from .adopted_sequences import reject_sequences
+lazy from .backup import back_up, confirm_backup, restore_data, restore_into_database, stream_backup
+lazy from .cluster import run_admin_command, show_status
+lazy from .jobs import pause_or_resume, retry_or_drop, show_jobs
+lazy from .remote_eval import NO_CODE, RemoteSession
 
 
 class Launcher(NamedTuple):
@@ -87,8 +90,6 @@ def _endpoint(given: SimpleNamespace, launcher: Launcher) -> NodeEndpoint:
 
 
 def _administer(given: SimpleNamespace, launcher: Launcher, name: str, member: str = "") -> int:
-    from .cluster import run_admin_command
-
     return run_admin_command(_endpoint(given, launcher), name, member)
 
 
@@ -108,8 +109,6 @@ def _administer(given: SimpleNamespace, launcher: Launcher, name: str, member: s
     *_BUS,
 )
 def _backup(given: SimpleNamespace, launcher: Launcher) -> int:
-    from .backup import back_up, confirm_backup, stream_backup
-
     source: NodeEndpoint | DatabaseUrl
     address = given.address
     if address is not None and address.startswith("postgres") and "://" in address:
@@ -148,9 +147,6 @@ def _backup(given: SimpleNamespace, launcher: Launcher) -> int:
     flag("rewind_sequences", "Let adopted SQL sequences continue from where the backup has them."),
 )
 def _restore(given: SimpleNamespace, launcher: Launcher) -> int:
-    from .adopted_sequences import reject_sequences
-    from .backup import restore_data, restore_into_database
-
     if not given.rewind_sequences:
         reject_sequences(given.file)
     if given.data is not None and given.database is None:
@@ -163,15 +159,11 @@ def _restore(given: SimpleNamespace, launcher: Launcher) -> int:
 
 @_command("calls list", "List jobs, starting with the dead-letter queue.", ADDRESS, *_NODE, JSON)
 def _list_jobs(given: SimpleNamespace, launcher: Launcher) -> int:
-    from .jobs import show_jobs
-
     return show_jobs(_endpoint(given, launcher), given.json)
 
 
 @_command("calls retry", "Retry a job in the dead-letter queue.", ADDRESS, *_JOBS, *_NODE)
 def _retry_jobs(given: SimpleNamespace, launcher: Launcher) -> int:
-    from .jobs import retry_or_drop
-
     return retry_or_drop(
         _endpoint(given, launcher), "retry", given.key, given.all_jobs, launcher.prog
     )
@@ -185,8 +177,6 @@ def _retry_jobs(given: SimpleNamespace, launcher: Launcher) -> int:
     *_NODE,
 )
 def _drop_jobs(given: SimpleNamespace, launcher: Launcher) -> int:
-    from .jobs import retry_or_drop
-
     return retry_or_drop(
         _endpoint(given, launcher), "drop", given.key, given.all_jobs, launcher.prog
     )
@@ -194,15 +184,11 @@ def _drop_jobs(given: SimpleNamespace, launcher: Launcher) -> int:
 
 @_command("calls pause", "Stop one node from starting jobs. Running jobs finish.", ADDRESS, *_NODE)
 def _pause_jobs(given: SimpleNamespace, launcher: Launcher) -> int:
-    from .jobs import pause_or_resume
-
     return pause_or_resume(_endpoint(given, launcher), pause=True)
 
 
 @_command("calls resume", "Let a paused node start jobs again.", ADDRESS, *_NODE)
 def _resume_jobs(given: SimpleNamespace, launcher: Launcher) -> int:
-    from .jobs import pause_or_resume
-
     return pause_or_resume(_endpoint(given, launcher), pause=False)
 
 
@@ -214,8 +200,6 @@ def _resume_jobs(given: SimpleNamespace, launcher: Launcher) -> int:
     JSON,
 )
 def _show_status(given: SimpleNamespace, launcher: Launcher) -> int:
-    from .cluster import show_status
-
     return show_status(_endpoint(given, launcher), given.json)
 
 
@@ -227,8 +211,6 @@ def _show_status(given: SimpleNamespace, launcher: Launcher) -> int:
     *_NODE,
 )
 def _complete_deploy(given: SimpleNamespace, launcher: Launcher) -> int:
-    from ..core.protocols.wire.messages import COMPLETE, FORCE
-
     return _administer(given, launcher, COMPLETE, FORCE if given.force else "")
 
 
@@ -278,9 +260,6 @@ def _leave_cluster(given: SimpleNamespace, launcher: Launcher) -> int:
     JSON,
 )
 def _evaluate(given: SimpleNamespace, launcher: Launcher) -> int:
-    from ..core.protocols.wire.cluster_options import address_of, split_address
-    from .remote_eval import NO_CODE, RemoteSession
-
     if split_address(address_of(given.address)) is None:  # it is not quoted: it may be a secret
         raise UsageError("the first argument must be a running node's HOST:PORT or URL")
     if given.literal and given.json:

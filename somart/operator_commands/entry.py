@@ -1,7 +1,5 @@
 """The operator's commands of a built package, parsed by argparse: `python -m app backup …`."""
 
-from __future__ import annotations
-
 import re
 import sys
 from argparse import ArgumentParser, RawDescriptionHelpFormatter

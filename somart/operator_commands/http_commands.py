@@ -1,7 +1,5 @@
 """Operator commands for a node on PostgreSQL, which takes them over HTTP because it has no bus."""
 
-from __future__ import annotations
-
 import json
 import re
 import ssl
@@ -13,16 +11,22 @@ from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from select import select
 from time import monotonic
-from typing import TYPE_CHECKING
 from urllib.error import HTTPError
 
 from ..core import parts
 from ..core.base.log_escaping import printable
 from ..core.errors import SomaError
-
-if TYPE_CHECKING:
-    from ..core.node.database_url import DatabaseUrl
-    from ..core.protocols.wire.messages import Command, Done, Status
+lazy from ..core.base.dashboard_token import TOKEN_HEADER, dashboard_token
+lazy from ..core.node.database_url import DatabaseUrl
+lazy from ..core.node.store_choice import load_variables
+lazy from ..core.operations.dashboard.signed_commands import (
+    NO_BUS_HEADER,
+    SIGNATURE_HEADER,
+    signature,
+)
+lazy from ..core.protocols.wire.cluster_options import address_of
+lazy from ..core.protocols.wire.messages import Command, Done, Status
+lazy from ..core.protocols.wire.transport_security import is_loopback
 
 _HTTP_URL = re.compile(r"https?://", re.IGNORECASE)
 _SECONDS = 60.0
@@ -46,8 +50,6 @@ def page_url(address: str, page: str) -> str:
 
 def takes_http_commands(address: str) -> bool:
     """Return whether the HTTP server at `address` is a node without a bus."""
-    from ..core.operations.dashboard.signed_commands import NO_BUS_HEADER
-
     try:
         with node_opener(address).open(
             page_url(address, "health"), timeout=_PROBE_SECONDS
@@ -67,8 +69,6 @@ def send_command(
 
     It is signed only if the node insists, so that a status can be read while the database is down.
     """
-    from ..core.protocols.wire.messages import Done, Status
-
     body = json.dumps(
         {"name": command.name, "member": command.member, "payload": command.payload}
     ).encode()
@@ -124,8 +124,6 @@ def _post(address: str, body: bytes, headers: dict[str, str], seconds: float) ->
 
 
 def _signed(address: str, body: bytes) -> dict[str, str]:
-    from ..core.operations.dashboard.signed_commands import SIGNATURE_HEADER, signature
-
     if address not in _signing:
         return {}
     secret, clock_offset = _signing[address]
@@ -134,11 +132,6 @@ def _signed(address: str, body: bytes) -> dict[str, str]:
 
 def node_opener(address: str) -> urllib.request.OpenerDirector:
     """Return a client that uses no proxy, and sends the dashboard token to a local node."""
-    from ..core.base.dashboard_token import TOKEN_HEADER, dashboard_token
-    from ..core.node.store_choice import load_variables
-    from ..core.protocols.wire.cluster_options import address_of
-    from ..core.protocols.wire.transport_security import is_loopback
-
     https = urllib.request.HTTPSHandler(context=_tls_context())
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
     if is_loopback(address_of(address).rpartition(":")[0]):

@@ -1,7 +1,5 @@
 """The job administration commands: `calls list`, `retry`, `drop`, `pause` and `resume`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from datetime import UTC, datetime
@@ -11,14 +9,13 @@ from ..core.base.log_escaping import printable
 from .bus_client import MISUSE, NodeEndpoint, operator_name
 from .cluster import query_node, report_no_response, run_admin_command
 from .terminal import print_error, print_stdout
+lazy from ..core.executor.job_switch import ALL, JobSwitch
+lazy from ..core.jobs.job_commands import DROP, LIST, PAUSE, RESUME, RETRY
+lazy from ..core.protocols.wire.messages import Command, Status
 
 
 def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
     """Print the jobs of a running node."""
-    from ..core.executor.job_switch import ALL, JobSwitch
-    from ..core.jobs.job_commands import LIST
-    from ..core.protocols.wire.messages import Command, Status
-
     responses: list[Status] = []
     code = query_node(endpoint, Command(LIST, "", operator_name()), Status, responses)
     if code or not responses:
@@ -39,8 +36,6 @@ def retry_or_drop(
     endpoint: NodeEndpoint, action: str, key: str | None, all_jobs: bool, prog: str
 ) -> int:
     """Retry or drop one job, or all jobs in the dead-letter queue."""
-    from ..core.jobs.job_commands import DROP, RETRY
-
     if (key is None) != all_jobs:
         print_error(f"specify either a KEY from `{prog} calls list` or --all")
         return MISUSE
@@ -49,8 +44,6 @@ def retry_or_drop(
 
 def pause_or_resume(endpoint: NodeEndpoint, pause: bool) -> int:
     """Stop a node from starting jobs, or let it start them again."""
-    from ..core.jobs.job_commands import PAUSE, RESUME
-
     return run_admin_command(endpoint, PAUSE if pause else RESUME)
 
 

@@ -3,12 +3,11 @@
 `soma` turns a `Parameter` into one of Typer, and a built package into one of argparse.
 """
 
-from __future__ import annotations
+from typing import Literal, NamedTuple
 
-from typing import TYPE_CHECKING, Literal, NamedTuple
-
-if TYPE_CHECKING:
-    from ..core.node.database_url import DatabaseUrl
+lazy from ..core.errors import SomaError
+lazy from ..core.node.database_url import DatabaseUrl
+lazy from ..core.node.store_choice import choose_store
 
 
 class Parameter(NamedTuple):
@@ -79,9 +78,6 @@ def stated_user(
 
 def database_of(given: list[str] | None) -> DatabaseUrl | None:
     """Return the database of a command that runs no program. Raises UsageError."""
-    from ..core.errors import SomaError
-    from ..core.node.store_choice import choose_store
-
     try:
         return choose_store(None, database=given).database
     except SomaError as error:

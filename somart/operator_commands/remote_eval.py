@@ -1,7 +1,5 @@
 """The `eval` command: runs code on a node, once or for each input of an interactive session."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Callable
@@ -14,6 +12,7 @@ from .bus_client import NodeEndpoint, operator_name
 from .cluster import query_node, report_no_response
 from .parameters import StatedUser, UsageError
 from .terminal import next_input, print_error, print_stderr, print_stdout
+lazy from ..core.protocols.wire.messages import EVAL, Command, Done, Status
 
 _SECONDS = limits.EVAL_COMPILE_SECONDS + 3 * limits.EVAL_SECONDS
 NO_CODE = "there is no code to run: pass it after HOST:PORT, or on standard input"
@@ -37,8 +36,6 @@ class RemoteSession:
 
     def run(self, code: str) -> int:
         """Run code as one transaction and print its result. Return the exit code."""
-        from ..core.protocols.wire.messages import EVAL, Command, Done, Status
-
         request = {"code": code, "by": operator_name(), "cell": self.cell, "write": self.write}
         request["skip_rules"] = self.skip_rules
         request["literal"] = self.as_literal
@@ -80,8 +77,6 @@ class RemoteSession:
 
         Raises UsageError if such input has no code.
         """
-        from ..core.protocols.wire.messages import Status
-
         self.variables = ["json", "{}"]
         has_run = False
         if is_terminal := sys.stdin.isatty():

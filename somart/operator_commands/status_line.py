@@ -1,7 +1,5 @@
 """The last line of a terminal, on which a long command shows its progress."""
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

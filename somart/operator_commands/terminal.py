@@ -1,18 +1,13 @@
 """The terminal of a command: results, errors, progress and interactive input."""
 
-from __future__ import annotations
-
 import io
 import os
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from ..core.base.standard_streams import replace_closed_streams
-
-if TYPE_CHECKING:
-    from .status_line import StatusLine
+lazy from .status_line import StatusLine
 
 INTERRUPTED = 130
 BROKEN_PIPE = 141
@@ -67,8 +62,6 @@ def progress(what: object) -> Iterator[None]:
         with _STATUS_LINES[0].showing(describe):
             yield
     elif sys.stderr.isatty() and os.environ.get("TERM") != "dumb":
-        from .status_line import StatusLine
-
         with StatusLine(PROGRESS_AFTER_SECONDS) as line, line.showing(describe):
             _STATUS_LINES.append(line)
             try:

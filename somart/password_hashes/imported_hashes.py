@@ -3,14 +3,15 @@
 A hash states its own cost, so each format has a bound that keeps one login to a few seconds.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re
 from base64 import b64decode, b64encode
 from collections.abc import Callable
 from functools import partial
+
+lazy import bcrypt
+lazy from argon2 import PasswordHasher, exceptions
 
 from .unix_crypt import md5_crypt, sha_crypt
 
@@ -51,8 +52,6 @@ def _base64(text: str) -> bytes:
 
 
 def _verify_bcrypt(password: bytes, variant: str, cost: str, salt: str, key: str) -> bool:
-    import bcrypt
-
     check_cost("the bcrypt cost", int(cost), BCRYPT_COST)
     # The system that made the hash ignored the rest, which this library would reject.
     return bcrypt.checkpw(password[:_BCRYPT_BYTES], f"${variant}${cost:0>2}${salt}{key}".encode())
@@ -117,8 +116,6 @@ def _verify_crypt(
 
 
 def _verify_argon2(password: bytes, head: str, parameters: str, tail: str) -> bool:
-    from argon2 import PasswordHasher, exceptions
-
     named = dict(re.findall(r"(.)=([0-9]+)", parameters))  # libraries differ in their order
     memory, passes, lanes = (int(named.get(name, 0)) for name in "mtp")
     check_cost("the Argon2 memory in KiB", memory, ARGON2_KIB)

@@ -1,7 +1,5 @@
 """The checksums of MD5-crypt and SHA-crypt, which Python's standard library no longer has."""
 
-from __future__ import annotations
-
 import hashlib
 
 _ALPHABET = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"

@@ -1,7 +1,5 @@
 """Checks a password against a hash of `hash_password`, or of another system."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 

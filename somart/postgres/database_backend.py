@@ -1,10 +1,7 @@
 """The backend of a server process on PostgreSQL. It has no bus, but can link to other programs."""
 
-from __future__ import annotations
-
 import random
 import secrets
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -12,17 +9,16 @@ from ..core.node.backend_interface import advertised_address
 from ..core.protocols.wire.handshake import Hello
 from ..core.protocols.wire.transport_security import bus_security_of
 from .database_node import DatabaseNode, DatabaseSettings
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
-    from ..core.http.auth.credentials import Credentials
-    from ..core.http.servers.application import NodeStatusSource
-    from ..core.node.database_url import DatabaseUrl
-    from ..core.node.options import ServeOptions
-    from ..core.operations.access_log import ServerLog
-    from ..core.operations.site import Site
-    from ..core.txn.program import ProgramSpec
-    from .lease_policy import LeasePolicy
+lazy from ..core.bus.program_links import Links
+lazy from ..core.executor.app import App
+lazy from ..core.http.auth.credentials import Credentials
+lazy from ..core.http.servers.application import NodeStatusSource
+lazy from ..core.node.database_url import DatabaseUrl
+lazy from ..core.node.options import ServeOptions
+lazy from ..core.operations.access_log import ServerLog
+lazy from ..core.operations.site import Site
+lazy from ..core.txn.program import ProgramSpec
+lazy from .lease_policy import LeasePolicy
 
 _FLUSH_SECONDS = 1.0
 """How long a stopping node waits for its links to send their last signals."""
@@ -53,8 +49,6 @@ class DatabaseBackend:
         self._stopped = trio.Event()
 
     async def prepare(self, app: App) -> str:
-        from ..core.bus.program_links import Links
-
         instance = f"{self.name}-{secrets.token_hex(8)}"
         app.links = Links(
             app,

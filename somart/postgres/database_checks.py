@@ -1,11 +1,8 @@
 """Decides whether a program can run on PostgreSQL, and whether its nodes need a data directory."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Container, Iterator
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..core.backends.placement import (
     SCHEMA,
@@ -20,10 +17,8 @@ from ..core.backends.sqlite.database import DATABASE
 from ..core.errors import SomaError
 from ..core.model.slot_properties import rules_of
 from ..core.txn.outbox.job_outbox import OUTBOX
-
-if TYPE_CHECKING:
-    from ..core.txn.cell import Cell
-    from ..core.txn.program import ProgramSpec
+lazy from ..core.txn.cell import Cell
+lazy from ..core.txn.program import ProgramSpec
 
 _SCALE = "scale { replicas: 1 }"
 
@@ -31,7 +26,7 @@ _SCALE = "scale { replicas: 1 }"
 def check_program(spec: ProgramSpec) -> None:
     """Raise SomaError if the program has a migration that would miss the rows of some nodes."""
     shared = (cell for cell in _cells(spec) if database_scale(cell) is not None)
-    if problems := [problem for cell in shared for problem in _local_migrations(cell)]:
+    if problems := [*_local_migrations(cell) for cell in shared]:
         raise SomaError("this program cannot run on PostgreSQL: " + "; ".join(problems))
 
 

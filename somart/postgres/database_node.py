@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import trio
 
@@ -42,15 +42,15 @@ from .database_checks import (
 from .lease_policy import LeasePolicy
 from .session_secrets import retired_secrets, signing_secret
 from .store.administration.leadership import Leadership
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
-    from ..core.node.database_url import DatabaseUrl
-    from ..core.operations.site import Site
-    from ..core.txn.program import ProgramSpec
-    from .peers.forwarder import Forwarder
-    from .sharded.store import ShardedStore
-    from .store.store import PostgresStore
+lazy from ..core.executor.app import App
+lazy from ..core.node.database_url import DatabaseUrl
+lazy from ..core.operations.site import Site
+lazy from ..core.txn.program import ProgramSpec
+lazy from .peer_setup import reachable_hosts, receipts_of, serving_build
+lazy from .peers.forwarder import Forwarder
+lazy from .peers.network import PeerNetwork
+lazy from .sharded.store import ShardedStore
+lazy from .store.store import PostgresStore
 
 _NO_MEMBERS = (
     "this does not apply to nodes on PostgreSQL: they hold no shared data and have no vote, so "
@@ -70,9 +70,6 @@ class DatabaseSettings(NamedTuple):
 
 def store_of(spec: ProgramSpec, settings: DatabaseSettings) -> PostgresStore | ShardedStore:
     """Return a program's store. One with `shard` can be spread over more databases at any time."""
-    from .sharded.store import ShardedStore
-    from .store.store import PostgresStore
-
     if distribution_of(spec):
         return ShardedStore(spec, *settings)
     if settings.url.further:
@@ -149,10 +146,6 @@ class DatabaseNode:
         """Exchange calls and hints with the other nodes, within `running`. Raises SomaError."""
         if address is None or not self._is_member:
             return
-        from .peer_setup import reachable_hosts, receipts_of, serving_build
-        from .peers.forwarder import Forwarder
-        from .peers.network import PeerNetwork
-
         store, build = self.store, serving_build(site.app)
         has_key = any(table.rules.encrypted for table in store.tables.values())
         key = load_key(self._key_file, False) if has_key and self._key_file else b""

@@ -1,7 +1,5 @@
 """What the core uses of PostgreSQL: a `NodeBackend`, a `DatabaseStorage`, and `--workers`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ..core.node.backend_interface import (
@@ -16,6 +14,7 @@ from ..core.txn.program import ProgramSpec
 from .database_backend import DatabaseBackend
 from .database_checks import local_data
 from .database_node import DatabaseNode, DatabaseSettings
+lazy from .workers.supervisor import Supervisor  # only Unix has what it imports
 
 __all__ = ["DatabaseSettings", "local_data", "open_backend", "open_storage", "supervise"]
 
@@ -36,6 +35,4 @@ def supervise(
     serve: Callable[[ServeOptions, SupervisedWorker], int],
 ) -> int:
     """Run `serve` in each of several workers, and return the exit code."""
-    from .workers.supervisor import Supervisor  # lazy: only Unix has what it imports
-
     return Supervisor(spec, options, log, serve).run()

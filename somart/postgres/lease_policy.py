@@ -4,20 +4,15 @@ The holder of the lease runs those of all shared cells, and the other nodes read
 them. Each node runs those of the other cells, whose memory is its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ..core.backends.placement import database_scale
 from ..core.jobs.leader_schedule import decide_every
 from ..core.jobs.timers import LATER, RUN, SKIP, Tick, Timer, TimerDecision
-
-if TYPE_CHECKING:
-    from ..core.storage.interface import Reader
-    from ..core.txn.cell import Cell
-    from .store.administration.leadership import Leadership
+lazy from ..core.storage.interface import Reader
+lazy from ..core.txn.cell import Cell
+lazy from .store.administration.leadership import Leadership
 
 
 class LeasePolicy:

@@ -3,8 +3,6 @@
 Each function first checks for the driver, without which its modules cannot be imported.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
@@ -15,6 +13,10 @@ from ..core.backends.backup_file import file_chunks
 from ..core.errors import SomaError
 from ..core.node.database_url import DatabaseUrl
 from .database_checks import require_driver
+lazy from ..core.operations.dashboard.signed_commands import KEY_BYTES, VALID_MS
+lazy from .planned_move import read_stopped_node
+lazy from .sharded.backup import database_snapshot, restore_databases
+lazy from .store.connections.connection import connect
 
 # A key that has some time left stays, because another command may be using it.
 _RENEW_KEY = """
@@ -27,8 +29,6 @@ def write_backup(
 ) -> None:
     """Pass the chunks of a backup of all shards to `write`. Raises SomaError."""
     require_driver()
-    from .sharded.backup import database_snapshot
-
     with database_snapshot(url, key_file) as snapshot:
         snapshot.audit(operator)
         for chunk in file_chunks(snapshot.header, snapshot.lines()):
@@ -45,9 +45,6 @@ def restore(
 ) -> Counter[str]:
     """Load a backup into unused databases, as `restore_databases` does. Raises SomaError."""
     require_driver()
-    from .planned_move import read_stopped_node
-    from .sharded.backup import restore_databases
-
     source = None if moved_from is None else read_stopped_node(moved_from, header)
     return restore_databases(url, header, rows, key_file, report, source)
 
@@ -55,9 +52,6 @@ def restore(
 def signing_key(url: DatabaseUrl) -> tuple[bytes, int]:
     """Return the key that signs commands for nodes, and the database's time. Raises SomaError."""
     require_driver()
-    from ..core.operations.dashboard.signed_commands import KEY_BYTES, VALID_MS
-    from .store.connections.connection import connect
-
     with connect(url) as connection:
         connection.execute(_RENEW_KEY, (token_bytes(KEY_BYTES), 2 * VALID_MS, VALID_MS))
         query = "select value, soma.now() from soma.secrets where name = 'commands'"

@@ -1,11 +1,8 @@
 """Connects the site of a node on PostgreSQL to the other nodes (design/postgres.md)."""
 
-from __future__ import annotations
-
 import socket
 from dataclasses import replace
 from hashlib import sha256
-from typing import TYPE_CHECKING
 
 from ..core.executor.job_switch import JOBS
 from ..core.executor.node_events import build_of
@@ -13,11 +10,9 @@ from ..core.protocols.wire.transport_security import is_loopback
 from .store.connections.connection import connect
 from .store.receipts import Receipts
 from .store.store import PostgresStore
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
-    from ..core.node.database_url import DatabaseUrl
-    from .sharded.store import ShardedStore
+lazy from ..core.executor.app import App
+lazy from ..core.node.database_url import DatabaseUrl
+lazy from .sharded.store import ShardedStore
 
 
 def receipts_of(store: PostgresStore | ShardedStore) -> Receipts:

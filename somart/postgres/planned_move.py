@@ -1,7 +1,5 @@
 """What `restore --moved-from` takes from a stopped node's directory, because no backup has it."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass

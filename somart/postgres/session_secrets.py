@@ -4,8 +4,6 @@ Up to Soma 0.8, nodes could sign with a generated secret in `soma.secrets`. That
 retired secrets (`core/http/auth/retired_secrets.py`), each sealed for its successor.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import secrets

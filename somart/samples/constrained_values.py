@@ -1,13 +1,11 @@
 """Candidates for a scalar with constraints. The caller's codec decides whether they are valid."""
 
-from __future__ import annotations
-
 import json
 import re
 import string
 from decimal import Decimal
-from importlib import import_module
 from random import Random
+from re import _parser  # type: ignore[attr-defined]
 from typing import Any
 
 from ..core.model.stored_types import TypeName
@@ -59,6 +57,6 @@ def _example(rng: Random, pattern: str, least: int) -> str:
         return "" if kind == "AT" else rng.choice(_CLASSES.get(str(content), "abZ7"))
 
     try:  # the standard library has no public parser of patterns
-        return expand(import_module("re._parser").parse(pattern))
+        return expand(_parser.parse(pattern))
     except re.error:
         return ""

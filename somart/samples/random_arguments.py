@@ -3,8 +3,6 @@
 The values come from small sets, so that calls often touch the same keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from decimal import Decimal
@@ -118,7 +116,7 @@ class ArgumentGenerator:
         return self._scalar(rng, name, window)
 
     def _recurs(self, name: str, variant: StoredRecord) -> bool:
-        parts = (one for field in variant.fields for one in self._types.reachable(field.declared))
+        parts = (*self._types.reachable(field.declared) for field in variant.fields)
         return any(one.name == name for one in parts)
 
     def _fields(self, rng: Random, record: StoredRecord, window: int, depth: int) -> Value:

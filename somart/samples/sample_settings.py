@@ -1,7 +1,5 @@
 """Invented values of settings, for the tools that run a program without its environment."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

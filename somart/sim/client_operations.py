@@ -1,7 +1,5 @@
 """Records of simulated client calls: their requests, responses and writes."""
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """The cluster workload, which checks that nodes converge and lose no acknowledged write."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 
@@ -138,5 +136,5 @@ def _record_ids(cell: Cell, ordered_ids: OrderedIds) -> None:
 
 def _expelled(members: Sequence[SimulatedMember]) -> set[str]:
     """Return the nodes that some member knows to have been expelled from the ring."""
-    known = (one for member in members for one in member.core.membership.members.items())
+    known = (*member.core.membership.members.items() for member in members)
     return {id for id, record in known if record.state.expelled}

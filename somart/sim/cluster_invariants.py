@@ -4,8 +4,6 @@ Each check compares all nodes with the responses that clients received, and retu
 each violation.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Protocol
@@ -15,6 +13,7 @@ from ..core.protocols.hash_ring import HashRing
 from ..core.protocols.key_versions import ABSENT, KeyState, Version, is_same_write, merge
 from ..core.protocols.wire.messages import VersionWire
 from .client_operations import ERROR, OK, ClientOperation, RecordedWrite
+lazy from ..core.protocols.ring_hash import segment_of
 
 MOST = 5
 """The most messages that one check returns. Further violations are only counted."""
@@ -163,8 +162,6 @@ def unexpected_values(processes: Sequence[ReplicaView], ledger: WriteLedger) -> 
 
 def owners(processes: Sequence[ReplicaView], row_id: RowId) -> list[ReplicaView]:
     """Return those of `processes` that own a key."""
-    from ..core.protocols.ring_hash import segment_of
-
     if not processes:
         return []
     copies = processes[0].replica.copies(row_id[0])
@@ -217,7 +214,7 @@ def _misplaced_keys(table: str, copies: int, processes: Sequence[ReplicaView]) -
     wrong = []
     held = {process.id: process.replica.digests(table) for process in processes}
     ring = processes[0].ring
-    for segment in sorted({segment for digests in held.values() for segment in digests}):
+    for segment in sorted({*digests for digests in held.values()}):
         ids = ring.owners(segment, copies)
         owning = [process for process in processes if process.id in ids]
         if len({held[process.id].get(segment, 0) for process in owning}) > 1 and any(

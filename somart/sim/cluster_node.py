@@ -1,7 +1,5 @@
 """A simulated cluster node, made of the production engine, membership, replication and driver."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Any

@@ -5,12 +5,10 @@ models SQLite in WAL mode, where each commit is one transaction and a torn tail 
 file is opened.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..core.backends.sqlite.database import Changes, Row
 from ..core.backends.sqlite.disk_health import StorageHealth, storage_error
@@ -24,9 +22,6 @@ from ..core.storage.index_ranges import IndexRange
 from ..core.storage.indexes import Index, key_of
 from ..core.storage.rows import Key, TableEntry, is_reserved_key
 from ..core.storage.value_codec import decode, encode
-
-if TYPE_CHECKING:
-    from ..core.backends.sqlite.database import Row
 
 _PATH = Path("soma.db")
 

@@ -4,8 +4,6 @@ Concurrent commits are written as a group. The write takes virtual time, and a c
 or loses the whole group.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

@@ -4,8 +4,6 @@ The algorithm is ddmin (Zeller and Hildebrandt, 2002, Simplifying and Isolating 
 Input).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
@@ -27,7 +25,7 @@ def ddmin(items: Sequence[int], fails: Callable[[Sequence[int]], bool]) -> list[
         size = -(-len(retained) // parts)
         chunks = [retained[start : start + size] for start in range(0, len(retained), size)]
         for number, chunk in enumerate(chunks):
-            rest = [item for other in chunks[:number] + chunks[number + 1 :] for item in other]
+            rest = [*other for other in chunks[:number] + chunks[number + 1 :]]
             if fails(chunk):
                 retained, parts = chunk, 2
                 break

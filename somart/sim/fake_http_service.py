@@ -4,8 +4,6 @@ No request leaves the process. Like a payment provider, the service executes req
 idempotency key (`call_key()`) only once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial

@@ -4,8 +4,6 @@ Each fault has a start and an end, and holds a reference count on what it breaks
 therefore overlap, and the minimizer can omit any of them without changing the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from random import Random

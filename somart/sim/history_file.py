@@ -4,8 +4,6 @@ The format is documented in `docs/internals/history-format.md`. Soma's own check
 `tests/system/simulation`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

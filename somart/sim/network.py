@@ -6,8 +6,6 @@ connection breaks, at each end separately. Messages pass through the real codec,
 objects.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

@@ -1,11 +1,9 @@
 """A workload of clients that call random handlers on random nodes, and its checks."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from random import Random
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from ..core.executor.app import App
 from ..core.jobs.dispatcher import JobDispatcher
@@ -16,9 +14,7 @@ from .client_operations import ERROR, OK, RUNNING, UNKNOWN, ClientOperation
 from .machine import Machine
 from .state_machine_checks import AllRules, StateObserver
 from .timers import SimulatedTimers
-
-if TYPE_CHECKING:
-    from .simulation import Simulation
+lazy from .simulation import Simulation
 
 TIMEOUT_MS = 30_000
 """A client's timeout. A call that times out may still take effect."""

@@ -1,10 +1,7 @@
 """A standalone app and its engine on a simulated machine, with disk writes in virtual time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..cluster.membership.cluster_id import ClusterIdentity
 from ..core.backends.sqlite.engine import StandaloneEngine
@@ -18,10 +15,8 @@ from ..core.values import Value
 from .client_operations import ERROR, OK, RUNNING, UNKNOWN, ClientOperation
 from .disk_adapter import SimulatedDrive
 from .machine import ProcessContext
-
-if TYPE_CHECKING:
-    from ..core.protocols.wire.io_actions import Output
-    from ..core.protocols.wire.messages import Message
+lazy from ..core.protocols.wire.io_actions import Output
+lazy from ..core.protocols.wire.messages import Message
 
 FOLDER = Path("data")
 

@@ -1,7 +1,5 @@
 """One simulation run: its machines, faults and workload, all determined by a seed."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace

@@ -4,10 +4,8 @@ An instance's history on a node is the sequence of states that it has there, thr
 replicated transitions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 from ..core.errors import FAILURES
@@ -34,7 +32,7 @@ class StateMachineRules:
     """
 
     never: frozenset[str] = frozenset()
-    after: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    after: Mapping[str, frozenset[str]] = frozendict()
 
 
 AllRules = Mapping[str, StateMachineRules]

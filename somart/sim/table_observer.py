@@ -1,7 +1,5 @@
 """Lets the simulator's checks see every entry that a node puts in a table."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ..core.backends.tables.table import Table

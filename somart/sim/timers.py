@@ -4,8 +4,6 @@ They follow the machine's clock, pass through the production `TimerGate`, and do
 node is paused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from ..core.executor.app import App

@@ -1,7 +1,5 @@
 """Renders a trace as a text diagram, with one column per node and time running down."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 

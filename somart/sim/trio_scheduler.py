@@ -5,8 +5,6 @@ the shuffle through the switch that trio provides for Hypothesis. Only the simul
 switch.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from contextlib import contextmanager

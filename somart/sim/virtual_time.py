@@ -5,8 +5,6 @@ concurrency goes through the heap, and all randomness comes from named streams o
 can be reproduced exactly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heappop, heappush
 from random import Random

@@ -1,7 +1,5 @@
 """Chooses between a cluster simulation and a standalone one for a program."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

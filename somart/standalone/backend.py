@@ -1,11 +1,8 @@
 """The backend of a server process that stores its own data and runs alone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -13,17 +10,15 @@ from ..core.backends.sqlite.engine import StandaloneEngine
 from ..core.backends.sqlite.file_rewrite import rewrite_if_small
 from ..core.http.access.idempotency import IdempotencyStore
 from ..core.http.auth.credentials import Credentials, credentials_of
-from ..core.node.backend_interface import StartupError
+from ..core.node.backend_interface import NodeContext, StartupError
 from ..core.node.purge import run_purge
 from ..core.node.single_node import StandaloneStatus
 from ..core.protocols.wire.messages import PURGE_STEPS, Command, Done
 from .bus_host import BusHost, OperatorServices
-
-if TYPE_CHECKING:
-    from ..core.executor.app import App
-    from ..core.http.servers.application import NodeStatusSource
-    from ..core.node.backend_interface import NodeContext
-    from ..core.operations.site import Site
+lazy from ..core.executor.app import App
+lazy from ..core.http.servers.application import NodeStatusSource
+lazy from ..core.operations.site import Site
+lazy from .backup import standalone_backup
 
 
 async def load_data(engine: StandaloneEngine) -> None:
@@ -89,8 +84,6 @@ class StandaloneBackend:
     async def _backup(self) -> Iterator[bytes]:
         """Take an online backup. Its modules load in a thread, so requests are not blocked."""
         await trio.to_thread.run_sync(import_module, ".backup", __package__)
-        from .backup import standalone_backup
-
         return await standalone_backup(self._context.spec, self.store, self.name)
 
     async def _run_command(self, app: App, command: Command) -> Done:

@@ -6,11 +6,9 @@ Strong tables are copied at the applied index and eventual tables with their ver
 entries that this node does not own are fetched from their owners.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..core.backends.backup_file import BackupError as BackupError
 from ..core.backends.backup_file import file_chunks
@@ -19,10 +17,8 @@ from ..core.backends.version_rows import GONE
 from ..core.bus.program_fingerprint import digests_of
 from ..core.protocols.key_versions import encode_version
 from .backup_tables import VersionSource, index_definitions, kept_tables, table_backups
-
-if TYPE_CHECKING:
-    from ..core.backends.sqlite.engine import StandaloneEngine
-    from ..core.txn.program import ProgramSpec
+lazy from ..core.backends.sqlite.engine import StandaloneEngine
+lazy from ..core.txn.program import ProgramSpec
 
 COUNTER = ".#next_id"
 

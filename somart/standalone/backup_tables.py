@@ -3,15 +3,13 @@
 The file format is in `core/backends/backup_file.py`.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from heapq import merge
 from itertools import chain
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from ..core.backends.backup_file import Report
 from ..core.backends.backup_indexes import indexing_progress, restorable_indexes
@@ -26,10 +24,8 @@ from ..core.model.slot_properties import LOGS, SlotRules
 from ..core.storage.rows import Key, TableEntry
 from ..core.txn.sessions import REVOCATIONS
 from ..core.txn.slots.file_store import CHUNKS, FILES
-
-if TYPE_CHECKING:
-    from ..core.backends.sqlite.database import Database, Storage
-    from ..core.backends.sqlite.engine import StandaloneEngine
+lazy from ..core.backends.sqlite.database import Database, Storage
+lazy from ..core.backends.sqlite.engine import StandaloneEngine
 
 StoredRows = Iterator[Sequence[Any]]
 

@@ -1,19 +1,25 @@
 """The bus of a node with a data directory, alone or in a cluster: its port, links and commands."""
 
-from __future__ import annotations
-
 import json
 import random
 import secrets
 from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+lazy import trio
 
 from ..core.bus.operator_key import OperatorKey
 from ..core.bus.program_links import Links
 from ..core.bus.server import Bus, BusDriver, BusIdentity
 from ..core.jobs.job_commands import JOB_COMMANDS, run_job_command
-from ..core.node.backend_interface import Listeners, StartupError, advertised_address, port_of
+from ..core.node.backend_interface import (
+    Listeners,
+    NodeContext,
+    StartupError,
+    advertised_address,
+    port_of,
+)
 from ..core.node.data_commands import run_data_command
 from ..core.node.options import DEFAULT_HOST, MAX_PORT
 from ..core.node.single_node import NodeAddresses
@@ -25,14 +31,9 @@ from ..core.protocols.wire.cluster_options import BUS_OFFSET, join_address
 from ..core.protocols.wire.handshake import Hello
 from ..core.protocols.wire.messages import BACKED_UP, DATA_COMMANDS, Command, Done, Status
 from ..core.protocols.wire.transport_security import bus_security_of, check_bus_security
-
-if TYPE_CHECKING:
-    import trio
-
-    from ..core.executor.app import App
-    from ..core.node.backend_interface import NodeContext
-    from ..core.operations.dashboard.routes import Dashboard
-    from ..core.operations.site import Site
+lazy from ..core.executor.app import App
+lazy from ..core.operations.dashboard.routes import Dashboard
+lazy from ..core.operations.site import Site
 
 _TO_BE_JOINED = (
     "before other machines can join, give all nodes --cluster-secret-file FILE, or --tls-cert, "

@@ -1,15 +1,12 @@
 """What the core uses to store data in a directory: a `NodeBackend`, its engine, or a restore."""
 
-from __future__ import annotations
-
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..core.backends.sqlite.engine import StandaloneEngine
-
-if TYPE_CHECKING:
-    from ..core.backends.backup_file import Meter, Report, RestoreSummary
-    from ..core.node.backend_interface import NodeBackend, NodeContext
+lazy from ..core.backends.backup_file import Meter, Report, RestoreSummary
+lazy from ..core.node.backend_interface import NodeBackend, NodeContext
+lazy from .backend import StandaloneBackend
+lazy from .restore import restore
 
 
 def open_data_directory(data: str | Path, cache: int) -> StandaloneEngine:
@@ -19,8 +16,6 @@ def open_data_directory(data: str | Path, cache: int) -> StandaloneEngine:
 
 def open_backend(context: NodeContext) -> NodeBackend:
     """Return the backend of a server process that runs alone."""
-    from .backend import StandaloneBackend  # lazy: `open_app` needs no server
-
     return StandaloneBackend(context)
 
 
@@ -28,6 +23,4 @@ def restore_directory(
     file: Path, data: Path, verifying: Meter, writing: Meter, report: Report
 ) -> RestoreSummary:
     """Restore a backup into an empty data directory. Raises BackupError, SomaError or OSError."""
-    from .restore import restore  # lazy: only an operator's command needs it
-
     return restore(file, data, verifying=verifying, writing=writing, report=report)

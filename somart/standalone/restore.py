@@ -4,8 +4,6 @@ A restore bootstraps a new cluster. The directory has no node id and no Raft log
 open it adopts the data, and any number of others can join.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import shutil

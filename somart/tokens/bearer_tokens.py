@@ -3,8 +3,6 @@
 Each kind has its own fixed algorithms and keys, so a token cannot choose how it is verified.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time
@@ -253,7 +251,7 @@ def load_tokens(
     providers = () if for_tests else sections.values()
     return BearerTokens(
         None if own is None else load_issuer(spec, environment, for_tests),
-        [x for section in providers for x in _load_providers(spec, section, environment, log)],
+        [*_load_providers(spec, section, environment, log) for section in providers],
         frozenset({"bearer", (own or {}).get("scheme", "bearer").lower()}),
     )
 

@@ -1,7 +1,5 @@
 """Turns a provider's signed claims into a user, by its section of soma.toml. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any

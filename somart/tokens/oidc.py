@@ -1,7 +1,5 @@
 """The signing keys of an OpenID Connect provider: discovery, caching and rotation."""
 
-from __future__ import annotations
-
 import json
 import math
 import time
@@ -170,7 +168,7 @@ class ProviderKeys:
         url = self._jwks_uri or metadata.get("jwks_uri")
         key_set = {} if may_lack_keys and not url else fetch_json(str(url), deadline)
         entries = (x for x in listed(key_set.get("keys"))[: limits.JWKS_KEYS] if type(x) is dict)
-        keys = [key for entry in entries for key in _signing_keys(entry, self.algorithms)]
+        keys = [*_signing_keys(entry, self.algorithms) for entry in entries]
         if not (keys or may_lack_keys):
             raise ValueError("its key set has no usable RSA, EC or Ed25519 signing key")
         return metadata, keys

@@ -1,7 +1,5 @@
 """Style rules for all shipped code: size limits, forbidden words and shortcuts."""
 
-from __future__ import annotations
-
 import ast
 import re
 import statistics

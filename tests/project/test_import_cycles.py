@@ -1,4 +1,4 @@
-"""The modules form no import cycle, counting type-only and function-level imports."""
+"""The modules form no import cycle, counting lazy imports."""
 
 import ast
 from graphlib import CycleError, TopologicalSorter
@@ -42,9 +42,7 @@ def test_a_package_has_no_import_cycle(importer, imported):
     TopologicalSorter(graph).prepare()  # a CycleError lists the modules
 
 
-@pytest.mark.parametrize(
-    "hidden", ["if TYPE_CHECKING:\n    from .a import A", "def f():\n    from . import a"]
-)
+@pytest.mark.parametrize("hidden", ["lazy from .a import A", "def f():\n    from . import a"])
 def test_a_hidden_import_counts(tmp_path, hidden):
     package = tmp_path / "package"
     package.mkdir()

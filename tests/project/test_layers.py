@@ -1,7 +1,5 @@
 """Import layering. pyproject.toml has the same rules for import-linter."""
 
-from __future__ import annotations
-
 import ast
 import subprocess
 import sys
@@ -20,7 +18,7 @@ LAYERS = ["frontend", "resolve", "check", "codegen", "verify", "cli"]
 
 @cache
 def imports(path: Path, package: str) -> list[str]:
-    """The absolute names that a file imports, those inside `if TYPE_CHECKING:` included."""
+    """The absolute names that a file imports, also lazily."""
     return list(_imports(path, package))
 
 

@@ -1,7 +1,5 @@
 """The Makefile, the CI script and the package data match the repository."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

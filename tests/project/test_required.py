@@ -1,7 +1,5 @@
 """Where all test dependencies are meant to be available, skipped tests count as failures."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

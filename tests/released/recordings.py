@@ -1,7 +1,5 @@
 """The recordings of the released versions, and how their scripts are run."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

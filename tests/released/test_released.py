@@ -3,8 +3,6 @@
 The scripts beside this file say what is compared; each case runs in a folder of its own.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The commands, options, keys, routes, names and builtins of 0.8.0 are still there."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs generated services on one node and on three, and exits with 1 after a mismatch."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

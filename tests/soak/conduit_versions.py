@@ -3,8 +3,6 @@
 The API stays the same in all versions, so one client can check each of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

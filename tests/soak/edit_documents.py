@@ -1,7 +1,5 @@
 """Edits programs at random under the language server: python -m tests.soak.edit_documents EDITS"""
 
-from __future__ import annotations
-
 import sys
 
 from tests.compiler.lsp.random_edits import EXAMPLES, survive

@@ -5,8 +5,6 @@ Whatever the input, no private handler may run, log output must be bounded, no i
 occur, nothing may leak, and the next program must be served normally.
 """
 
-from __future__ import annotations
-
 import hmac
 import random
 import sys

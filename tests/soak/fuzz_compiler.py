@@ -5,8 +5,6 @@ be checked without a crash and generate Python that compiles. Its handlers must 
 raise a Soma error, never an internal one.
 """
 
-from __future__ import annotations
-
 import ast
 import contextlib
 import io

@@ -6,8 +6,6 @@ Completion and hover are requested after each edit. The other requests wait for 
 are sent after every 25th edit.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import tempfile

@@ -4,8 +4,6 @@ Formatting must preserve the program and its comments, and be idempotent. The fi
 fails is printed, and the assertion is raised.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 import time

@@ -4,8 +4,6 @@ Prints how many programs it tried; on a failure the text is written to the syste
 temporary files and the assertion or exception is raised.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 import tempfile

@@ -4,8 +4,6 @@ Whatever the input, all output must be well-formed responses, a rejection must b
 on its connection, nothing may leak, and the next client must be served normally.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import sys

@@ -6,8 +6,6 @@ partly applied. One run starts from a restored backup with its tables on disk, a
 indexed queries with scans. Prints the campaign's statistics.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import random

@@ -3,8 +3,6 @@
 Prints the laws of each trial and the pairs that were covered. Exits with 1 after a mismatch.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import os

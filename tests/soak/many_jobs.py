@@ -9,8 +9,6 @@ Both limits of time are checked as CPU time of the node, which depends little on
 machine. The elapsed times are printed beside them.
 """
 
-from __future__ import annotations
-
 import compileall
 import io
 import re

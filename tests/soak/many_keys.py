@@ -7,8 +7,6 @@ of keys that moved is not a quarter (±15%), a client got an error without `"def
 acknowledged write is missing, or a node keeps keys that it does not own.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import random

@@ -5,8 +5,6 @@
 Prints the measurements, and exits with 1 if the node has lost a key.
 """
 
-from __future__ import annotations
-
 import random
 import statistics
 import sys

@@ -6,8 +6,6 @@ Everything runs in virtual time from one random seed. Prints tables of the
 traffic and delays, and fails if traffic per node grows with the cluster.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable
 from statistics import mean, stdev

@@ -8,8 +8,6 @@ exit code is 1.
 Each node compares indexed queries with scans after every step, every kill and a final restore.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

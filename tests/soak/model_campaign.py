@@ -4,8 +4,6 @@ Exits with 1 after a mismatch, and prints the program and a minimized history fo
 With `reverted`, it instead looks for each of the bugs in `tests/system/model/reverted_fixes.py`.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

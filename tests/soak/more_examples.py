@@ -4,8 +4,6 @@
 `max_examples`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

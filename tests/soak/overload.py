@@ -4,8 +4,6 @@ Every request has a new connection. Exits with 1 unless the node answers its pro
 memory bounded, stores exactly what it has acknowledged, and recovers afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sys

@@ -14,8 +14,6 @@ The last two do not apply under `eventual`, where one node on each side of a par
 that have limits.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import shutil

@@ -9,8 +9,6 @@ Each node also compares indexed queries with scans: after every round, and after
 With `--sharded`, there are three or four servers, and the faults of `sharded_faults.py`.
 """
 
-from __future__ import annotations
-
 import io
 import shutil
 import sys

@@ -11,8 +11,6 @@ after every round, and after a final restore.
 Network and disk faults need root, and clock faults need libfaketime; they are skipped otherwise.
 """
 
-from __future__ import annotations
-
 import random
 import shutil
 import sys

@@ -4,8 +4,6 @@ On each generated program, the formulas must admit every step of a random run: i
 waits and restarts. Neither that run nor the explorer may break a rule that is proved.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 import time

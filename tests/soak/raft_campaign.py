@@ -6,8 +6,6 @@ databases on a disk that loses unsynced writes. Prints statistics and the failin
 their histories to files. With 0 seeds, it only runs 500 power losses.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections import Counter

@@ -5,8 +5,6 @@ from the initial state. The explorer must agree with these runs on whether the r
 after how many calls, and, if the search is exhaustive, on the number of states.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 import time

@@ -10,8 +10,6 @@ In the first form, a failing seed is minimized and shown with the command that r
 form exits with 1 on failure.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import traceback

@@ -9,8 +9,6 @@ Write latency depends on the disk, and a disk shared with other machines stalls 
 next to the nodes' data is therefore synced continuously, and its longest stall is printed too.
 """
 
-from __future__ import annotations
-
 import gc
 import http.client
 import json

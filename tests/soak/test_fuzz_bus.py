@@ -1,7 +1,5 @@
 """The fuzzer of the bus: a short fixed campaign in every run, a long one under `make soak`."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.soak import fuzz_bus

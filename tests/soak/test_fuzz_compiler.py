@@ -1,7 +1,5 @@
 """The compiler's fuzzer: a short fixed campaign in every run, a long one under `make soak`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Acknowledged writes survive kill -9 and full disks, and no handler is partly applied."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """After a crash tears the write-ahead log, each handler is applied fully or not at all."""
 
-from __future__ import annotations
-
 import random
 import shutil
 from collections.abc import Callable

@@ -7,8 +7,6 @@ requests that carry an id in their path, headers or cookies, and one has private
 a wait or imported data.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 import time

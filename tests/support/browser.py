@@ -1,7 +1,5 @@
 """The machine's Chromium, for tests of what only a browser does."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

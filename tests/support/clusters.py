@@ -4,8 +4,6 @@ Each node runs in its own directory, and logs to a file there. `[cluster]` in `s
 the intervals, but leaves a node on a busy machine several seconds before it counts as dead.
 """
 
-from __future__ import annotations
-
 import http.client
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Pretty-prints modules, cells and their sections, for round-trip tests of the parser."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace

@@ -3,8 +3,6 @@
 `SOMA_TEST_POSTGRES_BIN` names the directory with the programs of another version.
 """
 
-from __future__ import annotations
-
 import atexit
 import base64
 import hashlib

@@ -1,7 +1,5 @@
 """Checks the audiences of jobs and events, and proposes those that are missing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 
@@ -85,7 +83,7 @@ def check_missing_audiences(context: CheckContext) -> Iterator[Diagnostic]:
         if is_written and not has_owner and (risk := _job_risk(context, call)):
             message = f"job '{call.node.name}' names no audience, so {risk}"
             yield _missing(call.node, message, _job_audience(context, call))
-    in_jobs = effects.graph.reachable(body for call in jobs for body in job_bodies(call))
+    in_jobs = effects.graph.reachable(*job_bodies(call) for call in jobs)
     called = (
         call.name for body in context.bodies for call in calls(context.resolution.nodes(body))
     )
@@ -193,7 +191,7 @@ class _EventRows:
 
     def audience(self) -> str:
         """Return the rows as an audience, or "" if a part of the payload cannot be traced."""
-        rows = [row for arg in event_arguments(self._event) for row in self._rows(arg)]
+        rows = [*self._rows(arg) for arg in event_arguments(self._event)]
         if not rows and len(self._writes) == 1 and self._writes[0][0].type.name == "Map":
             rows = [_keyed(self._spelling(self._writes[0][0]), self._writes[0][1][0])]
         return ", ".join(dict.fromkeys(rows)) if all(rows) else ""
@@ -202,7 +200,7 @@ class _EventRows:
         if isinstance(node, n.Name):
             return self._rows_of_variable(node)
         if not self._flow.reads_private_data(self._body, [node]):
-            return [row for child in children(node) for row in self._rows(child)]
+            return [*self._rows(child) for child in children(node)]
         use = self._effects.at(self._body, node)
         slots = self._flow.hiding_slots([use]) if use and use.args else []
         return [_keyed(self._spelling(slots[0]), use.args[0]) if use and slots else ""]
@@ -231,6 +229,4 @@ class _EventRows:
             if isinstance(node, n.Let | n.Assign) and node.name == name.name
         ]
         is_sugar = not name.name.isidentifier()  # the subject of `?.`, which is traced by itself
-        return (
-            [row for value in values for row in self._rows(value)] if values or is_sugar else [""]
-        )
+        return [*self._rows(value) for value in values] if values or is_sugar else [""]

@@ -1,7 +1,5 @@
 """Reports events that are checked for every listener, and streams that miss their events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
@@ -32,7 +30,7 @@ def check_channels(context: CheckContext) -> Iterator[Diagnostic]:
                 " them in `sse(…)`; if most listeners may see it, name the shared channel with `to`"
             )
             yield diagnose("W299", message, event.node, fix)
-    channels = {channel for event in events for channel in event.channels}
+    channels = {*event.channels for event in events}
     for name, node in streams.items():
         is_event_name = len(name) == 1 and any(name in event.names for event in events)
         if is_event_name and not any(may_be_equal(name, channel) for channel in channels):
@@ -45,7 +43,7 @@ def _streams(context: CheckContext) -> Iterator[tuple[Parts, n.Node]]:
     program = context.program
     for body in (body for body in context.bodies if not body.is_test):
         for call in builtin_calls(program, body, "sse"):
-            names = [name for arg in call.args for name in names_in(program, body, arg)]
+            names = [*names_in(program, body, arg) for arg in call.args]
             yield from ((name, call) for name in names or [_ALL])
     if handler := socket_handler(program):
         yield from (((name,), handler) for name in socket_events(program))

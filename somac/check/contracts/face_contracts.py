@@ -1,7 +1,5 @@
 """Checks that handlers match their face, and that the faces in an `interior` match each other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n
@@ -84,7 +82,7 @@ def _duplicates(cells: Sequence[n.Cell]) -> Iterator[Diagnostic]:
 
 
 def _unhandled_signals(cells: Sequence[n.Cell]) -> Iterator[Diagnostic]:
-    received = {name for cell in cells for name in handlers_of(cell)}
+    received = {*handlers_of(cell) for cell in cells}
     received |= {s.name for cell in cells for s in signatures(cell, "await")}
     for cell in cells:
         for signal in signatures(cell, "signal"):

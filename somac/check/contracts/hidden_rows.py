@@ -1,7 +1,5 @@
 """Reports the checks, sums and loops that go wrong because a read policy hides their rows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import filterfalse
 

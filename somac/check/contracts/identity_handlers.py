@@ -1,7 +1,5 @@
 """Checks of the handlers that identify a caller or give its roles, and of login paths."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -3,8 +3,6 @@
 The runtime rejects that role too, but only when its holder logs in, perhaps during an incident.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import starmap
 

@@ -3,8 +3,6 @@
 The runtime rejects a provider's names only in calls that have hashed or checked a password.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ...frontend import nodes as n

@@ -1,7 +1,5 @@
 """Checks that row policies are complete and can be enforced (design/serving.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
@@ -25,6 +23,7 @@ from ...resolve.code.effects import effects_of
 from ..context import CheckContext, error
 from .audiences import audience_errors, check_missing_audiences
 from .channels import check_channels
+lazy from .policy_gaps import check_policy_gaps
 
 Problems = Iterator[tuple[str, n.Node, str]]
 
@@ -33,8 +32,6 @@ def check_policies(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the policies that are incomplete or cannot be enforced, and what they leave open."""
     yield from policy_errors(context.program)
     if policies_of(context.program) or any(map(is_per_user, context.bodies)):
-        from .policy_gaps import check_policy_gaps  # its analyses take long to import
-
         yield from check_policy_gaps(context)
     yield from check_missing_audiences(context)
     yield from check_channels(context)
@@ -43,7 +40,7 @@ def check_policies(context: CheckContext) -> Iterator[Diagnostic]:
 def policy_errors(program: Program) -> Iterator[Diagnostic]:
     """Yield the errors of policies. They also keep a program from running."""
     policies = policies_of(program)
-    problems = [problem for row_policy in policies for problem in _condition(program, row_policy)]
+    problems = [*_condition(program, row_policy) for row_policy in policies]
     if policies:
         for cell in program.all_cells:
             own = [row_policy for row_policy in policies if row_policy.body.cell is cell]

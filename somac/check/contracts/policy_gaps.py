@@ -1,7 +1,5 @@
 """Reports what a program with policies leaves open: slots, cascades and untyped claims."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 
@@ -190,10 +188,8 @@ def _untyped_claims(context: CheckContext, policies: list[RowPolicy]) -> Iterato
         return
     for policy in policies:
         bodies = context.effects.graph.reachable([policy.body])
-        nodes = [node for body in bodies for node in context.resolution.nodes(body)]
-        requests = {
-            x for body in bodies if body.handler for x in context.program.requests(body.handler)
-        }
+        nodes = [*context.resolution.nodes(body) for body in bodies]
+        requests = {*context.program.requests(body.handler) for body in bodies if body.handler}
         claims = [n.Field(n.Name(name), "claims") for name in requests]
         if (first := next((node for node in nodes if node in claims), None)) is None:
             continue

@@ -1,7 +1,5 @@
 """Checks the promises in a face."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 from ...frontend import nodes as n

@@ -1,7 +1,5 @@
 """Checks that each route states who may call it, and that no call skips the rule of another."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

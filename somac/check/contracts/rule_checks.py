@@ -3,8 +3,6 @@
 See design/schemas.md.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Checks the defaults of settings, and that no property of stored data depends on one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
@@ -12,6 +10,7 @@ from ...frontend.program import Program
 from ...resolve.code.effects import effects_of
 from ..context import CheckContext, error
 from ..types.literal_types import type_mismatches
+lazy from ...resolve.stored.constant_values import default_problem
 
 
 def check_settings(context: CheckContext) -> Iterator[Diagnostic]:
@@ -36,8 +35,6 @@ def setting_errors(program: Program) -> Iterator[Diagnostic]:
 
 
 def _default_problem(field: n.Param, program: Program) -> str:
-    from ...resolve.stored.constant_values import default_problem  # loads the runtime's values
-
     if field.default is None or (field.default == n.Unit() and field.type.optional):
         return ""
     if problem := default_problem(field, program):

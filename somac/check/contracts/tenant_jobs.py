@@ -1,7 +1,5 @@
 """Checks the jobs that run within a tenant, and the timers whose work for a tenant does not."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 
@@ -105,7 +103,7 @@ class _TimerWork:
 
     def _successors(self, body: Body) -> list[Body]:
         """Return the callees and jobs that run as the system, although nothing says so."""
-        jobs = [job for call in self._jobs.get(id(body.root), ()) for job in job_bodies(call)]
+        jobs = [*job_bodies(call) for call in self._jobs.get(id(body.root), ())]
         return [x for x in (*self._context.effects.graph.callees(body), *jobs) if not is_exempt(x)]
 
     def _work_for_tenant(self, body: Body, node: n.Node) -> list[n.Node]:
@@ -121,7 +119,7 @@ class _TimerWork:
             case n.Later():
                 rows = (named_slot(self._context.program, body, x) for x in node.audience)
                 names_row = any(row and tenant_path(row[1]) for row in rows)
-                listed = (slot for arg in node.args for slot in self._listed(body, arg))
+                listed = (*self._listed(body, arg) for arg in node.args)
                 if names_row or any(slot is self._tenant.slot for slot in listed):
                     return [node]
         return []
@@ -153,7 +151,7 @@ class _TimerWork:
                 definitions[scopes.var(node)].append(node.value)
         for node in nodes:  # grows during iteration
             if isinstance(node, n.Name) and (var := scopes.var(node)):
-                nodes += (part for value in definitions.pop(var, ()) for part in walk(value))
+                nodes += (*walk(value) for value in definitions.pop(var, ()))
         return nodes
 
     def _listings(self, body: Body, nodes: list[n.Node]) -> list[Operation]:

@@ -1,7 +1,5 @@
 """Checks a tenant's role, the slots that decide it, and those that omit their tenant field."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace
@@ -69,7 +67,7 @@ def _open_grants(context: CheckContext, tenant: Tenant) -> Iterator[Diagnostic]:
     deciding = [tenant.slot, *(read.slot[1] for read, _ in reads if read.slot)]
     stated = [policy for policy in policies_of(context.program) if not policy.node.of_tenant]
     for slot in filter(has_members_policy, {id(slot): slot for slot in deciding}.values()):
-        covered = {name for policy in stated if policy.slot is slot for name in policy.operations}
+        covered = {*policy.operations for policy in stated if policy.slot is slot}
         needed = ("insert",) if slot.type.name == "List" else WRITES
         if missing := ", ".join(name for name in needed if name not in covered):
             content = "the tenants" if slot is tenant.slot else "their roles"
@@ -123,7 +121,7 @@ def _may_reuse_keys(context: CheckContext, tenants: n.Slot) -> bool:
             parts += walk(let.value) if n.Name(let.name) in parts else ()
         graph = context.effects.graph
         helpers = (edge.callee for part in parts for edge in graph.edges_at(write.body, part))
-        parts += [x for body in graph.reachable(helpers) for x in context.resolution.nodes(body)]
+        parts += [*context.resolution.nodes(body) for body in graph.reachable(helpers)]
         draws_uuid = n.Call("uuid", ()) in parts
         if draws_uuid or inserting_handlers(context.program, write.args[0]) is not None:
             return False
@@ -143,9 +141,9 @@ def _untied_slots(
 
     Rows do not last if they expire, or if required foreign keys tie them to an `erased` slot.
     """
-    keys = [key for cell in program.all_cells for key in foreign_keys(cell)]
+    keys = [*foreign_keys(cell) for cell in program.all_cells]
     required = [key for key in keys if not type_at(program, key.slot, key.path).optional]
-    slots = [slot for cell in program.all_cells for slot in slots_of(cell).values()]
+    slots = [*slots_of(cell).values() for cell in program.all_cells]
     tied = [slot for slot in slots if id(slot) in erased and tenant.field_of(slot)]
     for parent in tied:  # grows during iteration
         tied += [x.slot for x in required if x.parent(program) is parent and x.slot not in tied]

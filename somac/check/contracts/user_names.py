@@ -1,8 +1,8 @@
 """Reports where a program can give somebody the name of an identity provider's user."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
+
+lazy from somart.core.model.user_prefixes import is_reserved
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
@@ -23,8 +23,6 @@ def check_user_names(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the handlers whose users the runtime does not keep apart from a provider's."""
     if not (providers := list(_providers(context))):
         return
-    from somart.core.model.user_prefixes import is_reserved  # most programs never load it
-
     for entry, node, start, is_enforced in _names(context):
         for title, provider in providers:
             has_prefix = is_reserved(provider.user_prefix or "")

@@ -4,8 +4,6 @@
 state machine of another program in the same folder, unless it resembles a known name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

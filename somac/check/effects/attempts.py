@@ -6,8 +6,6 @@
 A `try` checks the foreign keys and enforced rules when it ends, and so before that later write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import islice, product
 

@@ -1,7 +1,5 @@
 """Finds the `undo` blocks that may miss an effect, or compensate one that was rolled back."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from somart.core.model.workflow_spec import ALL, CALL, generated_name

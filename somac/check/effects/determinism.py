@@ -1,7 +1,5 @@
 """Checks that `[deterministic]` handlers use no clocks, randomness, models, network or files."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

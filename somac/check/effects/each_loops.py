@@ -3,8 +3,6 @@
 `run` also rejects a program that breaks these rules, because it could not behave as intended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
@@ -63,7 +61,7 @@ def step_errors(program: Program) -> tuple[Diagnostic, ...]:
     bodies = [body for body in resolution.bodies() if has_each(resolution.written(body.root))]
     if not bodies:
         return ()
-    found = [finding for body in bodies for finding in _body(body, resolution)]
+    found = [*_body(body, resolution) for body in bodies]
     return (*found, *_calls(program, {id(body.root) for body in bodies}))
 
 

@@ -3,8 +3,6 @@
 `run` also rejects a program that breaks these rules, because it could not behave as intended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from somart.core.base.units import TIME_UNITS, format_exactly
@@ -53,13 +51,13 @@ def later_errors(program: Program) -> tuple[Diagnostic, ...]:
     """Return the errors that would prevent the program's jobs from running."""
     stored = job_calls(program)
     outside = [body for body in resolve(program).bodies() if is_outside(body)]
-    found = [finding for call in stored for finding in _call(call, program)]
+    found = [*_call(call, program) for call in stored]
     wanted = {id(call.callee.root) for call in stored if call.callee and not call.cancels}
     cancelled = [call for call in stored if call.cancels and call.callee]
     found += [_useless_cancel(c) for c in cancelled if c.callee and id(c.callee.root) not in wanted]
     by_handler = {(id(call.callee.root), call.callee.name): call for call in stored if call.callee}
-    found += [finding for call in by_handler.values() for finding in _check_callbacks(call)]
-    found += [finding for body in outside for finding in _outside_writes(body, program)]
+    found += [*_check_callbacks(call) for call in by_handler.values()]
+    found += [*_outside_writes(body, program) for body in outside]
     return tuple(found)
 
 
@@ -104,7 +102,7 @@ def _call(call: JobCall, program: Program) -> Iterator[Diagnostic]:
     for option in node.options:
         yield from _option(option)
     if callee is None:
-        near = nearest(node.name, {h for cell in program.all_cells for h in handlers_of(cell)})
+        near = nearest(node.name, {*handlers_of(cell) for cell in program.all_cells})
         word = "cancel" if call.cancels else "later"
         fix = f"write `{word} {near}(…)`" if near else f"add `on {node.name}(…) [{OUTSIDE}]`"
         yield error("E250", "other", f"undefined job handler '{node.name}'", node, fix)
@@ -313,5 +311,5 @@ def advise_progress(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _may_have_generator(cell: n.Cell) -> bool:
-    nodes = (node for handler in handlers_of(cell).values() for node in walk(handler.body))
+    nodes = (*walk(handler.body) for handler in handlers_of(cell).values())
     return any(isinstance(node, n.PythonCall) for node in nodes)

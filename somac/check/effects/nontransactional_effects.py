@@ -1,7 +1,5 @@
 """External effects that may survive a rollback or happen twice (A311, A331, A333 and A334)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

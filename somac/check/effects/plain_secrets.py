@@ -1,7 +1,5 @@
 """Reports the secrets of runs, jobs and counters that the compiler cannot encrypt by itself."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

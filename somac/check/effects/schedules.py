@@ -5,9 +5,9 @@ awaiting_payment`, entities must enter the state by a transition. `run` and `ser
 program that breaks these rules, because the timer would never fire or would stop the node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
+
+lazy from somart.core.model.time_zones import UnknownZone, zone_of
 
 from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
@@ -26,7 +26,7 @@ def check_times(context: CheckContext) -> Iterator[Diagnostic]:
 
 def time_errors(program: Program) -> tuple[Diagnostic, ...]:
     """Return the errors in the program's schedules and state timeouts."""
-    return tuple(finding for cell in program.all_cells for finding in _timers(cell))
+    return tuple(*_timers(cell) for cell in program.all_cells)
 
 
 def _timers(cell: n.Cell) -> Iterator[Diagnostic]:
@@ -44,7 +44,7 @@ def _check_state_timeout(
 ) -> Iterator[Diagnostic]:
     having = [machine for machine in machines if state in states(machine)]
     if not having:
-        known = [name for machine in machines for name in states(machine)]
+        known = [*states(machine) for machine in machines]
         near = nearest(state, known)
         hint = f"did you mean '{near}'?" if near else "name a state of this cell's own machine"
         yield error(
@@ -78,11 +78,6 @@ def _calendar(calendar: n.Calendar) -> Iterator[Diagnostic]:
             calendar,
             "write a day from 1 to 31, or `last`",
         )
-    from somart.core.model.time_zones import (  # imported lazily: most programs name no zone
-        UnknownZone,
-        zone_of,
-    )
-
     try:
         zone_of(calendar.zone)
     except UnknownZone as unknown:

@@ -1,7 +1,5 @@
 """Checks of lowered workflows, and the wording of other diagnostics about their code."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -33,7 +31,7 @@ def check_workflows(context: CheckContext) -> Iterator[Diagnostic]:
         for node in foreign_transitions(program, body):
             fix = "write a row that the workflow waits for with `until`"
             yield error("E265", "other", "only a workflow can move its runs", node, fix)
-    for node in (node for module in program.modules for node in walk(module)):
+    for node in (*walk(module) for module in program.modules):
         if isinstance(node, (n.Name, n.Call, n.Later, n.Handler)) and is_generated(node.name):
             yield error("E265", "other", "this name is reserved for workflows", node, "rename it")
     for flow in program.workflows:
@@ -59,8 +57,8 @@ def foreign_transitions(program: Program, body: Body) -> Iterator[n.Node]:
     if owner is None or not (flows := program.workflows_of(owner)):
         return
     machines = sections(owner, n.Machine)
-    own = {state for machine in machines if machine.name not in flows for state in states(machine)}
-    steps = {state for machine in machines for state in states(machine)} - own
+    own = {*states(machine) for machine in machines if machine.name not in flows}
+    steps = {*states(machine) for machine in machines} - own
     for call in effects_of(program).own(body, Effect.TRANSITION):
         is_written = call.args[1:] and not getattr(call.node, "machine", "")
         if is_written and (not own or resolve(program).state(body, call.args[1]) in steps):

@@ -1,7 +1,5 @@
 """Checks for code that is valid but probably does not do what was intended."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
@@ -157,9 +155,7 @@ def check_invariants(context: CheckContext) -> Iterator[Diagnostic]:
             continue
         attempts = (node for node in nodes if isinstance(node, n.Try))
         caught = {id(inner) for attempt in attempts for inner in context.nodes(attempt)}
-        for value in (
-            v for node in nodes if id(node) not in caught for v in _strict_operands(node)
-        ):
+        for value in (*_strict_operands(node) for node in nodes if id(node) not in caught):
             if _is_method(value, "get"):
                 text = expr_text(value)
                 yield diagnose(

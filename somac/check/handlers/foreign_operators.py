@@ -4,8 +4,6 @@ In Soma, `a // 2` contains a comment and `"${name}"` prints a dollar sign. Both 
 so `soma fix` does not change them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

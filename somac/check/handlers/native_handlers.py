@@ -1,7 +1,5 @@
 """Static rules for `[native]` handlers. `run` also rejects a program that breaks them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

@@ -1,7 +1,5 @@
 """Checks that the functions behind Python handlers exist and accept their arguments."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from pathlib import Path

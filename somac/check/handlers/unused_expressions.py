@@ -1,7 +1,5 @@
 """Foreign syntax that parses as Soma: `xs[0, 1]` is two statements, `"%d" % n` fails."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Checks the path in `require … at PATH`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

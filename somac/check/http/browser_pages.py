@@ -1,7 +1,5 @@
 """Checks of `[rejected_to(handler)]` and `[login_page]`."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 
 from ...frontend import nodes as n

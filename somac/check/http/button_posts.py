@@ -3,8 +3,6 @@
 The prover and the access table rely on the first, and skip these posts (design/web-pages.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 
 from somart.core.base.secret_text import is_secret_field

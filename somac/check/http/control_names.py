@@ -4,8 +4,6 @@
 <input name="rights[edit]" type="checkbox">   sends nothing if unticked, so the Map is kept
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 
@@ -36,7 +34,7 @@ def check_control_names(context: CheckContext) -> Iterator[Diagnostic]:
         if declared.name == "Map" and declared.args and declared.args[-1].name == "Bool"
     }
     handlers = (body for body in context.bodies if body.handler is not None)
-    nodes = (node for body in handlers for node in context.nodes(body.root))
+    nodes = (*context.nodes(body.root) for body in handlers)
     strings = [node for node in nodes if isinstance(node, n.Str)]
     for name in sorted(lists):
         if string := _first_name_inside(name, strings):
@@ -71,6 +69,6 @@ def _first_name_inside(field: str, strings: list[n.Str]) -> n.Str | None:
 
 def _has_only_plain_boxes(strings: list[n.Str]) -> bool:
     """Return whether the pages have checkboxes, but no hidden input that sends `false`."""
-    tags = [tag for string in strings for tag in _INPUT.findall(string.value)]
+    tags = [*_INPUT.findall(string.value) for string in strings]
     sends_false = any("hidden" in tag and "false" in tag for tag in tags)
     return not sends_false and any("checkbox" in tag for tag in tags)

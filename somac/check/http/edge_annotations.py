@@ -1,12 +1,11 @@
 """Checks of `rate_limit(…)` on handlers and cells, and of `header(…)` on cells."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from somart.core.base import limits
 from somart.core.base.units import format_duration
 from somart.core.model.rate_limits import BY_ADDRESS, BY_CLAIM, BY_USER
+lazy from somart.core.model.header_syntax import BadHeader, check_header
 
 from ...frontend import nodes as n
 from ...frontend.declarations.cell_guards import HEADER, RATE_LIMIT
@@ -143,8 +142,6 @@ def _field_type(program: Program, declared: n.TypeRef | None, path: list[str]) -
 
 
 def _header_problem(note: n.Annotation) -> Problem:
-    from somart.core.model.header_syntax import BadHeader, check_header  # lazy: seldom needed
-
     if len(note.names) != 2:
         return "it takes a name and a value", f'write `{HEADER}("X-Frame-Options", "DENY")`'
     if note.names[0].lower() in _PER_RESPONSE:

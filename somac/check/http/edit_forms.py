@@ -5,8 +5,6 @@
 A page cannot show those fields, so the browser leaves them empty, and only `bind_form` keeps them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
@@ -171,7 +169,7 @@ class _Flow:
             return self._with_fields(self.follow(call.args[0]), fields)
         given = [self.follow(argument) for argument in call.args]
         if isinstance(call, n.Merge):
-            return {at: field for parts in given for at, field in parts.items()}
+            return {**parts for parts in given}
         if callee is None or not (self._depth and any(given)):
             return {}
         variables = dict(zip(callee.params, given, strict=False))

@@ -1,7 +1,5 @@
 """Finds the fields of a form whose stored values a page cannot show: files, secrets and Maps."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

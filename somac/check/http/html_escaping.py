@@ -1,7 +1,5 @@
 """HTML escaping checks: invalid `markup("…")` templates and unescaped data in `html("…")`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...flow.term_graph import TermGraph, term_graph

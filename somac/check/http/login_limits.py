@@ -1,7 +1,5 @@
 """Checks the code that goes with a rate limit: its resets, and the failures that it counts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from somart.core.model.rate_limits import RESET_BUILTIN, limits_to_reset
@@ -48,7 +46,7 @@ def _uncounted_failures(context: CheckContext, body: Body) -> Iterator[Diagnosti
     if not any(limit.only_failures for limit in limits):
         return
     reached = context.effects.graph.reachable([body])
-    nodes = [node for callee in reached for node in context.resolution.nodes(callee)]
+    nodes = [*context.resolution.nodes(callee) for callee in reached]
     names = {call.name for call in calls(nodes)}
     may_fail = "response" in names or any(isinstance(node, n.Require) for node in nodes)
     if "check_password" in names and not may_fail:

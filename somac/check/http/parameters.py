@@ -1,7 +1,5 @@
 """Checks that each parameter of a route can be read from its source."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

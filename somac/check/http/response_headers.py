@@ -1,7 +1,5 @@
 """The headers that a call of `response` may send, however their names and values reach it."""
 
-from __future__ import annotations
-
 import re
 
 from ...flow.term_graph import TermGraph
@@ -29,7 +27,7 @@ class ResponseHeaders:
     def html_types(self, body: Body, response: n.Call) -> list[bool]:
         """Return, for each content type that a response may have, whether it is `text/html`."""
         types = self.values(body, response, "Content-Type")
-        return [is_html for value in types for is_html in self._matches(body, value, _HTML_TYPE)]
+        return [*self._matches(body, value, _HTML_TYPE) for value in types]
 
     def _matches(self, body: Body, node: n.Expr, start: re.Pattern[str]) -> list[bool]:
         texts = self._finder.texts(self._graph.term(body, node))

@@ -1,7 +1,5 @@
 """Checks of a program's HTTP API: its routes, error handler and tokens."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator

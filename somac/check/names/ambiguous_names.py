@@ -1,7 +1,5 @@
 """Reports the handlers and slots that several other cells define, so that source order decides."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

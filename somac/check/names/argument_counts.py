@@ -4,8 +4,6 @@ At run time, extra arguments are evaluated and then ignored, which is never what
 intended.
 """
 
-from __future__ import annotations
-
 from ...frontend.catalogue.builtins import BUILTINS, Builtin
 from ...frontend.catalogue.slot_operations import SlotOperation
 from ...frontend.diagnostics import Diagnostic, Severity

@@ -1,7 +1,5 @@
 """Checks for slots, signals and handlers that are declared twice in one cell."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

@@ -1,7 +1,5 @@
 """Reports the public names that depend on the order of imports (design/compiler.md)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -85,7 +83,7 @@ def _depends_on_order(program: Program, cells: Sequence[n.Cell]) -> bool:
         return False
     if MAIN in cells[0].annotations or not is_imported(program, cells[0]):
         return False
-    handlers = (handler for cell in cells for handler in handlers_of(cell).values())
+    handlers = (*handlers_of(cell).values() for cell in cells)
     return any(is_published(handler) or handler.name in START_HOOKS for handler in handlers)
 
 

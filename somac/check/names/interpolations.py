@@ -4,8 +4,6 @@ An interpolation with an undefined name is left as literal text, so that style s
 `render` templates work. That would also hide misspelled names, which this pass reports.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

@@ -3,8 +3,6 @@
 The `interpolations` module checks the expressions inside strings.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
@@ -23,6 +21,7 @@ from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, UnresolvedCall, VariantCall
 from ..context import CheckContext
 from . import argument_counts
+lazy from ...reference.entries import entries
 
 
 def check_names(context: CheckContext) -> Iterator[Diagnostic]:
@@ -260,8 +259,6 @@ class NameChecker:
     def _related_builtins(self, name: str) -> set[str]:
         """Return the builtins that are worth suggesting in place of an undefined function."""
         related = {known for known, row in BUILTINS.items() if is_related(name, known)}
-        from ...reference.entries import entries  # only an error needs the documentation
-
         related -= {known for known, entry in entries().items() if entry.is_deprecated}
         return related
 
@@ -291,7 +288,7 @@ class NameChecker:
             cells = [c for c in self.program.all_cells if c.name == cell_name]
             near = nearest(cell_name, {c.name for c in self.program.all_cells})
             if cells:
-                near = nearest(name, {h for c in cells for h in handlers_of(c)})
+                near = nearest(name, {*handlers_of(c) for c in cells})
             message = f"delegate error: no handler found for signal '{name}' in cell '{cell_name}'"
             fix = f"add `on {name}(…)` to cell '{cell_name}'"
             hint = f"did you mean '{near}'?" if near else None

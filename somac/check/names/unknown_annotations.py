@@ -1,7 +1,5 @@
 """Checks for unknown annotations on state machines and handlers, whose intended effect is lost."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n

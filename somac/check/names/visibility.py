@@ -1,7 +1,5 @@
 """Reports the uses of private names, and of names from files that are not imported."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace
@@ -159,7 +157,7 @@ def _changes_order(program: Program, user: Source, owner: Source) -> bool:
     """Return whether a new import may reorder startup handlers, or the receivers of a signal."""
     later = program.sources[program.sources.index(user) + 1 :]
     texts = (source.text for source in program.sources)
-    signals = (name for text in texts for name in re.findall(r"\b(?:emit|signal)\s+(\w+)", text))
+    signals = (*re.findall(r"\b(?:emit|signal)\s+(\w+)", text) for text in texts)
     for names in (START_HOOKS, ("request",), ("ws",), ("run",), *zip(signals)):
         files = {cell.span.source for name in names for cell, _ in program.handlers.get(name, ())}
         if owner in later[1:] and len(files.intersection(later)) > 1:

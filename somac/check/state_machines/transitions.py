@@ -1,7 +1,5 @@
 """Checks for unknown or ambiguous states, and for transitions inside guards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain
 
@@ -86,7 +84,7 @@ def _no_machine(body: Body, node: n.Node) -> Diagnostic:
 
 def _unknown(owner: n.Cell, machines: Machines, state: str, node: n.Node) -> Diagnostic:
     """Report an unknown target state."""
-    known = {s for machine in machines for s in states(machine)}
+    known = {*states(machine) for machine in machines}
     near = nearest(state, known)
     message = f"no state machine of cell '{owner.name}' has a state '{state}': "
     message += "this transition always fails"
@@ -140,7 +138,7 @@ def check_state_comparisons(context: CheckContext) -> Iterator[Diagnostic]:
         owner, nodes = context.resolution.machine_cell(body.cell), context.resolution.nodes(body)
         if owner is None or not any(map(_is_state, nodes)):
             continue
-        known = set(chain.from_iterable(map(states, sections(owner, n.Machine))))
+        known = {*states(machine) for machine in sections(owner, n.Machine)}
         status_variables = _variables(nodes)
         for text, node in chain.from_iterable(
             _compared_strings(node, status_variables) for node in nodes
@@ -182,7 +180,7 @@ def _compared_strings(
             if is_state(side) and isinstance(other, n.Str) and not _has_interpolations(other):
                 yield other.value, other
     elif isinstance(node, n.Match) and is_state(node.subject):
-        for pattern in chain.from_iterable(arm.patterns for arm in node.arms):
+        for pattern in (*arm.patterns for arm in node.arms):
             if isinstance(pattern, n.LiteralPattern) and isinstance(pattern.value, n.Str):
                 yield pattern.value.value, pattern.value
 

@@ -4,8 +4,6 @@ It is the leading part of the key, which also selects the shard. The result is o
 that a handler which depends on its node has none, and so is never forwarded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from somart.core.model.program_spec import STATES

@@ -1,7 +1,5 @@
 """Checks the backfills of migration files: their slots, their order and their effects."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from somart.core.migrations.backfill_order import REWRITE
@@ -80,7 +78,7 @@ def _slot_problem(
     slot_problem: SlotProblem,
 ) -> tuple[str, str] | None:
     """Return the reason and the fix if a backfill of `cell` cannot use a slot."""
-    steps = (step for later in slot.later_migrations for step in later.steps)
+    steps = (*later.steps for later in slot.later_migrations)
     drops = [step for step in steps if isinstance(step, n.Drop) and step.stored == slot.name]
     if not drops and (problem := slot_problem(slot.cell, slot.name)):
         fix = "name a persistent Map as it is stored; if it was removed, run `soma migrate --write`"

@@ -1,7 +1,5 @@
 """Checks `[was old]` and the defaults of record fields (design/schemas.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n
@@ -11,6 +9,7 @@ from ...frontend.program import Program, handlers_of, sections, slots_of
 from ...resolve.stored.stored_names import Named, stored_name, stored_names
 from ..context import CheckContext, diagnose, error
 from ..types.literal_types import type_mismatches
+lazy from ...resolve.stored.constant_values import default_problem
 
 Group = Iterable[tuple[Named, str]]
 """Declarations, each with a stored name that no other of them may have."""
@@ -20,7 +19,7 @@ def check_former_names(context: CheckContext) -> Iterator[Diagnostic]:
     """Report former names that are in use or misplaced, and defaults without a value."""
     yield from former_name_errors(context.program)
     for cell in context.program.all_cells:
-        for param in (one for handler in sections(cell, n.Handler) for one in handler.params):
+        for param in (*handler.params for handler in sections(cell, n.Handler)):
             yield from _unevaluated_constant(param, context.program)
 
 
@@ -37,14 +36,14 @@ def former_name_errors(program: Program) -> Iterator[Diagnostic]:
     for cell in cells:
         for machine in sections(cell, n.Machine):
             yield from _states(machine)
-        variants = [one for block in sections(cell, n.Variants) for one in block.variants]
-        fields = [one for record in sections(cell, n.RecordFields) for one in record.fields]
+        variants = [*block.variants for block in sections(cell, n.Variants)]
+        fields = [*record.fields for record in sections(cell, n.RecordFields)]
         members: list[Named] = [*variants, *fields]
         yield from _clashes((one, stored_name(one)) for one in members)
         yield from _qualified(members)
         for field in fields:
             yield from _default(field, program)
-        for param in (one for handler in sections(cell, n.Handler) for one in handler.params):
+        for param in (*handler.params for handler in sections(cell, n.Handler)):
             if param.default and param.default.span.text.startswith(("[", "{")):
                 yield from (one for one in _default(param, program) if one.code == "E382")
 
@@ -53,7 +52,7 @@ def _unevaluated_constant(param: n.Param, program: Program) -> Iterator[Diagnost
     """Report a default without a value."""
     if param.default is None or isinstance(param.default, n.Unit | n.Bool | n.Int):
         return
-    if has_named_default(param) and (problem := _evaluation_problem(param, program)):
+    if has_named_default(param) and (problem := default_problem(param, program)):
         name = param.default.span.text
         message = f"'{param.name}' cannot default to '{name}': {problem}"
         fix = f"write a literal, or make the parameter optional and use `{param.name} ?? {name}`"
@@ -92,16 +91,10 @@ def _states(machine: n.Machine) -> Iterator[Diagnostic]:
             yield error("E380", "other", message, one.was, "use the new name in the transitions")
 
 
-def _evaluation_problem(param: n.Param, program: Program) -> str:
-    from ...resolve.stored.constant_values import default_problem  # loads the runtime's values
-
-    return default_problem(param, program)
-
-
 def _default(field: n.Param, program: Program) -> Iterator[Diagnostic]:
     if field.default is None:
         return
-    problem = _evaluation_problem(field, program)
+    problem = default_problem(field, program)
     if problem or field.default == n.Unit():
         message = f"invalid default for '{field.name}': {problem or 'it is `()`'}"
         if problem:

@@ -1,7 +1,5 @@
 """Finds code that expects more of `next_id()` than it promises: an order, or a small number."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from itertools import takewhile
 from typing import NamedTuple
@@ -124,8 +122,8 @@ def _query(code: Code, body: Body, node: n.Node) -> tuple[Source, list[_Call]] |
 
 def _ordering_call(source: Source, calls: list[_Call], writes: list[IdWrite]) -> n.Node | None:
     """Return the call that orders a query's rows by an id, or that compares ids by size."""
-    key_parts = {part for write in writes for part in write.key_parts}
-    value_parts = {part for write in writes for part in write.value_parts}
+    key_parts = {*write.key_parts for write in writes}
+    value_parts = {*write.value_parts for write in writes}
     parts = key_parts if source.part == "keys" else value_parts
     calls = list(takewhile(lambda call: call.name not in _NEW_ITEMS, calls))
     # Only the first key of a sort matters. An id is a good way to break ties, also in a cursor.

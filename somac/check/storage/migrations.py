@@ -1,7 +1,5 @@
 """Checks numbered migrations. Their types are checked like those of any handler."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
@@ -23,6 +21,8 @@ from ...resolve.code.bodies import Body, handler_body
 from ...resolve.stored.copied_fields import irreversible_slots
 from ...resolve.stored.stored_names import MACHINE, stored_names
 from ..context import CheckContext, diagnose, error
+lazy from .backfills import backfill_errors
+lazy from .snapshots import snapshot_errors
 
 _Rule = Callable[[n.Cell, n.Migration, CheckContext], Iterator[Diagnostic]]
 
@@ -57,8 +57,6 @@ def check_migrations(context: CheckContext) -> Iterator[Diagnostic]:
                 yield from rule(cell, migration, context)
         has_order = len({migration.number for migration in migrations}) == len(migrations)
         if has_order and any(migration.cell for migration in migrations):
-            from .snapshots import snapshot_errors  # loads much of the runtime
-
             yield from snapshot_errors(cell, context.program)
         for _, step, handler in conversions_of(cell):
             yield from _impure(step, handler_body(cell, handler), context)
@@ -103,8 +101,6 @@ def _holes(cell: n.Cell, migration: n.Migration, _context: CheckContext) -> Iter
 
 def _backfills(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Iterator[Diagnostic]:
     if migration.backfills:
-        from .backfills import backfill_errors  # loads much of the runtime
-
         slot_problem = partial(_slot_problem, has_key=True, context=context)
         yield from backfill_errors(cell, migration, context, slot_problem)
 
@@ -170,7 +166,7 @@ def _slots(cell: n.Cell, migration: n.Migration, context: CheckContext) -> Itera
 
 def _steps_from(cell: n.Cell, number: int) -> list[n.Node]:
     """Return the steps of the migration with a number, and of the later ones."""
-    return [s for one in sections(cell, n.Migration) if one.number >= number for s in one.steps]
+    return [*one.steps for one in sections(cell, n.Migration) if one.number >= number]
 
 
 def _rows(cell: n.Cell, migration: n.Migration, _context: CheckContext) -> Iterator[Diagnostic]:

@@ -1,7 +1,5 @@
 """The cost verdict of each handler, and the checks of `[scan]`, `[bounded]` and sort keys."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -28,6 +26,7 @@ from ...resolve.code.jobs import internal_handlers
 from ...resolve.code.page_parts import only_draws
 from ...typecheck.rules.orders import KEYED
 from ..context import CheckContext, diagnose, error
+lazy from ...plan.read_plans import read_plan
 
 
 @per_program
@@ -43,8 +42,6 @@ def _warning_costs(program: Program) -> ProgramCosts:
 
 def cost_of_call(program: Program, body: Body) -> Cost:
     """Return the cost of a handler or timer as it is shown, with its statement on PostgreSQL."""
-    from ...plan.read_plans import read_plan  # `soma check` has no use for it
-
     cost = costs_of(program).of(body)
     if cost.growth or not (cost.round_trips and body.handler):
         return cost
@@ -58,7 +55,7 @@ def cost_verdicts(program: Program) -> list[Verdict]:
     policies = {id(one.body.root) for one in policies_of(program)}  # counted where they apply
     policies |= tenant_code(program)
     specs = [flow.spec for flow in program.workflows]
-    jobs = {name for spec in specs for name in spec.handlers.values()}
+    jobs = {*spec.handlers.values() for spec in specs}
     jobs |= {name for spec in specs for step in spec.steps for name in step.handlers.values()}
     return [
         Verdict(

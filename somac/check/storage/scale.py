@@ -1,7 +1,5 @@
 """Checks of `scale` sections against the cell's slots, and of agent cells."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from ...frontend import nodes as n
@@ -21,13 +19,14 @@ from ...resolve.annotations.scale_settings import (
 from ...resolve.annotations.slot_annotations import written_annotations
 from ...resolve.annotations.slot_properties import REFERENCE
 from ..context import CheckContext, diagnose, error
+lazy from .shard_routing import routings
 
 
 def check_scale(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """Check that `shard` and `[reference]` name slots that can be distributed as declared."""
     entries = scale_entries(cell)
     if names := shards_of(cell):
-        findings = [found for name in names for found in _shard(cell, name, entries)]
+        findings = [*_shard(cell, name, entries) for name in names]
         yield from findings or _strong_shards(cell, entries["shard"])
     yield from _references(cell)
     yield from _invalid_memory(entries, f"cell '{cell.name}'")
@@ -41,7 +40,7 @@ def check_program_scale(context: CheckContext) -> Iterator[Diagnostic]:
     """Check that top-level `scale` sections are in the main file, and shard existing slots."""
     program = context.program
     own = _settings(program_entries(program).values())
-    for scale in (scale for module in program.modules[1:] for scale in module.scales):
+    for scale in (*module.scales for module in program.modules[1:]):
         if not own or not _settings(scale.entries) <= own:  # a script may import a main file
             yield diagnose(
                 "W172",
@@ -53,7 +52,7 @@ def check_program_scale(context: CheckContext) -> Iterator[Diagnostic]:
     if (entry := program_entries(program).get("shard")) is None:
         return
     heirs = [cell for cell in program.all_cells if inherits_scale(program, cell)]
-    slots = [name for cell in heirs for name in slots_of(cell)]
+    slots = [*slots_of(cell) for cell in heirs]
     slots += (f"{cell.name}.{name}" for cell in heirs for name in slots_of(cell))
     for name in (name for name in (str(entry.value), *entry.others) if name not in slots):
         near = nearest(name, slots)
@@ -166,8 +165,6 @@ def check_single_shard(context: CheckContext) -> Iterator[Diagnostic]:
     marked = {handler.span: handler for handler in handlers if SINGLE_SHARD in handler.annotations}
     if not marked:
         return
-    from .shard_routing import routings
-
     for found in routings(context.program):
         if found.causes and found.span in marked:
             yield error(

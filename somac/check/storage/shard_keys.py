@@ -101,7 +101,7 @@ class BodyTerms:
         self._terms: dict[int, Term] = {}
         self._definitions: dict[Var | None, n.Node] = {}
         self._items_of: dict[Var | None, n.Node] = {}
-        self._copied = {var for scope in self._scopes.functions.values() for var in scope.copies}
+        self._copied = {*scope.copies for scope in self._scopes.functions.values()}
         self._visit()
         self.prefixes = self._prefixes()
         """The first component to which each read of a slot is limited, by the id of its node."""

@@ -5,8 +5,6 @@ key, or one of the constants below. The analysis is conservative: "one shard" is
 "may span" is not. It mirrors the placement rules of `somart/postgres/sharded`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator
 from itertools import combinations, takewhile
 from typing import Any, NamedTuple
@@ -194,7 +192,7 @@ class _Analysis:
             members, changed = {id(body.root) for body in component}, True
             while changed:
                 changed = False
-                for edge in (edge for body in component for edge in self.graph.steps(body)):
+                for edge in (*self.graph.steps(body) for body in component):
                     accesses = list(self._through(edge, id(edge.callee.root) in members))
                     changed |= self.summaries[id(edge.caller.root)].update(accesses)
 

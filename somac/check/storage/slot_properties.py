@@ -1,7 +1,5 @@
 """The checks of slot properties: their names, their arguments and their combinations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from somart.core.base.units import format_duration
@@ -165,7 +163,7 @@ def check_key_components(cell: n.Cell, program: Program) -> Iterator[Diagnostic]
         name for name, of in program.sums.items() if all(v.shape == "unit" for v in of.values())
     )
     allowed = {"Int", "String", *formatted_types(program), *enums}
-    for slot in (slot for memory in sections(cell, n.Memory) for slot in memory.slots):
+    for slot in (*memory.slots for memory in sections(cell, n.Memory)):
         if not tuple_key(slot):
             continue
         for part in slot.type.args[0].args:

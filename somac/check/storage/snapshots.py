@@ -4,8 +4,6 @@ A start does not compare the stored rows of a converted slot with the program, s
 would notice an incompatible edit before an old backup is restored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
@@ -42,7 +40,7 @@ def key_misreadings(changes: t.TypeChanges, old: TypeName, new: TypeName) -> lis
     if len(before) != len(after):
         return [t.retyped("", old, new)]
     pairs = zip(before, after, strict=True)
-    return [change for pair in pairs for change in misreadings(changes, *pair)]
+    return [*misreadings(changes, *pair) for pair in pairs]
 
 
 class Parameters(NamedTuple):

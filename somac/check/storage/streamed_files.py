@@ -1,7 +1,5 @@
 """The uses of a streamed `File` that load it, fail, or depend on the backend."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from somart.core.base import limits

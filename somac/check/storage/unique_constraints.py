@@ -1,7 +1,5 @@
 """Checks that a `unique(…)` of a slot can have its effect, and stays within its tenant."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from somart.core.values.scalars import PRIMITIVES

@@ -1,7 +1,5 @@
 """Finds what stays on its node in a program for several nodes, without being declared `local`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ The beginning of an address decides both. Each check asks which sources may come
 text that fixes it. A number cannot end a host name, but it can be an IP address or a port.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

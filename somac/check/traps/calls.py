@@ -1,7 +1,5 @@
 """Calls that reach another function or state machine than they seem to, or misread an argument."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 

@@ -1,7 +1,5 @@
 """Conditions whose outcome is known: tests for `()`, impossible values, and names as patterns."""
 
-from __future__ import annotations
-
 import math
 import operator
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 An edit is offered only where the types show that it gives the same result and the same query plan.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import lru_cache
@@ -241,7 +239,7 @@ def _is_in_query(use: BuiltinUse) -> bool:
         while isinstance(rows, n.Call) and rows.args:
             rows = rows.args[0]
         if isinstance(rows, n.Field | n.Method) and resolution.slot(use.body, rows.target):
-            inside = (one for arg in node.args[1:] for one in walk(arg))
+            inside = (*walk(arg) for arg in node.args[1:])
             if node is use.node or any(one is use.node for one in inside):
                 return True
     return False

@@ -1,7 +1,5 @@
 """Constructors for the diagnostics of traps, and the calls that their rules inspect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Idioms of web frameworks and of SQL that are valid in Soma, but mean something else."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 
@@ -24,7 +22,7 @@ def check_framework_habits(context: CheckContext, body: Body) -> Iterator[Diagno
     is_record = bool(context.types.declarations.result(body).name)
     if body.handler and body.handler.routes and not is_record:
         returned = (node.value for node in context.nodes(body.root) if type(node) is n.Return)
-        for result in (tail for value in (body.root, *returned) for tail in tails(value)):
+        for result in (*tails(value) for value in (body.root, *returned)):
             if (status := _status_in(result)) in _ERROR_STATUSES:
                 message = (
                     f"this {status} is a part of the body, and the status is that of a success"

@@ -1,7 +1,5 @@
 """Literals that a builtin reads differently than other languages do."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Values that are not what their use assumes: an item, a `File`, markup, or a write's result."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace
@@ -35,7 +33,7 @@ _SEND_FILE = (
 def check_misread_values(context: CheckContext) -> Iterator[Diagnostic]:
     """Check all bodies but the `[native]` ones."""
     bodies = [body for body in context.bodies if not body.native]
-    uses = [use for body in bodies for use in builtin_uses(context, body)]
+    uses = [*builtin_uses(context, body) for body in bodies]
     has_markup = "markup" in {use.name for use in uses}
     holds_whole_files = not streams_files(context.program)  # else `streamed_files.py` reports them
     for body in bodies:

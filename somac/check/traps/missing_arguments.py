@@ -1,7 +1,5 @@
 """Calls of builtins that fail whenever they run, because an argument is missing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend.catalogue.builtins import BUILTINS

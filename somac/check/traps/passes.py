@@ -1,7 +1,5 @@
 """Runs the rules for traps, and adds their findings to those of the other passes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ...frontend.diagnostics import Diagnostic, Severity

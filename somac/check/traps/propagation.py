@@ -1,7 +1,5 @@
 """Errors that `?` returns as a Map, in places where that Map is taken for a success."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

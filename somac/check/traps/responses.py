@@ -1,7 +1,5 @@
 """Responses that their caller discards, and searches in the message of an error response."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

@@ -3,8 +3,6 @@
 Only the uses that are listed here keep an error. Any other use counts as losing it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import Enum, auto
 
@@ -213,6 +211,6 @@ def _tests_for_error(user: n.Node | None, value: n.Node) -> bool:
         case n.Method(target, _, (key, *_)) | n.Call(_, (target, key)):
             return target is value and literal_string(key) == "error"
         case n.Match(_, arms):
-            patterns = (pattern for arm in arms for pattern in arm.patterns)
+            patterns = (*arm.patterns for arm in arms)
             return not user.sugar or any(isinstance(pattern, n.MapPattern) for pattern in patterns)
     return isinstance(user, n.Propagate)

@@ -7,8 +7,6 @@ The code after each write is followed with what is known there: the conditions t
 write, and the constants that variables and helpers give.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
@@ -305,7 +303,7 @@ class _Paths:
     def _either(self, branches: list[n.Node], facts: _Facts) -> _Result:
         """Run one of several branches, and keep the facts that hold after each."""
         values = [self._run(branch, dict(facts)) for branch in branches]
-        _forget(facts, (node for branch in branches for node in walk(branch)))
+        _forget(facts, (*walk(branch) for branch in branches))
         results = set(values) - {_Value.NEVER}
         return _Value.UNKNOWN if len(results) > 1 else next(iter(results), _Value.NEVER)
 
@@ -351,7 +349,7 @@ def _assigned(name: str, value: _Result, facts: _Facts) -> _Result:
 
 def _forget(facts: _Facts, nodes: Iterable[n.Node]) -> None:
     """Remove the facts about the variables that these nodes declare or assign."""
-    names = {name for node in nodes for name in bound_names(node)} if facts else ()
+    names = {*bound_names(node) for node in nodes} if facts else ()
     for known in list(facts):
         if any(type(part) is n.Name and part.name in names for part in walk(known)):
             del facts[known]

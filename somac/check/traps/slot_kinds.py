@@ -1,7 +1,5 @@
 """Map operations on a List slot and the reverse, which do not see each other's data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

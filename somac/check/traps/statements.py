@@ -1,7 +1,5 @@
 """Statements without the effect that they appear to have: assignments, results, loops and arms."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n
@@ -117,7 +115,7 @@ def discarded(body: Body, nodes: Sequence[n.Node]) -> Iterator[n.Node]:
             roots += node.statements[:-1]
         elif isinstance(node, n.For | n.While):
             roots.append(node.body)
-    for tail in (tail for root in roots for tail in tails(root)):
+    for tail in (*tails(root) for root in roots):
         if isinstance(tail, n.Expr) and not isinstance(tail, n.If | n.Match | n.Unit):
             yield tail
 

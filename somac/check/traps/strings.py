@@ -1,7 +1,5 @@
 """Braces in strings that do not do what they appear to."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
@@ -29,7 +27,7 @@ def check_strings(context: CheckContext) -> Iterator[Diagnostic]:
             if _interpolates_count(node):
                 fix = f"write the pattern in the call, or {_LITERAL}"
                 yield trap("A425", f"this {_LOST_COUNT}", node, fix)
-    items = [one for module in program.modules for one in walk(module, _has_items)]
+    items = [*walk(module, _has_items) for module in program.modules]
     yield from _counts_in_defaults(context, items)
     for item in items:
         nodes = () if _has_items(item) else context.nodes(item)
@@ -89,7 +87,7 @@ def _counts_in_defaults(context: CheckContext, items: Sequence[n.Node]) -> Itera
     for owner in filter(_has_items, items):
         own = {item.name: item for item in children(owner) if isinstance(item, n.Const)}
         members = (item for item in children(owner) if not _has_items(item))
-        for param in (node for item in members for node in context.nodes(item)):
+        for param in (*context.nodes(item) for item in members):
             default = param.default if isinstance(param, n.Param) else None
             if default and any(map(_interpolates_count, _values_in(default, constants | own))):
                 yield trap("A493", f"in this default, a {_LOST_COUNT}", default, _LITERAL)

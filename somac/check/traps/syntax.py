@@ -1,7 +1,5 @@
 """The traps that show in the syntax alone. These rules read the files as they were written."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from itertools import pairwise
@@ -26,7 +24,7 @@ _BROKEN_AFTER_WORD = re.compile(r"\w+[ \t]*(?://.*)?\n")
 def check_syntax(context: CheckContext) -> Iterator[Diagnostic]:
     """Apply each rule to the nodes of its class."""
     modules = context.program.modules
-    cells = (cell for module in modules for cell in module.cells)
+    cells = (*module.cells for module in modules)
     yield from _repeated(((cell.kind, cell.name), f"cell '{cell.name}'", cell) for cell in cells)
     for module in modules:
         skipped: set[int] = set()  # properties and promises may have percentages
@@ -106,7 +104,7 @@ def _record(node: n.Record) -> Iterator[Diagnostic]:
 
 
 def _cell(cell: n.Cell) -> Iterator[Diagnostic]:
-    settings = (entry for scale in sections(cell, n.Scale) for entry in scale.entries)
+    settings = (*scale.entries for scale in sections(cell, n.Scale))
     yield from _repeated((one.key, f"`{one.key}`", one) for one in settings)
     yield from _repeated(
         (m.name, f"state machine '{m.name}'", m) for m in sections(cell, n.Machine)

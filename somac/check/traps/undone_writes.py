@@ -5,8 +5,6 @@ status. A status counts only if the call is sure to have it there. Whatever else
 error status is rolled back without a diagnostic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Values that are computed in vain: assignments, changed copies, fields and results of calls."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Sequence
 
 from ...frontend import nodes as n
@@ -87,7 +85,7 @@ def _may_reject(context: CheckContext, body: Body, nodes: list[n.Node]) -> bool:
     graph = context.effects.graph
     callees = graph.reachable(edge.callee for node in nodes for edge in graph.edges_at(body, node))
     handlers = [callee.handler for callee in callees if callee.handler]
-    inside = [*nodes, *(node for handler in handlers for node in walk(handler))]
+    inside = [*nodes, *(*walk(handler) for handler in handlers)]
     for node in inside:
         is_checked = isinstance(node, n.TypeRef) and node.constraints
         is_typed = isinstance(node, n.Record) or (isinstance(node, n.Let) and node.type)

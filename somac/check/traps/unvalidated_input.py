@@ -4,8 +4,6 @@ A parameter's constraints are in OpenAPI and name the request's field. Those of 
 request only at the write, and name the slot's field.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 
@@ -129,4 +127,4 @@ def _tests_in(context: CheckContext, body: Body) -> Iterator[n.Node]:
                 yield from conjuncts(test)
             case n.Try(attempt):
                 operations = (x for x in context.nodes(attempt) if isinstance(x, n.Call | n.Method))
-                yield from (arg for operation in operations for arg in operation.args)
+                yield from (*operation.args for operation in operations)

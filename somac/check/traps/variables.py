@@ -1,7 +1,5 @@
 """Names that do not mean what they appear to: a Map's key or property, and a second `let`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from functools import partial
@@ -60,7 +58,7 @@ class _Variables:
             elif isinstance(parent, n.For | n.Lambda) and node is parent.body:
                 declarations.append(parent)
             elif isinstance(parent, n.Arm):
-                declarations += (part for pattern in parent.patterns for part in walk(pattern))
+                declarations += (*walk(pattern) for pattern in parent.patterns)
             for var in map(self.scopes.var, declarations):
                 if var is not None and var.name == name:
                     return var

@@ -1,7 +1,5 @@
 """Reports a computed field name, such as a sort column, that can be a name which no field has."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from somart.core.values.field_names import declared_field

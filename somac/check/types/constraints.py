@@ -1,12 +1,15 @@
 """Checks of the constraints on types, such as `[max_length(80)]`, and of wire names."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 
+lazy import re2  # type: ignore[import-untyped]
+
 from somart.core.base.byte_sizes import bytes_of
 from somart.core.values.scalars import SPELLINGS
+lazy from somart.core.model.stored_types import StoredTypes
+lazy from somart.core.validation.codecs import Codecs
+lazy from somart.core.validation.mismatch import TypeMismatch
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
@@ -26,6 +29,8 @@ from ...resolve.annotations.wire_options import is_file
 from ..context import CheckContext, error
 from .literal_types import literal_fields, type_mismatches
 from .wire_options import check_wire_options
+lazy from ...resolve.stored.constant_values import NotConstant, default_of, type_problem
+lazy from ...resolve.stored.runtime_types import runtime_type
 
 _SIZED = ("String", "Bytes", "List", "Map")
 _NUMBERS = tuple(name for name, scalar in SPELLINGS.items() if scalar.is_number)
@@ -59,7 +64,7 @@ def check_constraints(context: CheckContext) -> Iterator[Diagnostic]:
 
 def _invalid_defaults(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the defaults that their own type rejects. They would bypass its validation."""
-    nodes = [node for cell in context.program.cells for node in context.nodes(cell)]
+    nodes = [*context.nodes(cell) for cell in context.program.cells]
     params = {node.span: node for node in nodes if isinstance(node, n.Param) and node.default}
     for param in params.values():
         program = context.program
@@ -80,8 +85,6 @@ def _map_problem(param: n.Param, program: Program) -> str:
         return ""
     if any(type_mismatches(param.type, param.default, program)):  # another check reports it
         return ""
-    from ...resolve.stored.constant_values import type_problem
-
     return type_problem(param, program)
 
 
@@ -96,14 +99,6 @@ def _default_problem(param: n.Param, program: Program) -> str:
     is_checked = any(part.constraints or part.name in formats for part in parts)
     if not is_checked or isinstance(param.default, n.Unit):
         return ""
-    # Most programs never get here, and `check` starts faster without the runtime.
-    from somart.core.model.stored_types import StoredTypes
-    from somart.core.validation.codecs import Codecs
-    from somart.core.validation.mismatch import TypeMismatch
-
-    from ...resolve.stored.constant_values import NotConstant, default_of
-    from ...resolve.stored.runtime_types import runtime_type
-
     codec = Codecs(StoredTypes(formats=formats)).of(runtime_type(param.type))
     try:
         with suppress(NotConstant):  # another check reports it
@@ -172,8 +167,6 @@ def _excludes(low: n.Property, high: n.Property) -> bool:
 
 
 def _pattern_problem(pattern: str) -> tuple[str, str] | None:
-    import re2  # type: ignore[import-untyped]
-
     options = re2.Options()
     options.log_errors = False
     try:

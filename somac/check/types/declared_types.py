@@ -1,7 +1,5 @@
 """Checks of declared types (of parameters, slots and fields), records and default values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -101,9 +99,9 @@ def _unknown_types(context: CheckContext) -> Iterator[Diagnostic]:
     program = context.program
     declared = {*program.records, *program.sums}
     known = {*BUILT_IN, *_OTHER_TYPES, *declared, *formatted_types(program)}
-    known.update(name for cell in program.all_cells for name in cell.type_params)
+    known.update(*cell.type_params for cell in program.all_cells)
     reported = {one.type.span for one in misspellings(program)}
-    for node in (node for cell in program.cells for node in context.resolution.written(cell)):
+    for node in (*context.resolution.written(cell) for cell in program.cells):
         if not isinstance(node, (n.TypeRef, n.Record)):
             continue
         if isinstance(node, n.Record) and node.name in program.variants:
@@ -176,7 +174,7 @@ def check_decimals(context: CheckContext) -> Iterator[Diagnostic]:
     program = context.program
     if not has_decimals(program):
         return
-    for node in (node for cell in program.cells for node in walk(cell)):
+    for node in (*walk(cell) for cell in program.cells):
         is_decimal = isinstance(node, n.Param) and node.type.name == TYPE
         if is_decimal and isinstance(node, n.Param) and isinstance(node.default, n.Float | n.Str):
             message = f"the default of '{node.name}' is not a Decimal or an Int"

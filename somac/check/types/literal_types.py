@@ -3,8 +3,6 @@
 Only definite mismatches are reported. A computed value may have any type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from somart.core.values.scalars import JSON_NATIVE

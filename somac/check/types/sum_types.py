@@ -1,7 +1,5 @@
 """Checks of sum types: duplicate variants, non-exhaustive matches and typed state machines."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n
@@ -88,7 +86,7 @@ def _machine(
             if state not in names and state != "*":
                 message = f"transition {role} '{state}' is not a variant of '{type_name}'"
                 yield error("E183", "other", message, transition, fix)
-    others = {s for m in sections(cell, n.Machine) if m is not machine for s in states(m)}
+    others = {*states(m) for m in sections(cell, n.Machine) if m is not machine}
     for handler in handler_bodies(cell):
         for state, node, _ in context.resolution.target_states(handler):
             if state not in names and state not in others:

@@ -4,8 +4,6 @@ Seconds from `now()` among milliseconds are A450, and other mismatches A516. A d
 shown without a unit may be meant, so A518 is advice.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace
@@ -70,8 +68,8 @@ def check_time_units(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _plain_properties(context: CheckContext) -> Iterator[Diagnostic]:
-    slots = (slot for cell in context.program.all_cells for slot in slots_of(cell).values())
-    for prop in (prop for slot in slots for prop in slot.properties):
+    slots = (*slots_of(cell).values() for cell in context.program.all_cells)
+    for prop in (*slot.properties for slot in slots):
         match prop.args:
             case (n.Int(amount) as argument,) if prop.name in TIME_PROPERTIES:
                 given = Quantity(Unit.NUMBER, amount)

@@ -1,7 +1,5 @@
 """A342 and A372, based on inferred types: operations that only work in other languages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The type checker's mismatches and traps as diagnostics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Checks of the options of types, such as `[tag("type")]`, and of wire names."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from somart.core.model.stored_types import NO_OPTIONS, WireOptions

@@ -1,7 +1,5 @@
 """Change detection for the files of a program, used by `--watch`."""
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import suppress

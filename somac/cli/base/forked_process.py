@@ -1,7 +1,5 @@
 """A child that starts with all that its parent has imported and compiled. Unix only."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

@@ -1,15 +1,18 @@
 """Process-level setup: exit, the deep-stack thread and interrupts."""
 
-from __future__ import annotations
-
 import os
 import sys
 import threading
 from collections.abc import Callable
 from typing import NoReturn
+lazy import traceback
 
 from somart.core.base import debugging, process_exit
 from somart.operator_commands.terminal import BROKEN_PIPE, INTERRUPTED, broken_pipe_exit_code
+lazy from somart.core.base.thread_stacks import recursion_limit, start_deep
+
+lazy from ...frontend.diagnostics import CompileError
+lazy from .terminal import report_diagnostics
 
 SIGNAL_POLL_SECONDS = 0.2
 
@@ -44,8 +47,6 @@ def with_deep_stack(work: Callable[[], int]) -> int:
     Ctrl-C and SIGTERM end the wait with exit code 130 (or 143). The program is abandoned, and its
     open transaction is rolled back as if the process had been killed.
     """
-    from somart.core.base.thread_stacks import recursion_limit, start_deep
-
     outcome: list[int] = []
     failure: list[BaseException] = []
 
@@ -79,9 +80,6 @@ def _failed(error: BaseException) -> int:
         return broken_pipe_exit_code()
     if isinstance(error, KeyboardInterrupt):
         return INTERRUPTED
-    from ...frontend.diagnostics import CompileError
-    from .terminal import report_diagnostics
-
     if isinstance(error, CompileError):
         report_diagnostics([error.diagnostic])
         return 1
@@ -93,8 +91,6 @@ def explain_failure(error: Exception) -> int:
     if isinstance(error, BrokenPipeError):
         return broken_pipe_exit_code()
     if "SOMA_TRACEBACK" in os.environ:
-        import traceback
-
         traceback.print_exception(error)
     kind = type(error).__name__
     print(

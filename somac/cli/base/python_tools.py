@@ -4,8 +4,6 @@ A program runs in threads of its own, whereas pdb follows only the main thread.
 See design/tooling.md.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading
@@ -13,12 +11,14 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from sys import monitoring
 from types import FrameType
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import sysconfig
+lazy from bdb import Bdb
+lazy from traceback import walk_stack
 
 from somart.core.base import debugging
-
-if TYPE_CHECKING:
-    from bdb import Bdb
+lazy import somac
+lazy import somart
 
 _VARIABLE = "SOMA_DEBUG"
 
@@ -42,9 +42,6 @@ def _pdb() -> Bdb | None:
     """Return the debugger of `python -m pdb`, or of a tool that is derived from it."""
     if "bdb" not in sys.modules:
         return None
-    from bdb import Bdb
-    from traceback import walk_stack
-
     for frame, _ in walk_stack(sys._getframe()):
         if frame.f_code is Bdb.run.__code__:
             debugger: Bdb = frame.f_locals["self"]
@@ -55,11 +52,6 @@ def _pdb() -> Bdb | None:
 @contextmanager
 def _debugging_threads(debugger: Bdb) -> Iterator[None]:
     """Let pdb trace the user's code in all threads. A `step` would else stop in the runtime."""
-    import sysconfig
-
-    import somac
-    import somart
-
     folders = [*map(sysconfig.get_path, ("stdlib", "purelib")), *somac.__path__, *somart.__path__]
     libraries = ("<", *(folder + os.sep for folder in folders))
     stop_here = debugger.stop_here

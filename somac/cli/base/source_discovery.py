@@ -1,13 +1,14 @@
 """Finds the program for a command: the file it names, or the enclosing project's entry."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from pathlib import Path
 
 from .process_setup import CliUsageError
 from .terminal import print_error, report_diagnostics
+lazy from ...frontend.diagnostics import Severity
+lazy from ...load import load
+lazy from ...manifest import load_manifest
 
 SUFFIX = ".cell"
 MANIFEST = "soma.toml"
@@ -28,8 +29,6 @@ def unchecked_entry() -> str:
 
     The caller reports that in its own format. Raises CliUsageError outside a project.
     """
-    from ...manifest import load_manifest
-
     folder = _project(Path())
     return str(folder / load_manifest(folder / MANIFEST)[0].package.entry)
 
@@ -45,14 +44,10 @@ def importing_entry(files: Sequence[str]) -> str | None:
     project = next((folder for folder in folders if (folder / MANIFEST).is_file()), None)
     if project is None:
         return None
-    from ...manifest import load_manifest
-
     entry = project / load_manifest(project / MANIFEST)[0].package.entry
     paths = [Path(file).resolve() for file in files]
     if not entry.is_file() or paths == [entry.resolve()]:
         return None
-    from ...load import load
-
     loaded = load(os.path.relpath(entry))
     if loaded.program is None:  # Its errors are the answer for a file that is not beside it.
         return None if paths[0].parent == project.resolve() else os.path.relpath(entry)
@@ -86,9 +81,6 @@ def _project(start: Path) -> Path:
 
 
 def entry_of(folder: Path) -> str:
-    from ...frontend.diagnostics import Severity
-    from ...manifest import load_manifest  # importing this takes longer than a cached check
-
     manifest, diagnostics = load_manifest(str(folder / MANIFEST))
     if report_diagnostics(d for d in diagnostics if d.severity is Severity.ERROR):
         raise CliUsageError

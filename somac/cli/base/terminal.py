@@ -1,18 +1,15 @@
 """Terminal output of the commands: results, errors, diagnostics and progress."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from somart.operator_commands.terminal import print_error, print_stderr, print_stdout, progress
+lazy from somart.core.model.error_location import render_error
+lazy from somart.core.txn.program import ProgramSpec
 
-if TYPE_CHECKING:
-    from somart.core.txn.program import ProgramSpec
-
-    from ...frontend.diagnostics import Diagnostic
+lazy from ...frontend.diagnostic_renderer import render
+lazy from ...frontend.diagnostics import Diagnostic, Severity
 
 __all__ = [
     "print_error",
@@ -40,9 +37,6 @@ def use_colour() -> bool:
 
 def report_diagnostics(diagnostics: Iterable[Diagnostic]) -> bool:
     """Print diagnostics on stderr with source excerpts. Return whether any is an error."""
-    from ...frontend.diagnostic_renderer import render
-    from ...frontend.diagnostics import Severity
-
     sys.stdout.flush()
     failed = False
     for diagnostic in diagnostics:
@@ -53,8 +47,6 @@ def report_diagnostics(diagnostics: Iterable[Diagnostic]) -> bool:
 
 def report_failure(error: BaseException, spec: ProgramSpec) -> int:
     """Print a runtime error with its location and return the exit code."""
-    from somart.core.model.error_location import render_error
-
     if isinstance(error.__cause__, BrokenPipeError):
         raise error.__cause__
     sys.stdout.flush()

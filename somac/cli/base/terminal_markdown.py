@@ -1,7 +1,5 @@
 """Prints Markdown with wrapped paragraphs and aligned tables, in the terminal's own colours."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from rich.console import Console, ConsoleOptions, RenderResult

@@ -1,16 +1,16 @@
 """`soma build`: compiles a source file to a Python package on disk."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator
 from functools import partial
 from importlib.metadata import version
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from somart.core.model.program_spec import FRONTEND_FOLDER, PYTHON_FOLDER
+lazy from somart.core.http.routes.frontend import is_built, missing_index
+lazy from somart.core.http.routes.static_files import confine, is_private
 
 from ...frontend.base.gc_pause import gc_paused
 from ...frontend.diagnostics import Diagnostic, Severity
@@ -21,9 +21,24 @@ from ..base.terminal import print_error, print_stderr, print_stdout, progress, r
 from ..pipeline.compile_pipeline import CompilationUnit, read, static_folder
 from ..pipeline.module_cache import Memo, module_cache
 from ..pipeline.result_cache import load_bytes, store_bytes
-
-if TYPE_CHECKING:
-    from ...codegen import GeneratedProgram
+lazy from ...check import check
+lazy from ...codegen import GeneratedProgram, generate
+lazy from ...codegen.certificate import certificate
+lazy from ...codegen.package import (
+    PackageOptions,
+    UnmanagedFilesError,
+    format_data,
+    format_module,
+    package_files,
+    package_name,
+    project_name,
+    shared_runtime_requirement,
+    write_package,
+)
+lazy from ...codegen.python.source_map import remap_extents, remap_lines
+lazy from ...codegen.reuse.cell_cache import CellCache
+lazy from ...deploy.settings import backend_conflict
+lazy from .build_verification import report_verification, verification_of
 
 STATIC = "static"
 
@@ -39,10 +54,6 @@ def build_package(
     verify: bool = False,
 ) -> int:
     """Run `soma build FILE -o OUT`: check the program, then write an installable package."""
-    from ...codegen.package import UnmanagedFilesError, shared_runtime_requirement, write_package
-    from ...deploy.settings import backend_conflict
-    from .build_verification import report_verification, verification_of
-
     with progress("building"):
         unit = read(path)
         findings = None if unit is None else _checked(unit)
@@ -82,8 +93,6 @@ def _report_missing_frontend(unit: CompilationUnit) -> bool:
     """Print an error and return True if the package would lack its front end."""
     if unit.manifest.serve.frontend is None:
         return False
-    from somart.core.http.routes.frontend import is_built, missing_index
-
     root = unit.path.parent / unit.manifest.serve.frontend
     if is_built(root):
         return False
@@ -92,8 +101,6 @@ def _report_missing_frontend(unit: CompilationUnit) -> bool:
 
 
 def _checked(unit: CompilationUnit) -> tuple[Diagnostic, ...] | None:
-    from ...check import check
-
     findings = check(unit.program, unit.manifest)
     errors = [d for d in findings if d.severity is Severity.ERROR]
     if not errors:
@@ -113,15 +120,6 @@ def _files(
     with_compiler: bool,
     backend: str | None,
 ) -> tuple[str, dict[str, str | bytes]]:
-    from ...codegen.certificate import certificate
-    from ...codegen.package import (
-        PackageOptions,
-        format_data,
-        package_files,
-        package_name,
-        project_name,
-    )
-
     generated = _generated(unit, "somart" if shared else "._somart")
     names = source_names(unit.program)
     with module_cache(str(unit.path), f"black {version('black')}") as memo:
@@ -152,9 +150,6 @@ def _files(
 
 def _generated(unit: CompilationUnit, runtime: str) -> GeneratedProgram:
     """Generate the modules, lowering only the cells that differ from those of the last build."""
-    from ...codegen import generate
-    from ...codegen.reuse.cell_cache import CellCache
-
     path, form = str(unit.path), f"built cells {runtime}"
     cache = CellCache(json.loads(load_bytes(path, form) or "{}"))
     generated = generate(without_helpers(unit.program), unit.manifest, runtime=runtime, cache=cache)
@@ -180,9 +175,6 @@ def _formatted(
     generated: GeneratedProgram, names: dict[str, str], memo: Memo
 ) -> tuple[dict[str, str], dict[str, Any]]:
     """Return the modules formatted with black, and the source map adjusted to match."""
-    from ...codegen.package import format_module
-    from ...codegen.python.source_map import remap_extents, remap_lines
-
     modules: dict[str, str] = {}
     lines: dict[str, Any] = {}
     stages: dict[str, Any] = {}
@@ -212,8 +204,6 @@ def _python_files(program: Program) -> Iterator[tuple[str, bytes]]:
 
 def _static_files(root: Path, target: str) -> Iterator[tuple[str, bytes]]:
     """Yield the files that a node would serve from `root`, placed in the directory `target`."""
-    from somart.core.http.routes.static_files import confine, is_private
-
     real_root = os.path.realpath(root)
 
     def files_in(folder: Path, above: frozenset[str]) -> Iterator[tuple[str, bytes]]:

@@ -3,8 +3,6 @@
 Searching for counterexamples takes minutes, so it is left to `soma verify` and `--verify`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
@@ -78,7 +76,7 @@ def _required_only(
     )
     mistakes = as_verified(program, manifest)[1]
     report = replace(report, temporal=temporal, diagnostics=(*report.diagnostics, *mistakes))
-    parts = (part for cell in program.all_cells for part in cell.sections)
+    parts = (*cell.sections for cell in program.all_cells)
     if any(isinstance(x, n.DataRule | n.Policy) and is_needed_by_build(program, x) for x in parts):
         if mistakes:  # They must not excuse a missing proof.
             manifest = replace(manifest, verify={})

@@ -1,28 +1,25 @@
 """`soma deploy`: generates files to run a program in containers, on Kubernetes or with systemd."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 
 from ..base.terminal import print_error, print_stderr, print_stdout
 from ..pipeline.compile_pipeline import read_runnable
+lazy from ...deploy import (
+    KINDS,
+    WriteOutcome,
+    deployment_spec,
+    files_for,
+    on_postgres,
+    with_existing_volume,
+    write_generated,
+)
 
 
 def deploy(
     kind: str, path: str, out: str | None, force: bool, postgres: bool = False, extras: bool = False
 ) -> int:
     """Write the files to `out` or the program's folder. Return 1 if an edited file was kept."""
-    from ...deploy import (
-        KINDS,
-        WriteOutcome,
-        deployment_spec,
-        files_for,
-        on_postgres,
-        with_existing_volume,
-        write_generated,
-    )
-
     if kind not in KINDS:
         print_error(f"unknown platform '{kind}'; expected one of: {', '.join(KINDS)}")
         return 2

@@ -1,7 +1,5 @@
 """`soma openapi`: writes a program's OpenAPI document without starting a node."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,13 +1,11 @@
 """Makes a private copy of stored data, on which a command can try a program or migrate rows."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stdout
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import trio
 
@@ -30,12 +28,10 @@ from somart.operator_commands.bus_client import NodeEndpoint
 from somart.operator_commands.cluster import query_node
 from somart.standalone.backup import standalone_backup
 from somart.standalone.restore import restore
+lazy from somart.core.node.database_url import DatabaseUrl
+lazy from somart.core.txn.program import ProgramSpec
 
 from ..base.terminal import print_stderr
-
-if TYPE_CHECKING:
-    from somart.core.node.database_url import DatabaseUrl
-    from somart.core.txn.program import ProgramSpec
 
 KEY = "soma.key"
 

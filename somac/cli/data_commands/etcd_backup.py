@@ -4,14 +4,11 @@ It copies the first node's data directory, merges the replicated rows of the oth
 copy, and takes a snapshot of that. The rows in etcd take the place of its strong tables.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack, closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING
 
 from somart.core.backends.backup_file import BackupError, verify
 from somart.core.backends.placement import COMMITS, SCHEMA, placements_of, strong_tables_of
@@ -28,6 +25,7 @@ from somart.core.http.access.idempotency import IdempotencyStore
 from somart.core.node.single_node import ID_FILE
 from somart.operator_commands.backup import reason_of
 from somart.standalone.backup import BackupSnapshot
+lazy from somart.core.txn.program import ProgramSpec
 
 from ...load import load
 from ...manifest import load_manifest
@@ -36,9 +34,6 @@ from ..pipeline.compile_pipeline import CompilationUnit, compile_in_memory, runn
 from .data_copy import KEY
 from .etcd_reader import EtcdContents, read_etcd
 from .replica_merge import added_table, merge_replicas, tables_with_rows, with_histories
-
-if TYPE_CHECKING:
-    from somart.core.txn.program import ProgramSpec
 
 
 def back_up_etcd(program: str, directories: Sequence[Path], output: Path) -> int:

@@ -11,8 +11,6 @@ The keys under a program's prefix are:
 * `#clock`, `#keys/…` and the other keys with `!`: bookkeeping without data.
 """
 
-from __future__ import annotations
-
 import os
 import ssl
 import tomllib

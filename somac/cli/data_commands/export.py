@@ -1,7 +1,5 @@
 """`soma export`: converts a backup, which it takes first if need be, to a common format."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -10,7 +8,7 @@ from datetime import tzinfo
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from somart.core.backends.backup_file import BackupError, verify
 from somart.core.base.log_escaping import printable
@@ -21,6 +19,8 @@ from somart.core.node.database_url import DatabaseUrl
 from somart.core.node.store_choice import key_file_of
 from somart.operator_commands.backup import copy_backup, reason_of
 from somart.operator_commands.bus_client import MISUSE, NodeEndpoint
+lazy from somart.core.txn.program import ProgramSpec
+lazy from somart.postgres.database_checks import require_driver
 
 from ...data.export.backup_lines import BackupLines
 from ...data.export.backup_rows import BackupRows, Batch
@@ -37,9 +37,9 @@ from ...data.table_cells import sql_cell, text_cell
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stderr, print_stdout, progress
 from .data_copy import copy_data, migrated_backup
-
-if TYPE_CHECKING:
-    from somart.core.txn.program import ProgramSpec
+lazy from ...data.export.postgres_tables import write_postgres
+lazy from ...data.export.source_postgres import fill_postgres
+lazy from ..pipeline.compile_pipeline import compile_in_memory, read_runnable
 
 _SUFFIXES = {".sqlite": "sqlite", ".sqlite3": "sqlite", ".db": "sqlite", ".jsonl": "jsonl"}
 _CELLS = {"sqlite": sql_cell, "csv": text_cell}
@@ -84,8 +84,6 @@ def export_data(
     counts, key = Counter[str](), key_file_of(key_file)
     try:
         if not isinstance(output, Path):
-            from somart.postgres.database_checks import require_driver
-
             require_driver()
         beside = output.parent if isinstance(output, Path) else None
         with TemporaryDirectory(prefix=".soma-export-", dir=beside) as work:
@@ -183,8 +181,6 @@ def _fill_source(output: DatabaseUrl | Path, rows: SourceRows) -> None:
     if isinstance(output, Path):
         fill_sqlite(output, rows)
     else:
-        from ...data.export.source_postgres import fill_postgres
-
         fill_postgres(output, rows)
 
 
@@ -206,8 +202,6 @@ def _write_tables(
         return defined
 
     if not isinstance(output, Path):
-        from ...data.export.postgres_tables import write_postgres
-
         write_postgres(output, options.schema, tables(), _warn)
         return
     if form == "jsonl":
@@ -275,8 +269,6 @@ def _convert(
 
 def compiled_program(program: str) -> ProgramSpec:
     """Compile a source file. Raises SomaError, after printing its errors."""
-    from ..pipeline.compile_pipeline import compile_in_memory, read_runnable
-
     unit = read_runnable(program)
     if unit is None:
         raise SomaError(f"'{program}' does not compile")

@@ -1,7 +1,5 @@
 """Reads a program as a git revision has it, for `soma migrate`."""
 
-from __future__ import annotations
-
 import io
 import os
 import subprocess

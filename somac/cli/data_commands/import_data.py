@@ -1,7 +1,5 @@
 """`soma import`: loads rows into a running node, a project's data, or a copy for a dry run."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager, chdir, contextmanager
 from dataclasses import replace
@@ -27,6 +25,7 @@ from somart.operator_commands.bus_client import MISUSE, NodeEndpoint, operator_n
 from somart.operator_commands.cluster import query_node
 from somart.operator_commands.http_commands import one_connection, takes_http_commands
 from somart.operator_commands.terminal import INTERRUPTED
+lazy from somart.core.node.lifespan import loaded_app, open_store
 
 from ...data.bulk_load import BulkLoad
 from ...data.import_checksums import Comparison
@@ -149,8 +148,6 @@ def _connected(node: NodeEndpoint) -> Iterator[Transport]:
 @contextmanager
 def _opened(project: Path, node: NodeEndpoint, key: Path | None) -> Iterator[Transport]:
     """Open the data that `soma serve` uses in a project, without running `init`, jobs or timers."""
-    from somart.core.node.lifespan import loaded_app, open_store
-
     spec = configured(compiled_program(entry_of(project)))
     storage = open_store(spec, _project_store(project, spec, node, key))
 

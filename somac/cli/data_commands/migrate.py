@@ -3,26 +3,55 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
+lazy from tempfile import TemporaryDirectory
+
+lazy import trio
+
+lazy from somart.core.backends.placement import SCHEMA
+lazy from somart.core.backends.sqlite.closed_directory import closed_directory
+lazy from somart.core.errors import SomaError
+lazy from somart.core.executor.app import App
+lazy from somart.core.model.migration_spec import WrongVersion
+lazy from somart.core.model.slot_properties import SlotRules
+lazy from somart.core.node.database_url import DatabaseUrl
+lazy from somart.core.schema.difference import has_migration
+lazy from somart.operator_commands.bus_client import NodeEndpoint
+lazy from somart.postgres.database_checks import check_program
 
 from ...frontend.base.gc_pause import gc_paused
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from somart.core.node.database_url import DatabaseUrl
-    from somart.operator_commands.bus_client import NodeEndpoint
-
-    from ...data.data_check import DataCheck
-    from ...data.deploy_plan import DeployPlan
-    from ...data.findings import MigrationFinding
-    from ...frontend.program import Program
-    from ..pipeline.compile_pipeline import CompilationUnit
+lazy from ...data.access_findings import SIGN_IN_AGAIN, has_guards
+lazy from ...data.background_findings import reads_job_results
+lazy from ...data.data_check import DataCheck
+lazy from ...data.deploy_plan import Deployed, DeployPlan, plan_of
+lazy from ...data.exposed_fields import exposed_fields
+lazy from ...data.findings import NOT_READY, NOTHING_COMPARED, MigrationFinding, version_finding
+lazy from ...data.migration_check import compare, findings_of, versions_of
+lazy from ...data.removals import removals_between, without_removals
+lazy from ...data.schema_file import acknowledged_removals
+lazy from ...frontend.linking.migration_files import as_written
+lazy from ...frontend.nodes import DataRule
+lazy from ...frontend.program import Program, sections
+lazy from ...properties.data_rules import has_manifest_properties, has_properties, with_rules
+lazy from ...resolve.data_flow.rule_checks import PROVED, is_checked
+lazy from ...verify.scheduler.rule_verification import assumptions_of
+lazy from ..pipeline.certificate_cache import cached_verdicts, store_verdicts
+lazy from ..pipeline.compile_pipeline import (
+    CompilationUnit,
+    compile_in_memory,
+    read,
+    read_runnable,
+    runnable,
+)
+lazy from ..pipeline.program_store import ProgramStore
+lazy from ..pipeline.result_cache import model_cache
+lazy from .data_copy import copy_data, members_of
 
 Form = Literal["text", "json", "draft"]
 
@@ -83,9 +112,6 @@ def compare_sources(
     old: str, new: str, is_rollback: bool = False, is_unmerged: bool = False
 ) -> Report | None:
     """Return the report for two programs, or print their errors and return None."""
-    from ..pipeline.compile_pipeline import read, runnable
-    from ..pipeline.program_store import ProgramStore
-
     # The old version is not checked: a newer compiler may reject what is already deployed.
     before = read(old, store=ProgramStore(new))
     after = runnable(before if old == new else read(new))
@@ -101,13 +127,6 @@ def compare_units(
     is_unmerged: bool = False,
 ) -> Report:
     """Return the report for two programs that can run."""
-    from ...data.deploy_plan import Deployed, plan_of
-    from ...data.exposed_fields import exposed_fields
-    from ...data.findings import NOTHING_COMPARED
-    from ...data.migration_check import compare, findings_of, versions_of
-    from ...data.removals import removals_between, without_removals
-    from ...data.schema_file import acknowledged_removals
-
     new = after.program.source.path
     deployed, spec = before.spec, after.spec
     versions = versions_of(deployed, spec, is_rollback)
@@ -137,8 +156,6 @@ def compare_units(
 
 def _compare_with_itself(program: str) -> Report | None:
     """Compare a file that is named as OLD too. Released versions have fixed what that prints."""
-    from ...data.findings import NOTHING_COMPARED
-
     if (report := compare_sources(program, program)) is None:
         return None
     print_stderr(f"warning: {NOTHING_COMPARED.text}")
@@ -186,23 +203,6 @@ def _try_on_data(
     source: Path | NodeEndpoint | DatabaseUrl, new: str, key: Path | None
 ) -> Report | None:
     """Return the report for a copy of the data, or print an error and return None."""
-    from tempfile import TemporaryDirectory
-
-    from somart.core.backends.placement import SCHEMA
-    from somart.core.backends.sqlite.closed_directory import closed_directory
-    from somart.core.errors import SomaError
-    from somart.core.executor.app import App
-    from somart.core.model.migration_spec import WrongVersion
-    from somart.core.model.slot_properties import SlotRules
-    from somart.core.node.database_url import DatabaseUrl
-    from somart.postgres.database_checks import check_program
-
-    from ...data.data_check import DataCheck
-    from ...data.findings import version_finding
-    from ...properties.data_rules import with_rules
-    from ..pipeline.compile_pipeline import compile_in_memory, read_runnable
-    from .data_copy import copy_data, members_of
-
     if (unit := read_runnable(new)) is None:
         return None
     program, errors = with_rules(unit.program, unit.manifest)
@@ -231,13 +231,6 @@ def _try_on_data(
 
 def _dry_run(check: DataCheck) -> Report:
     """Report on the rows. Of the declarations, show only what the plan does not summarize."""
-    import trio
-
-    from ...data.access_findings import has_guards
-    from ...data.background_findings import reads_job_results
-    from ...data.deploy_plan import plan_of
-    from ...data.migration_check import findings_of
-
     deployed = trio.run(check.deployed)
     declared = findings_of(versions := check.versions(deployed.schema))
     findings = trio.run(check.findings, deployed.schema)
@@ -250,15 +243,8 @@ def _dry_run(check: DataCheck) -> Report:
 
 def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     """Return what the proofs of a program's rules assume about stored data."""
-    from ...frontend.nodes import DataRule
-    from ...frontend.program import sections
-    from ...properties.data_rules import has_manifest_properties, has_properties
-    from ...resolve.data_flow.rule_checks import PROVED, is_checked
-    from ..pipeline.certificate_cache import cached_verdicts, store_verdicts
-    from ..pipeline.result_cache import model_cache
-
     program, manifest = unit.program, unit.manifest
-    rules = (rule for cell in program.all_cells for rule in sections(cell, DataRule))
+    rules = (*sections(cell, DataRule) for cell in program.all_cells)
     needs_proof = any(PROVED in x.annotations and not is_checked(program, x) for x in rules)
     if not needs_proof and not has_manifest_properties(program, manifest):
         return {}  # no guarantee rests on a proof
@@ -269,8 +255,6 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     assumptions: dict[str, Any] = {}
 
     def prove() -> int:
-        from ...verify.scheduler.rule_verification import assumptions_of
-
         with progress("proving the rules"), model_cache(str(unit.path)) as cache:
             texts = assumptions_of(program, manifest, cache)
         assumptions.update({name: json.loads(text) for name, text in texts.items()})
@@ -307,12 +291,6 @@ def _print_plan(plan: DeployPlan) -> None:
 
 
 def _print(findings: Sequence[MigrationFinding], plan: DeployPlan | None, compatible: str) -> None:
-    from somart.core.schema.difference import has_migration
-
-    from ...data.access_findings import SIGN_IN_AGAIN
-    from ...data.findings import NOT_READY, NOTHING_COMPARED
-    from ...frontend.linking.migration_files import as_written
-
     for finding in findings:
         word = "warning" if finding.is_warning else _WORDS[finding.weight]
         print_stdout(f"{word}: {as_written(finding.text)}{_rows(finding.rows)}")

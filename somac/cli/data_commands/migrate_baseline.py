@@ -6,10 +6,11 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, reduce
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from somart.core.errors import SomaError
 from somart.core.schema.model import Schema, schema_of
+lazy from somart.core.txn.program import ProgramSpec
 
 from ...check import check
 from ...data.missing_migrations import History, MissingMigrations, Previous, migrations_in
@@ -29,9 +30,6 @@ from ..pipeline.compile_pipeline import CompilationUnit, read
 from ..pipeline.program_store import ProgramStore
 from .git_revision import checked_out, file_at, has_program, revisions_of
 from .migrate import is_same_version
-
-if TYPE_CHECKING:
-    from somart.core.txn.program import ProgramSpec
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,5 @@
 """Finds the migrations that were edited after the schema file recorded them."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from itertools import takewhile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`soma migrate --check` without an OLD, in a project that has a schema file."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Has `soma migrate --write` ask before it removes what a handwritten job was to copy."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 
@@ -35,7 +33,7 @@ def ask_about_jobs(missing: MissingMigrations, program: Program, previous: Progr
         if is_backfilled(program, table, lost.stored):
             continue
         versions = filter(None, earlier_programs(lost.name))
-        jobs = (job for version in versions for job in copying_jobs(version, table, lost.stored))
+        jobs = (*copying_jobs(version, table, lost.stored) for version in versions)
         if (job := next(jobs, None)) is None:
             continue
         usable = missing.drafts.slots

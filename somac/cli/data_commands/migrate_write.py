@@ -1,14 +1,11 @@
 """`soma migrate --write`: writes the migrations that a changed program needs, and its schema."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING
 
 from somart.core.backends.placement import SCHEMA
 from somart.core.errors import SomaError
@@ -18,6 +15,9 @@ from somart.core.schema.comparison import differences
 from somart.core.schema.difference import Difference
 from somart.core.schema.migrated import PendingMigrations
 from somart.core.schema.model import KEY, SLOT, Schema, decode_record, schema_of
+lazy from somart.core.node.database_url import DatabaseUrl
+lazy from somart.core.txn.program import ProgramSpec
+lazy from somart.operator_commands.bus_client import NodeEndpoint
 
 from ...check import check
 from ...check.names.visibility import use_edit
@@ -44,13 +44,7 @@ from .migrate import is_source_file
 from .migrate_baseline import Baseline, Version, default_baseline, read_version, source_baseline
 from .migrate_edits import MigrationEdits
 from .migrate_removals import ask_about_jobs
-
-if TYPE_CHECKING:
-    from somart.core.node.database_url import DatabaseUrl
-    from somart.core.txn.program import ProgramSpec
-    from somart.operator_commands.bus_client import NodeEndpoint
-
-    from ...data.migration_file import MigrationFile
+lazy from ...data.migration_file import MigrationFile
 
 
 def write_migrations(
@@ -163,7 +157,7 @@ def _check_request(old: Schema, new: Schema, program: Program, forced: Sequence[
             )
     slots = (table for name, table in new.tables.items() if name in old.tables)
     kept = [table for table in slots if table.kind == SLOT and table.kept]
-    stored = {name for table in kept for name in table.spellings}
+    stored = {*table.spellings for table in kept}
     for name in (name for name in forced if name not in stored):
         raise SomaError(f"'{name}' is not a persistent slot of both versions")
 

@@ -1,7 +1,5 @@
 """`soma import` of a backup: migrates a copy, and brings some of its rows back."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack

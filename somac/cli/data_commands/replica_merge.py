@@ -1,9 +1,6 @@
 """The work on stored tables with which `soma backup-etcd` makes one node's data of several."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from somart.core.backends.history.write_buffer import BUCKETS, PAGES
 from somart.core.backends.tables.table import Table
@@ -13,12 +10,10 @@ from somart.core.protocols.key_versions import ABSENT, NEVER, KeyState, decode_v
 from somart.core.storage.rows import Key, TableEntry
 from somart.core.storage.value_codec import decode
 from somart.standalone.backup_tables import TableBackup
+lazy from somart.core.backends.sqlite.database import Database
+lazy from somart.core.backends.sqlite.engine import StandaloneEngine
 
-if TYPE_CHECKING:
-    from somart.core.backends.sqlite.database import Database
-    from somart.core.backends.sqlite.engine import StandaloneEngine
-
-    from .etcd_reader import Row
+lazy from .etcd_reader import Row
 
 _OF_A_NODE = (".#next_id", ".#migrations", STAMPS, BUCKETS, PAGES)
 
@@ -28,7 +23,7 @@ def merge_replicas(databases: Sequence[Database], replicated: Iterable[str]) -> 
 
     A node has only its share of a sharded slot, and may have stopped before a write reached it.
     """
-    names = {name for database in databases for name in database.table_names()}
+    names = {*database.table_names() for database in databases}
     for name in sorted(names.intersection(replicated)):
         table = Table(name, SlotRules(persistent=True), log=name.endswith(LOGS))
         table.textual = table.log

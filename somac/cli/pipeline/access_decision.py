@@ -1,7 +1,5 @@
 """Makes the access table for the commands that show it."""
 
-from __future__ import annotations
-
 from ...check import check
 from ...frontend.diagnostics import Severity
 from ...verify.access_table.recording import table_of

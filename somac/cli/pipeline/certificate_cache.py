@@ -3,8 +3,6 @@
 `soma migrate` keeps what the proofs assume about stored data in the same way, as another `kind`.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,11 +1,10 @@
 """Starts an unchanged program without the compiler, whose import alone would dominate the time."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ...input_files import changed_paths
 from .program_store import CompiledProgram, ProgramStore
+lazy from .compile_pipeline import compile_program, read, runnable
 
 
 def load_compiled(path: str, also: tuple[Path, ...] = ()) -> CompiledProgram | None:
@@ -13,7 +12,5 @@ def load_compiled(path: str, also: tuple[Path, ...] = ()) -> CompiledProgram | N
     store = ProgramStore(path, also)
     if (cached := store.complete()) and not changed_paths(cached.inputs or {}):
         return cached.program
-    from .compile_pipeline import compile_program, read, runnable
-
     unit = runnable(read(path, also, store))
     return None if unit is None else compile_program(unit)

@@ -6,9 +6,10 @@ import os
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from somart.core.base.lazy_dataclass import Frozen
+lazy from somart.core.txn.program import ProgramSpec
 
 from ...frontend.base.gc_pause import gc_paused
 from ...frontend.diagnostics import Diagnostic, Severity
@@ -18,14 +19,16 @@ from ...resolve.code.python_modules import python_inputs
 from ..base.terminal import progress, report_diagnostics
 from .module_cache import load_incrementally
 from .result_cache import TemplateCache
-
-if TYPE_CHECKING:
-    from somart.core.txn.program import ProgramSpec
-
-    from ...compiled_program import CompiledModules
-    from ...load import LoadResult
-    from ...manifest import Manifest
-    from .program_store import Compilation, CompiledProgram, ProgramStore
+lazy from ...check import check
+lazy from ...codegen import generate, modules_of
+lazy from ...codegen.python.templates import cache_templates_in
+lazy from ...codegen.reuse.cell_cache import CellCache
+lazy from ...compiled_program import CompiledModules
+lazy from ...load import LoadResult
+lazy from ...manifest import Manifest, load_manifest
+lazy from ...reports.promises import promise_texts
+lazy from ...resolve.stored.stored_names import without_former_names
+lazy from .program_store import Compilation, CompiledProgram, ProgramStore
 
 
 class Origin(NamedTuple):
@@ -79,16 +82,12 @@ def read(
 
     A temporary copy of another revision takes the `store` of the program that it is a copy of.
     """
-    from .program_store import ProgramStore
-
     store = store or ProgramStore(path, also)
     return unit_of(path, load_incrementally(path, also, copy_of=store.path), store)
 
 
 def unit_of(path: str, loaded: LoadResult, store: ProgramStore) -> CompilationUnit | None:
     """Add the manifest to a loaded program, and print any diagnostics. Return None on errors."""
-    from ...manifest import load_manifest
-
     if report_diagnostics(loaded.diagnostics) or (program := loaded.program) is None:
         return None
     manifest, diagnostics = load_manifest(path)
@@ -114,8 +113,6 @@ def runnable(unit: CompilationUnit | None) -> CompilationUnit | None:
 
 @gc_paused()
 def _errors_of(unit: CompilationUnit) -> tuple[Diagnostic, ...]:
-    from ...check import check
-
     diagnostics = check(unit.program, unit.manifest, warns=False)
     return tuple(one for one in diagnostics if one.severity is Severity.ERROR)
 
@@ -132,8 +129,6 @@ def compile_in_memory(unit: CompilationUnit) -> ProgramSpec:
 
 def compile_for_models(unit: CompilationUnit) -> ProgramSpec:
     """Compile a program for a tool that compares its rows with its source, so without `was`."""
-    from ...resolve.stored.stored_names import without_former_names
-
     return compile_in_memory(replace(unit, program=without_former_names(unit.program)))
 
 
@@ -145,8 +140,6 @@ def compile_modules(unit: CompilationUnit) -> CompiledModules:
 @gc_paused()
 def compile_program(unit: CompilationUnit) -> CompiledProgram:
     """Return a compiled program. Only the cells that differ from the cached ones are lowered."""
-    from .program_store import ProgramStore
-
     if unit.cached:
         return unit.cached.program
     if unit.origin is None or not os.path.isfile(unit.path):  # a pipe cannot be read twice
@@ -162,14 +155,8 @@ def compile_program(unit: CompilationUnit) -> CompiledProgram:
 
 
 def _compilation(unit: CompilationUnit, earlier: list[Compilation]) -> Compilation:
-    from ...codegen import generate, modules_of
-    from ...codegen.python.templates import cache_templates_in
-    from ...codegen.reuse.cell_cache import CellCache
-    from ...reports.promises import promise_texts
-    from .program_store import Compilation, CompiledProgram
-
     cache_templates_in(TemplateCache())
-    cache = CellCache({key: cell for version in earlier for key, cell in version.cells.items()})
+    cache = CellCache({**version.cells for version in earlier})
     with progress("compiling"):
         modules = modules_of(generate(unit.program, unit.manifest, runtime="somart", cache=cache))
         promises = {cell.name: promise_texts(cell) for cell in unit.program.live}

@@ -10,16 +10,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
+
+lazy from somart.core.txn.program import ProgramSpec
 
 from ...compiled_program import CompiledModules
 from ...input_files import Digests
 from .result_cache import load_bytes, store_bytes
-
-if TYPE_CHECKING:
-    from somart.core.txn.program import ProgramSpec
-
-    from ...codegen.reuse.cell_cache import StoredCell
+lazy from ...codegen.reuse.cell_cache import StoredCell
 
 
 class CompiledProgram(NamedTuple):

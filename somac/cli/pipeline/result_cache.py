@@ -6,8 +6,6 @@ the runtime. Commands execute cached code, so an entry is used only if no other 
 written it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os
@@ -18,16 +16,15 @@ from functools import cache, partial
 from importlib.util import find_spec
 from itertools import accumulate
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from somart.core.base.system import user_id
 
 from ... import __version__
 from ...input_files import Digests as Digests
 from ...input_files import changed_paths
-
-if TYPE_CHECKING:
-    from ...verify.model_checker.logic.model_cache import ModelCache
+lazy from ...verify.model_checker.logic.model_cache import ModelCache
+lazy from ...verify.model_checker.precomputed_models import precomputed_results
 
 ENTRY_BYTES_MAX = 64 * 1024 * 1024  # of model results, which accumulate over edits
 CACHE_BYTES_MAX = 1024**3
@@ -107,16 +104,13 @@ def store_bytes(path: str, form: str, data: bytes) -> None:
 @contextmanager
 def model_cache(path: str) -> Iterator[ModelCache]:
     """Yield the cache of a program's model checking results, and save new results on exit."""
-    from ...verify.model_checker.logic.model_cache import ModelCache
-
     memory = ModelCache(load_model_results(path), _shipped, partial(store_model_results, path))
     yield memory
     memory.flush()
 
 
 def _shipped() -> dict[str, Any]:
-    from ...verify.model_checker.precomputed_models import precomputed_results  # imports the models
-
+    """Return the precomputed results. Passing their function itself would import the models."""
     return precomputed_results()
 
 

@@ -1,7 +1,5 @@
 """`soma test`: runs the test cells in a thread with a deep stack, once or after each edit."""
 
-from __future__ import annotations
-
 import gc
 import signal
 import sys
@@ -9,11 +7,14 @@ from collections.abc import Callable
 from functools import partial
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy import subprocess
 
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.base.system import IS_UNIX
 from somart.operator_commands.terminal import INTERRUPTED
+lazy from somart.cell_tests.entry import TestResult, run_tests
+lazy from somart.core.errors import SomaError
+lazy from somart.core.txn.program import ProgramSpec
 
 from ...frontend.base.gc_pause import gc_paused
 from ...resolve.code.project_tests import with_test_files
@@ -21,14 +22,20 @@ from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stderr, report_failure
 from ..pipeline.compile_cache import load_compiled
 from ..pipeline.program_store import ProgramStore
-
-if TYPE_CHECKING:
-    from somart.cell_tests.entry import TestResult
-    from somart.core.txn.program import ProgramSpec
-
-    from ...compiled_program import CompiledModules
-    from ...load import LoadResult
-    from ..pipeline.compile_pipeline import CompilationUnit
+lazy from ...compiled_program import CompiledModules
+lazy from ...load import LoadResult
+lazy from ..base.file_watcher import FileWatcher
+lazy from ..base.forked_process import ForkedProcess
+lazy from ..pipeline.compile_pipeline import (
+    CompilationUnit,
+    compile_modules,
+    read_runnable,
+    runnable,
+    unit_of,
+)
+lazy from ..pipeline.module_cache import load_incrementally
+lazy from .coverage_report import with_coverage
+lazy from .junit import write_junit
 
 
 class CellTestOptions(Frozen):
@@ -64,9 +71,6 @@ def test_program(tests: CellTestOptions) -> int:
 
 def watch_tests(tests: CellTestOptions) -> int:
     """Run the tests, and rerun them whenever the program changes, until Ctrl-C."""
-    from ..base.file_watcher import FileWatcher
-    from ..pipeline.module_cache import load_incrementally
-
     for name in ("api", "cell_tests.entry", "embedded"):  # or each run would import them again
         import_module(f"somart.{name}")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that it stops its child
@@ -97,11 +101,6 @@ def watch_tests(tests: CellTestOptions) -> int:
 
 def _test_in_child(tests: CellTestOptions, loaded: LoadResult, store: ProgramStore) -> int:
     """Run the tests with freshly imported Python modules. Many cannot be imported twice."""
-    import subprocess
-
-    from ..base.forked_process import ForkedProcess
-    from ..pipeline.compile_pipeline import compile_modules, runnable, unit_of
-
     if not IS_UNIX:
         sys.stdout.flush()
         return subprocess.call([sys.executable, "-P", "-m", "somac", "test", *tests.arguments()])
@@ -130,8 +129,6 @@ def _test(tests: CellTestOptions) -> int:
         with gc_paused():
             program = load_compiled(main, also)
         return 1 if program is None else _test_compiled(tests, main, program.modules)
-    from ..pipeline.compile_pipeline import compile_modules, read_runnable
-
     unit = read_runnable(main, also)
     return 1 if unit is None else _test_compiled(tests, main, compile_modules(unit), unit)
 
@@ -145,15 +142,10 @@ def _test_compiled(
     run = partial(_run_tests, spec, tests, None if main == tests.path else Path(tests.path))
     if unit is None or not tests.has_coverage:
         return run()
-    from .coverage_report import with_coverage
-
     return with_coverage(run, unit.program, with_test_files(main)[1], tests.coverage_reports)
 
 
 def _run_tests(spec: ProgramSpec, tests: CellTestOptions, file: Path | None) -> int:
-    from somart.cell_tests.entry import run_tests
-    from somart.core.errors import SomaError
-
     try:
         result = run_tests(spec, sys.stdout, sys.stderr, tests.seed, tests.only, file)
     except SomaError as error:
@@ -166,8 +158,6 @@ def _run_tests(spec: ProgramSpec, tests: CellTestOptions, file: Path | None) -> 
 def _write_junit_report(result: TestResult, junit: Path | None) -> int:
     if junit is None:
         return 0
-    from .junit import write_junit
-
     try:
         write_junit(result, junit)
     except OSError as error:

@@ -1,7 +1,5 @@
 """`soma test --coverage`: measures a run with coverage.py, under the project's settings for it."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Sequence

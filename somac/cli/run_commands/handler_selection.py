@@ -4,30 +4,25 @@ Only an explicitly named handler or `run` may have side effects. Otherwise, a ha
 if it provably has none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
-from somart.core.errors import no_handler, wrong_arity
+from somart.core.errors import SomaError, no_handler, wrong_arity
 from somart.core.executor.command_line_arguments import EntryCall, choose_entry, parse_argument
 from somart.core.validation.declared_types import BytesType, DecimalType, FormattedType, Type
 from somart.core.validation.handler_signature import ContractRegistry, ValidationError
 from somart.core.validation.request_type import COMMAND_LINE, request_value, with_request
 from somart.core.validation.sum_types import SumType
 from somart.core.values.json_codec import InvalidJSON, keeping_digits
+lazy from somart.core.txn.program import ProgramSpec
+lazy from somart.core.values import Value
 
 from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
 from ...frontend.declarations.cell_guards import MAIN
 from ...frontend.program import Program, bare_name, handlers_of, sections
 from ...resolve.annotations.routes import serving_candidates
-
-if TYPE_CHECKING:
-    from somart.core.errors import SomaError
-    from somart.core.txn.program import ProgramSpec
-    from somart.core.values import Value
+lazy from ...codegen import may_change
 
 FAILED = 1
 MISUSE = 2
@@ -111,8 +106,6 @@ def _choose_inside(
 
 
 def _may_change(program: Program, entry: EntryCall) -> bool:
-    from ...codegen import may_change
-
     found = _find(program, entry)
     return found is None or may_change(program, found[1])
 
@@ -206,7 +199,7 @@ def _starts_with_name(words: Sequence[str]) -> bool:
 
 def _misspelt(program: Program, word: str) -> str | None:
     """Return the handler name closest to `word`, or None if there is none or `word` is one."""
-    names = {name for _, cell in _live(program) for name in handlers_of(cell)}
+    names = {*handlers_of(cell) for _, cell in _live(program)}
     if "." in word:
         names = set(_qualified_names(program))
     return None if word in names else nearest(word, names)
@@ -227,7 +220,7 @@ def _format_signature(program: Program, handler: n.Handler) -> str:
 
 
 def _children(cell: n.Cell) -> tuple[n.Cell, ...]:
-    return tuple(child for interior in sections(cell, n.Interior) for child in interior.cells)
+    return tuple(*interior.cells for interior in sections(cell, n.Interior))
 
 
 def _live(program: Program) -> Iterator[tuple[str, n.Cell]]:

@@ -1,7 +1,5 @@
 """JUnit XML output of test cell results, for CI systems."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from pathlib import Path

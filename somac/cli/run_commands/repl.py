@@ -12,10 +12,15 @@ import re
 import sys
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from somart.core.base.system import optional_module
 from somart.operator_commands.terminal import next_input
+lazy from somart.core.backends.sqlite.engine import StandaloneEngine
+lazy from somart.core.errors import SomaError
+lazy from somart.core.executor.app import App
+lazy from somart.core.txn.program import ProgramSpec
+lazy from somart.core.values import text
 
 from ...frontend.base.spelling import nearest
 from ...frontend.diagnostics import Diagnostic
@@ -26,10 +31,9 @@ from ...manifest import Manifest
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_hint, print_stdout, report_diagnostics
 from ..source_commands.check import foreign_syntax_warnings
-
-if TYPE_CHECKING:
-    from somart.core.backends.sqlite.engine import StandaloneEngine
-    from somart.core.txn.program import ProgramSpec
+lazy from ...codegen import generate, load_in_memory
+lazy from ...frontend.catalogue.builtins import BUILTINS
+lazy from ...frontend.program import handlers_of, slots_of
 
 BINDING = re.compile(r"\s*(?:let\s+)?([a-z_]\w*)\s*(=|[-+*/]=)(?![=>])", re.ASCII)
 CELL = re.compile(r"\s*cell\s+(?:[a-z]+\s+)?([A-Za-z_]\w*)")
@@ -69,9 +73,6 @@ class InteractiveSession:
 
     def names(self) -> list[str]:
         """Return the session's variables, handlers and slots, and the builtins, sorted."""
-        from ...frontend.catalogue.builtins import BUILTINS
-        from ...frontend.program import handlers_of, slots_of
-
         program = load_text("\n".join(self.cells.values()), "repl").program
         cells = () if program is None else program.live
         own = [name for cell in cells for name in (*handlers_of(cell), *slots_of(cell))]
@@ -125,8 +126,6 @@ class InteractiveSession:
             self._call(spec, names)
 
     def _compile(self, handler: str, line: str) -> ProgramSpec | None:
-        from ...codegen import generate, load_in_memory
-
         source = "\n".join([*self.cells.values(), f"cell ReplSession {{ {handler} }}"])
         loaded = load_text(source, "repl")
         if loaded.program is None:
@@ -141,10 +140,6 @@ class InteractiveSession:
         return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
     def _call(self, spec: ProgramSpec, names: list[str]) -> None:
-        from somart.core.errors import SomaError
-        from somart.core.executor.app import App
-        from somart.core.values import text
-
         app = (spec.app_class or App)(spec, self.engine)
         try:
             result = app.call("ReplSession", "_line", [END, *self.variables.values()])
@@ -176,8 +171,6 @@ def _relative_to_line(found: Diagnostic, line: str) -> Diagnostic:
 
 def repl() -> int:
     """Run `soma repl`: read input until `:quit` or end of file."""
-    from somart.core.backends.sqlite.engine import StandaloneEngine
-
     session = InteractiveSession(StandaloneEngine())
     if sys.stdin.isatty():
         _setup_readline(session)

@@ -1,7 +1,5 @@
 """`soma run --database`: one call on PostgreSQL, beside any nodes that serve it."""
 
-from __future__ import annotations
-
 import trio
 
 from somart.core.backends.sqlite.engine import StandaloneEngine

@@ -1,17 +1,15 @@
 """`soma auth new`: generates an API key, prints it once and records its hash."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
+
+lazy from somart.core.http.auth import api_keys as known
 
 from ..base.terminal import print_error, print_stderr, print_stdout
 
 
 def new_key(user: str, roles: Sequence[str], keys: Path | None, claims: str | None = None) -> int:
     """Print a new key on stdout. Append its entry to the file `keys`, or print that on stderr."""
-    from somart.core.http.auth import api_keys as known
-
     if any(role in ("", "-") or "," in role for role in roles):
         print_error("a role needs a valid name, without a comma: repeat --role for several roles")
         return 1

@@ -1,18 +1,17 @@
 """`soma bus tail`: a live view of the messages that a node sends and receives."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING
+lazy import sys
+
+lazy import msgspec
 
 from somart.operator_commands.bus_client import NodeEndpoint, with_bus
+lazy from somart.core.base.log_escaping import printable
+lazy from somart.core.bus.channel import Channel
+lazy from somart.core.protocols.wire.messages import Message, Traffic
 
 from ..base.terminal import print_stderr, print_stdout
-
-if TYPE_CHECKING:
-    from somart.core.bus.channel import Channel
-    from somart.core.protocols.wire.messages import Traffic
 
 
 def tail_bus(endpoint: NodeEndpoint, json: bool) -> int:
@@ -25,8 +24,6 @@ def tail_bus(endpoint: NodeEndpoint, json: bool) -> int:
 
 
 async def _watch(channel: Channel, address: str, json: bool) -> None:
-    from somart.core.protocols.wire.messages import Message, Traffic
-
     print_stderr(f"watching {channel.peer.id or address}")
 
     async def receive(batch: Sequence[tuple[Message, int]]) -> None:
@@ -40,20 +37,14 @@ async def _watch(channel: Channel, address: str, json: bool) -> None:
 
 
 def _flush() -> None:
-    import sys
-
     sys.stdout.flush()
 
 
 def _as_json(traffic: Traffic) -> str:
-    import msgspec
-
     return msgspec.json.encode(msgspec.structs.asdict(traffic)).decode()
 
 
 def _as_line(traffic: Traffic) -> str:
-    from somart.core.base.log_escaping import printable
-
     time = datetime.fromtimestamp(traffic.time / 1000).strftime("%H:%M:%S.%f")[:-3]
     arrow = "→" if traffic.direction == "out" else "←"
     lost = f"({traffic.lost} messages not shown)\n" if traffic.lost else ""

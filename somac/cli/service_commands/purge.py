@@ -1,7 +1,5 @@
 """`soma purge`: erases deleted data from every node of a cluster, and from its database."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any
@@ -10,6 +8,10 @@ from somart.core.base import limits
 from somart.core.errors import SomaError
 from somart.operator_commands.bus_client import NodeEndpoint
 from somart.operator_commands.cluster import query_node, report_no_response
+lazy from somart.core.node.store_choice import choose_store
+lazy from somart.core.protocols.wire.messages import PURGE_STEPS, Command, Done, Status
+lazy from somart.postgres.sharded.identity import require_all_shards
+lazy from somart.postgres.store.administration.purge import purge_database
 
 from ..base.terminal import print_error, print_stdout, progress
 
@@ -19,8 +21,6 @@ _SECONDS = 6 * limits.PURGE_SECONDS
 
 def purge_cluster(endpoint: NodeEndpoint, vacuum: bool) -> int:
     """Run each step of a purge on all members in turn. Return the exit code."""
-    from somart.core.protocols.wire.messages import PURGE_STEPS, Status
-
     found: list[Status] = []
     code = query_node(endpoint, None, Status, found)
     if code or not found:
@@ -59,8 +59,6 @@ def _nodes(endpoint: NodeEndpoint, status: dict[str, Any]) -> dict[str, NodeEndp
 
 
 def _run_step(name: str, node: NodeEndpoint, step: str) -> str:
-    from somart.core.protocols.wire.messages import Command, Done
-
     results: list[Done] = []
     if query_node(node, Command(step), Done, results, _SECONDS) or not results:
         raise SomaError(f"no result from node '{name}'")
@@ -70,10 +68,6 @@ def _run_step(name: str, node: NodeEndpoint, step: str) -> str:
 
 
 def _purge_databases(endpoint: NodeEndpoint, vacuum: bool) -> None:
-    from somart.core.node.store_choice import choose_store
-    from somart.postgres.sharded.identity import require_all_shards
-    from somart.postgres.store.administration.purge import purge_database
-
     given = choose_store(None, database=endpoint.database).database
     assert given is not None, "the steps were signed with its key"
     require_all_shards(given)

@@ -1,15 +1,15 @@
 """`soma reshard`: adds and drains the databases of a sharded service."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+
+lazy import trio
+
+lazy from somart.core.errors import SomaError
+lazy from somart.core.node.database_url import DatabaseUrl
+lazy from somart.postgres.database_checks import require_driver
+lazy from somart.postgres.sharded.resharding import Resharding
 
 from ..base.terminal import print_error, print_stderr, print_stdout, progress
-
-if TYPE_CHECKING:
-    from somart.core.node.database_url import DatabaseUrl
-    from somart.postgres.sharded.resharding import Resharding
 
 _RESUME = "nothing is lost, and the service keeps working: run the same command again to resume"
 
@@ -33,16 +33,9 @@ def reshard(
     accepted: Sequence[str] = (),
 ) -> int:
     """Change the databases, or finish an interrupted change. Return the exit code."""
-    import trio
-
-    from somart.core.errors import SomaError
-    from somart.postgres.database_checks import require_driver
-
     work = None
     try:
         require_driver()
-        from somart.postgres.sharded.resharding import Resharding
-
         work = Resharding(url, added, print_stderr)
         with progress(_Status(work)):
             placement = trio.run(work.run, drained, accepted)

@@ -1,7 +1,5 @@
 """`soma top` and `soma show`: the contents of the `/__soma/` dashboard in a terminal."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -1,7 +1,5 @@
 """`soma check`: reports a program's problems without compiling it."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence
@@ -18,6 +16,11 @@ from ...resolve.code.python_modules import python_calls
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import progress, use_colour
 from ..pipeline.result_cache import CheckOutput, cached_outcome, store_outcome
+lazy from ...check import check
+lazy from ...check.report import fails, full_report, json_report
+lazy from ...frontend.diagnostic_renderer import render
+lazy from ...manifest import Manifest, load_manifest
+lazy from ..pipeline.module_cache import load_incrementally
 
 
 def check_program(path: str, as_json: bool = False, strict: bool = False) -> int:
@@ -59,11 +62,6 @@ def check_outcome(
     path: str, as_json: bool, strict: bool = False
 ) -> tuple[CheckOutput, Digests | None]:
     """Return the output of checking a file, and the files it depends on (None if uncacheable)."""
-    from ...check import check
-    from ...check.report import fails, full_report, json_report
-    from ...manifest import load_manifest
-    from ..pipeline.module_cache import load_incrementally
-
     loaded = load_incrementally(*with_test_files(path))
     manifest, about_manifest = load_manifest(path)
     if loaded.program is None:
@@ -89,9 +87,6 @@ def check_outcome(
 
 def foreign_syntax_warnings(program: Program) -> list[Diagnostic]:
     """Return the diagnostics about foreign syntax, for a program that is run without `check`."""
-    from ...check import check
-    from ...manifest import Manifest
-
     return [d for d in check(program, Manifest()) if d.foreign]
 
 
@@ -105,8 +100,6 @@ def _read(program: Program, entry: str) -> Digests | None:
 
 
 def _rendered(diagnostics: Sequence[Diagnostic]) -> str:
-    from ...frontend.diagnostic_renderer import render
-
     return "".join(f"{render(d, colour=use_colour())}\n" for d in diagnostics)
 
 

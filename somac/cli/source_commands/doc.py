@@ -1,7 +1,5 @@
 """`soma doc` and `soma language`: the documentation of a program, and of the language."""
 
-from __future__ import annotations
-
 from functools import partial
 from importlib.resources import files
 from pathlib import Path
@@ -9,6 +7,10 @@ from pathlib import Path
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stderr, print_stdout
 from ..pipeline.compile_pipeline import read
+lazy from ...docgen.program_page import program_page
+lazy from ...docgen.static_site import write_site
+lazy from ...resolve.access.policies import policies_of
+lazy from ..pipeline.access_decision import access_table_of, passes_check
 
 
 def print_language() -> int:
@@ -23,18 +25,12 @@ def document_program(path: str, out: Path) -> int:
 
 
 def _document(path: str, out: Path) -> int:
-    from ...docgen.program_page import program_page
-    from ...docgen.static_site import write_site
-    from ...resolve.access.policies import policies_of
-
     unit = read(path)
     if unit is None:
         return 1
     about = unit.manifest.package
     table = None
     if policies_of(unit.program):
-        from ..pipeline.access_decision import access_table_of, passes_check
-
         if passes_check(unit):
             table = access_table_of(unit)
         else:

@@ -1,7 +1,5 @@
 """`soma explain WORD`: the entry of a diagnostic or a builtin, or a section of the manual."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Sequence
@@ -23,6 +21,8 @@ from ...reference.lookup import (
 from ...reference.manual import CONTENTS, Section, sections_of, subsections_of, with_commands
 from ...reference.page import format_entry
 from ..base.terminal import print_error, print_stderr, print_stdout
+lazy from ...check.codes import CODES
+lazy from ..base.terminal_markdown import print_formatted
 
 _DIAGNOSTIC = re.compile(r"[A-Za-z][0-9]{2,}")
 _MOST_RELATED = 6  # further matches are rarely about the word
@@ -57,8 +57,6 @@ def explain_word(query: str) -> int:
 
 
 def _explain_diagnostic(code: str) -> int:
-    from ...check.codes import CODES
-
     info = CODES.get(code.upper())
     if info is None:
         print_error(f"unknown diagnostic '{code}'{_suggestion(code.upper(), list(CODES))}")
@@ -106,8 +104,6 @@ def _listing(title: str, sections: Sequence[Section]) -> str:
 def _print_markdown(markdown: str) -> None:
     """Lay Markdown out for a terminal. A pipe gets the source, which has a table row per line."""
     if sys.stdout.isatty():
-        from ..base.terminal_markdown import print_formatted
-
         print_formatted(markdown)
     else:
         print_stdout(markdown)

@@ -1,7 +1,5 @@
 """`soma fix`: applies unambiguous fixes in place, then checks the program again."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from pathlib import Path
@@ -35,12 +33,12 @@ def _fix(path: str, as_json: bool) -> int:
     folder, main = FolderPrograms(Path(path)), Path(path).resolve()
     originals = programs_with_migrations(folder)
     rewrites = token_fixes(text, path)
-    text = apply_edits(text, (e for f in rewrites for e in f.edits))
+    text = apply_edits(text, (*f.edits for f in rewrites))
     loaded = folder.load(folder.main, {main: text})
     if report_diagnostics(loaded.diagnostics) or loaded.program is None:
         return 1
     fixes = find_fixes(loaded.program)
-    fixed = apply_edits(text, (e for f in fixes for e in f.edits))
+    fixed = apply_edits(text, (*f.edits for f in fixes))
     fixes = (*rewrites, *fixes)
     if fixes:
         if folder.load(folder.main, {main: fixed}).program is None:

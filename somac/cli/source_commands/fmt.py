@@ -1,7 +1,5 @@
 """`soma fmt`: formats programs in place in the standard style."""
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The programs that `soma fix` rewrites, loaded and checked once for each version of their text."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
@@ -62,7 +60,7 @@ class FolderPrograms:
 
     def errors(self, texts: Texts) -> list[Diagnostic]:
         """Return the errors that the programs would have with new `texts`."""
-        return [d for main in self.mains for d in self._version(main, texts).errors]
+        return [*self._version(main, texts).errors for main in self.mains]
 
     def write(self, texts: Texts, keeps_format: bool = True) -> None:
         """Write the changed files, and keep those formatted that were. Raises OSError."""

@@ -1,14 +1,17 @@
 """The read-only commands `ast`, `tokens`, `describe`, `props` and `explain`."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path
 
+lazy from somart.core.model.step_labels import labelled, with_labels
+
 from ..base.source_discovery import importing_entry
 from ..base.terminal import print_error, print_stdout
 from ..pipeline.compile_pipeline import read
+lazy from ...reports.page_code import page_code
+lazy from ...reports.query_plans import plans_json, plans_text
+lazy from .explain import explain_word
 
 _LOCATION = re.compile(r"(?P<path>.+\.cell)(?::(?P<line>[0-9]+))?", re.IGNORECASE)
 
@@ -20,18 +23,11 @@ def explain_code(code: str, as_json: bool = False) -> int:
     if as_json:
         print_error("--json applies to a file or a line, such as app.cell:41")
         return 1
-    from .explain import explain_word
-
     return explain_word(code)
 
 
 def _explain_reads(path: str, line: str | None, as_json: bool) -> int:
     """Print the query plans and shards of one line, or of the whole program if `line` is None."""
-    from somart.core.model.step_labels import labelled, with_labels
-
-    from ...reports.page_code import page_code
-    from ...reports.query_plans import plans_json, plans_text
-
     unit = read(importing_entry([path]) or path)
     if unit is None:
         return 1

@@ -1,18 +1,21 @@
 """`soma new`: creates a project."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+
+lazy from somart.core.base.log_escaping import printable
+lazy from somart.core.errors import SomaError
 
 from ...frontend.base.spelling import nearest
 from ..base.terminal import print_error, print_stdout, progress
-
-if TYPE_CHECKING:
-    from ...data.sql.selection import Selection
+lazy from ...codegen.package import package_name
+lazy from ...codegen.runtime_vendoring import REQUIREMENTS
+lazy from ...data.source_record import SourceRecord, respelled_names
+lazy from ...data.sql.program_writer import ProgramWriter
+lazy from ...data.sql.selection import Selection
+lazy from ...data.sql.snapshot import is_postgres, open_snapshot
 
 STARTERS = Path(__file__).resolve().parents[2] / "starters"
 IGNORED = ".soma_data/\ndist/\n__pycache__/\nnode_modules/\n.env\n*.key\n"
@@ -59,14 +62,6 @@ def new_project(
 
 
 def _from_database(folder: Path, source: str, selection: Selection | None) -> int:
-    from somart.core.base.log_escaping import printable
-    from somart.core.errors import SomaError
-
-    from ...data.source_record import SourceRecord, respelled_names
-    from ...data.sql.program_writer import ProgramWriter
-    from ...data.sql.selection import Selection
-    from ...data.sql.snapshot import is_postgres, open_snapshot
-
     try:
         with progress("reading the database"), open_snapshot(source) as database:
             left_out = (selection or Selection()).apply(database)
@@ -97,9 +92,6 @@ def _from_database(folder: Path, source: str, selection: Selection | None) -> in
 
 def _write_manifest(folder: Path, template: str) -> None:
     """Write soma.toml, naming the project and its Python package after the folder."""
-    from ...codegen.package import package_name
-    from ...codegen.runtime_vendoring import REQUIREMENTS
-
     name = folder.resolve().name
     package = package_name(name)
     if package in (*REQUIREMENTS, "somac", "somart"):  # it would hide what it imports

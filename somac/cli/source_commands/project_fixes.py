@@ -1,7 +1,5 @@
 """The part of `soma fix` that applies the edits of diagnostics, in all files of a project."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import chain
 from pathlib import Path
@@ -132,7 +130,7 @@ def _fix_warnings(folder: FolderPrograms) -> list[Fix]:
     applied: list[Fix] = []
     for _ in range(limits.NESTING):
         contexts = filter(None, (folder.context(main, texts) for main in folder.mains))
-        warnings = chain.from_iterable(map(_fixable, contexts))
+        warnings = (*_fixable(context) for context in contexts)
         by_file = _by_file(fix_of(warning) for warning in warnings if warning.edits)
         located = [(str(file), fix) for file, fixes in by_file.items() for fix in outermost(fixes)]
         if not (safe := located and _without_new_errors(folder, texts, located)):

@@ -1,7 +1,5 @@
 """`soma access`: prints or records the access table of a program, or checks its record."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """`soma simulate`: runs a cluster in one process, with virtual time and injected faults."""
 
-from __future__ import annotations
-
 import io
 import shlex
 import time
@@ -10,27 +8,36 @@ from contextlib import redirect_stdout
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy from somart.core.protocols.wire.cluster_config import ClusterConfig
+lazy from somart.core.txn.program import ProgramSpec
+lazy from somart.samples.entry import with_sample_settings
+lazy from somart.sim.entry import (
+    FORGET_MS,
+    KINDS,
+    AllRules,
+    EntryPoint,
+    Minimiser,
+    SimulationResult,
+    SimulationSettings,
+    StateMachineRules,
+    build_simulation_target,
+    entry_points_of,
+    faults_of,
+    format_only_option,
+    render,
+    simulate,
+    with_only,
+    write_operations,
+)
 
 from ...frontend.program import Program, handlers_of
-from ...manifest import VERIFY_KEYS
+from ...manifest import VERIFY_KEYS, Manifest
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stderr, print_stdout, progress
 from ..pipeline.compile_pipeline import compile_for_models, read_runnable
-
-if TYPE_CHECKING:
-    from somart.core.protocols.wire.cluster_config import ClusterConfig
-    from somart.core.txn.program import ProgramSpec
-    from somart.sim.entry import (
-        AllRules,
-        EntryPoint,
-        SimulationResult,
-        SimulationSettings,
-        StateMachineRules,
-    )
-
-    from ...manifest import Manifest
-
+lazy from ...resolve.stored.runtime_types import runtime_type
 
 MINUTES_MOST = 100_000
 """The limit on virtual time, a little over two months."""
@@ -74,8 +81,6 @@ def _simulate(wanted: Wanted) -> int:
     unit = read_runnable(wanted.path)
     if unit is None:
         return 1
-    from somart.samples.entry import with_sample_settings
-
     spec = with_sample_settings(compile_for_models(unit))
     try:
         settings = replace(settings, config=_config(spec, settings))
@@ -109,9 +114,6 @@ def _config(spec: ProgramSpec, settings: SimulationSettings) -> ClusterConfig:
     With the `expel` fault, `forget_ms` is shortened so that a node leaves the ring during the run.
     Raises ValueError if the intervals are inconsistent.
     """
-    from somart.core.protocols.wire.cluster_config import ClusterConfig
-    from somart.sim.entry import FORGET_MS
-
     intervals = dict(spec.manifest.intervals)
     if "expel" in settings.faults:
         intervals["forget_ms"] = FORGET_MS
@@ -119,8 +121,6 @@ def _config(spec: ProgramSpec, settings: SimulationSettings) -> ClusterConfig:
 
 
 def _settings(wanted: Wanted) -> SimulationSettings:
-
-    from somart.sim.entry import KINDS, SimulationSettings, with_only
 
     names = tuple(filter(None, wanted.faults.split(",")))
     names = tuple(KINDS) if names == ("all",) else () if names == ("none",) else names
@@ -156,8 +156,6 @@ def _check(wanted: Wanted) -> None:
 
 def _check_picks(settings: SimulationSettings, seeds: range) -> None:
     """Reject `--only` selections that do not exist, since the run would then test nothing."""
-    from somart.sim.entry import faults_of
-
     beyond = [number for number in settings.only_calls or () if number >= settings.calls]
     if beyond:
         valid = f"c0-{settings.calls - 1}" if settings.calls else "none"
@@ -189,8 +187,6 @@ def _writable(path: Path) -> Path:
 
 def _write_history(outcome: SimulationResult, path: Path) -> None:
     """Write the calls of a run in the format of docs/internals/history-format.md."""
-    from somart.sim.entry import write_operations
-
     with path.open("w", encoding="utf-8") as file:
         file.writelines(f"{line}\n" for line in write_operations(outcome.operations))
     print_stderr(f"history: {len(outcome.operations)} calls written to {path}")
@@ -201,10 +197,6 @@ def _write_history(outcome: SimulationResult, path: Path) -> None:
 
 def entry_points(program: Program, spec: ProgramSpec) -> tuple[EntryPoint, ...]:
     """Return the handlers that clients may call, with their declared parameter types."""
-    from somart.sim.entry import entry_points_of
-
-    from ...resolve.stored.runtime_types import runtime_type
-
     types = {
         (cell.name, name): [runtime_type(param.type) for param in handler.params]
         for cell in program.live
@@ -215,15 +207,13 @@ def entry_points(program: Program, spec: ProgramSpec) -> tuple[EntryPoint, ...]:
 
 def state_machine_rules(manifest: Manifest, spec: ProgramSpec) -> AllRules:
     """Return the `never` and `after.X.never` properties of `[verify]` and `[verify.MACHINE]`."""
-    machines = {name for cell in spec.all_cells for name in cell.soma_machines}
+    machines = {*cell.soma_machines for cell in spec.all_cells}
     own = {name: section for name, section in manifest.verify.items() if name in machines}
     sections = {"": manifest.verify, **{name: own[name] for name in own if name not in VERIFY_KEYS}}
     return {name: _rules(section) for name, section in sections.items()}
 
 
 def _rules(section: Any) -> StateMachineRules:
-    from somart.sim.entry import StateMachineRules
-
     after = section.get("after", {})
     return StateMachineRules(
         frozenset(section.get("never", ())),
@@ -243,8 +233,6 @@ class _Runner:
         """The seed, and the finished calls by outcome."""
 
     def __call__(self, settings: SimulationSettings) -> SimulationResult:
-        from somart.sim.entry import build_simulation_target, simulate
-
         factory, workload = build_simulation_target(*self._target)
         self._current = settings.seed, workload.calls
         with redirect_stdout(io.StringIO()):  # discard the output of handlers
@@ -280,8 +268,6 @@ def _timed(
 def _explain(
     wanted: Wanted, run: Callable[[SimulationSettings], SimulationResult], failed: SimulationResult
 ) -> None:
-    from somart.sim.entry import Minimiser
-
     minimiser = Minimiser(run, failed)
     with progress(lambda: f"minimising: run {minimiser.runs}"):
         least = minimiser.minimise()
@@ -300,8 +286,6 @@ def _explain(
 
 def replay_command(wanted: Wanted, outcome: SimulationResult) -> str:
     """Return the command that reproduces this run exactly."""
-    from somart.sim.entry import format_only_option
-
     settings = outcome.settings
     words = [
         f"soma simulate {shlex.quote(str(wanted.path))}",
@@ -313,8 +297,6 @@ def replay_command(wanted: Wanted, outcome: SimulationResult) -> str:
 
 
 def _show_trace(outcome: SimulationResult, complete: bool) -> None:
-    from somart.sim.entry import render
-
     for line in render(
         outcome.trace, outcome.names, most=None if complete else 120, complete=complete
     ):

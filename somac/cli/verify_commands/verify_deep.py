@@ -1,16 +1,13 @@
 """`soma verify --deep`: the budget, progress and interruption of a long exploration."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from types import FrameType
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from ...verify.search import ExplorationMonitor, SearchBudget
+lazy from ...verify.search import ExplorationMonitor, SearchBudget
+lazy from ...verify.search.model.progress import half_of_memory
 
 DEEP = 8 * 3600.0
 """The time budget of `--deep` in seconds, meant for an overnight run."""
@@ -40,9 +37,6 @@ class DeepExploration:
 
     def begin(self) -> SearchBudget:
         """Start monitoring and return the search budget, which allows half of the memory."""
-        from ...verify.search import ExplorationMonitor, SearchBudget
-        from ...verify.search.model.progress import half_of_memory
-
         self._monitor = self._monitor or ExplorationMonitor(half_of_memory())
         most = sys.maxsize
         return SearchBudget(DEEP, states=most, depth=most, monitor=self._monitor, is_deep=True)

@@ -1,7 +1,5 @@
 """Shows the work of `soma verify` on stderr: its stage, and the verdicts as they arrive."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

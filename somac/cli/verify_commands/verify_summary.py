@@ -9,13 +9,11 @@ import os
 import sys
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from ..base.terminal import print_error
-
-if TYPE_CHECKING:
-    from ...verify.model_checker.results.finding_messages import ReportSummary
-    from ...verify.model_checker.results.findings import Finding, Scope, Status, VerdictKind
+lazy from ...verify.model_checker.results.finding_messages import ReportSummary
+lazy from ...verify.model_checker.results.findings import Finding, Scope, Status, VerdictKind
 
 MARKS = {"pass": ("✓", "32"), "warning": ("⚠", "33"), "fail": ("✗", "31")}
 MARKS["unproved"] = "~", "36"

@@ -4,8 +4,6 @@ They are certain, because conversions enforce them, unless `[serve] types` is "l
 program has type errors. Tests may break them, and `[native]` handlers have others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

@@ -5,8 +5,6 @@ detail can ignore it. A Map has at least the fields that its type lists. A join 
 holds for both sides. Nesting depth is limited so that fixpoint iteration terminates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from ...frontend import nodes as n

@@ -4,8 +4,6 @@ It becomes a method of its own, so that the runtime can call it again with store
 crash (`somart/core/jobs/resumable_runs.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from hashlib import sha256
 from typing import NamedTuple
@@ -50,7 +48,7 @@ def continuation_of(
     if routine.source.kind not in ("every", "after") and not is_job:
         return None
     source = sources.source(each)
-    filters = [] if source is None else [arg for stage in source.filters for arg in stage.args[1:]]
+    filters = [] if source is None else [*stage.args[1:] for stage in source.filters]
     roots = [*filters, each.step, *([each.rest] if each.rest is not None else [])]
     variables: dict[Var, None] = {}
     lambdas: dict[Var, n.Let] = {}
@@ -118,10 +116,10 @@ def _declared_types(program: Program, values: Sequence[n.Node]) -> tuple[str, ..
 def free_variables(routine: Routine, roots: Sequence[n.Node]) -> Iterator[Var]:
     """Yield the variables that `roots` use but do not declare, in source order."""
     scopes = routine.scopes
-    nodes = [node for root in roots for node in walk(root, scopes.runs)]
+    nodes = [*walk(root, scopes.runs) for root in roots]
     inner = [scopes.functions[id(node)] for node in nodes if id(node) in scopes.functions]
     used = [scopes.var(node) for node in nodes]
-    for var in (*used, *(outer for function in inner for outer in function.copies)):
+    for var in (*used, *(*function.copies for function in inner)):
         if var is not None and var.function not in inner:
             yield var
 

@@ -6,8 +6,6 @@ increments in a cluster (docs/reference/replication.md). The two-statement form,
 ?? 0` followed by `s.set(k, v + e)`, is also recognized if no write can occur in between.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ I/O may wait for more than memory, and one with side effects is never called spe
 analysis is a fixpoint over the call graph. Each result covers a whole subtree, including lambdas.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ escaping use can run before the update. A `return` is not an escape, because it 
 `ownership.py` finds the other updates of a loop that need only one copy.
 """
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
 from ...frontend.catalogue.builtins import has_trait

@@ -5,8 +5,6 @@ analysis yields one sign per variable, whatever the order of assignments: each l
 positive and is widened by its assignments until a fixpoint is reached.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from ...frontend import nodes as n

@@ -1,7 +1,5 @@
 """Static types for `[native]` handlers, taken from declarations and first assignments."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import BUILTINS, NATIVE

@@ -22,7 +22,9 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from types import EllipsisType
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+lazy from somart.core.std.containers.copy_on_write import Shape
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
@@ -41,9 +43,6 @@ from ...typecheck.model import Type
 from ...typecheck.rules.orders import KEYED
 from ..naming.routines import Routine, Routines
 from .collection_types import BOOL, FLOAT, INT, LIST, MAP, STRING
-
-if TYPE_CHECKING:
-    from somart.core.std.containers.copy_on_write import Shape
 
 
 class Computed(NamedTuple):
@@ -150,7 +149,7 @@ def _forgetting(path: Path, variables: Collection[Var | None]) -> Path:
 
 def _is_constant(path: Path) -> bool:
     """Return whether a path leads to the same part as long as its variables are in scope."""
-    variables = (var for key in path if isinstance(key, Computed) for var in key.variables)
+    variables = (*key.variables for key in path if isinstance(key, Computed))
     return None not in path and all(
         x and x.writes == 1 and x.origin != "assigned" for x in variables
     )
@@ -585,7 +584,7 @@ class _Tracer:
     def _match_subject(self, node: n.Match) -> None:
         """Make holders of the names that stand for the whole subject, as that of `x?.a` does."""
         path = self._path(node.subject)
-        patterns = [pattern for arm in node.arms for pattern in arm.patterns]
+        patterns = [*arm.patterns for arm in node.arms]
         names = [self._scopes.variables[id(x)] for x in patterns if isinstance(x, n.Binding)]
         is_flat = all(isinstance(x, n.Binding | n.Wildcard | n.LiteralPattern) for x in patterns)
         if path is None or not is_flat or not self._is_transparent(node.subject):

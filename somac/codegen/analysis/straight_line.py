@@ -4,8 +4,6 @@ Straight-line code is a second method that never waits, and reads from a
 `somart.core.txn.slots.snapshots.Snapshot`. See design/postgres.md.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from functools import cached_property

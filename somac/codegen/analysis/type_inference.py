@@ -12,8 +12,6 @@ stored includes those of its variables (`continuations.py`), and a handler's und
 documented by them (`response_types.py`). A changed rule can therefore orphan a stored run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from copy import copy
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Collects what the templates render for a cell: declarations and lowered methods."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, count
@@ -74,6 +72,7 @@ from ..python.unused_variables import mark_unused
 from .native_handlers import NativeHandler, NativeLowering
 from .rules import RuleLowering, spec_text
 from .scenario_lowering import ScenarioLowering
+lazy from ...workflows.conditions import with_conditions
 
 _DECLARATION = re.compile(r"(?:on|workflow)\s+(\w+)")
 
@@ -221,7 +220,7 @@ class CellClass(NamedTuple):
     def runtime_names(self) -> set[str]:
         """Return the names that the template needs from the runtime, apart from method bodies."""
         declarations: list[Slot | StateMachine] = [*self.slots, *self.machines]
-        drops = [drop for one in self.migrations or () for drop in one.drops]
+        drops = [*one.drops for one in self.migrations or ()]
         methods = self.invariants, self.handlers, self.timers, self.transition_hooks, self.tests
         needed = {
             "Cell": True,
@@ -270,7 +269,7 @@ class CellLowering:
 
     def _declare(self) -> CellClass:
         cell = self.cell
-        children = [child for section in sections(cell, n.Interior) for child in section.cells]
+        children = [*section.cells for section in sections(cell, n.Interior)]
         enqueuing = list(self._laters())
         routes = [handler for handler in handlers_of(cell).values() if handler.routes]
         return CellClass(
@@ -353,7 +352,7 @@ class CellLowering:
         return {**found, **({"shards": shards} if shards[1:] else {})}
 
     def _slots(self) -> Iterator[Slot]:
-        declared = [slot for memory in sections(self.cell, n.Memory) for slot in memory.slots]
+        declared = [*memory.slots for memory in sections(self.cell, n.Memory)]
         last = {slot.name: slot for slot in declared}  # the last declaration of a name counts
         for slot in declared:
             if last[slot.name] is slot:
@@ -629,7 +628,7 @@ class CellLowering:
 
     def _transition_hooks(self) -> Iterator[TransitionHook]:
         params = ("_from: str", "_to: str", "_id: str")
-        edges = (edge for machine in sections(self.cell, n.Machine) for edge in machine.transitions)
+        edges = (*machine.transitions for machine in sections(self.cell, n.Machine))
         for number, edge in enumerate(edges, 1):
             for keyword, body in (("guard", edge.guard), ("effect", edge.effect)):
                 if body is not None:
@@ -738,6 +737,4 @@ def _renamed_handlers(program: Program) -> list[tuple[n.Cell, n.Handler]]:
 def _workflow_specs(program: Program, cell: n.Cell) -> list[str]:
     if not (specs := program.workflows_of(cell).values()):
         return []
-    from ...workflows.conditions import with_conditions  # most programs compile without it
-
     return [repr(with_conditions(program, cell, spec)) for spec in specs]

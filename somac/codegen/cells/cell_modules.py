@@ -7,8 +7,6 @@ in `_shop_base.py`, with the specifications, queries and helper methods. Its pla
 `_shop_plans.json`.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ A handler becomes two methods: the public one converts its arguments to the decl
 private one does the work and is what other native handlers call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Lowers the rules, foreign keys and invariants of a cell to `RuleSpec`s and their methods."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -71,7 +69,7 @@ class RuleLowering:
     def _routine(self, root: n.Node) -> Routine | None:
         """Return the routine of a condition, unless evaluating it once more would have effects."""
         routine = self._module.routines.of(root)
-        effects = (x for part in rule_parts(self._program, routine.source) for x in part.effects)
+        effects = (*part.effects for part in rule_parts(self._program, routine.source))
         return (
             None
             if any(operation.effects & ~Effect.REPEATABLE for operation in effects)
@@ -171,7 +169,7 @@ class RuleLowering:
             via=str(index),
             components=components,
             further_fields=further,
-            defaults=tuple(key for origin in read.link.values() for key in origin.defaults),
+            defaults=tuple(*origin.defaults for origin in read.link.values()),
         )
 
     def _aggregates(self, routine: Routine, part: RuleReads) -> Aggregates:

@@ -7,8 +7,6 @@ The body runs outside any transaction and never waits. Whatever needs the runnin
 through its `Scenario` (`somart/cell_tests/scenario.py`), which runs it as a transaction of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cached_property
 

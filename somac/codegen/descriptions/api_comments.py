@@ -1,7 +1,5 @@
 """Collects the doc comments that the OpenAPI document shows."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -4,8 +4,6 @@ With `publish("board:{org}", card)` anywhere, `sse("board:{id}")` has `("board:*
 With `publish("moved", card) [to "board:{org}"]`, it has `("moved", "Card")`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cached_property
 
@@ -39,7 +37,7 @@ class EventAnalysis:
     def _subscriptions(self, handler: Body, builtin: str) -> Iterator[Parts]:
         for body in self._graph.reachable([handler]):
             for call in builtin_calls(self._program, body, builtin):
-                names = [name for arg in call.args for name in names_in(self._program, body, arg)]
+                names = [*names_in(self._program, body, arg) for arg in call.args]
                 yield from names or [_ANY_NAME]
 
     def _events_on(self, wanted: Parts) -> Iterator[tuple[str, object]]:

@@ -1,7 +1,5 @@
 """Describes the inferred result of a handler, for OpenAPI and the client."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.program import Program
 from ...frontend.syntax.printer import type_text

@@ -1,7 +1,5 @@
 """Collects what `templates/cell.py.j2` renders for a cell's migrations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -116,7 +114,7 @@ def _backfill_slots(
 
 def drops_workflow(cell: n.Cell) -> bool:
     """Return whether a migration needs the cell's outbox, to delete the jobs of a workflow."""
-    steps = (step for migration in sections(cell, n.Migration) for step in migration.steps)
+    steps = (*migration.steps for migration in sections(cell, n.Migration))
     return any(isinstance(step, n.Drop) and step.kind == "workflow" for step in steps)
 
 

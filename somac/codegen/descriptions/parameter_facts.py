@@ -1,7 +1,5 @@
 """Describes parameters and settings, with their types and defaults, for the runtime."""
 
-from __future__ import annotations
-
 import json
 
 from somart.core.storage.default_codec import encode_default

@@ -5,8 +5,6 @@
 Each public method adds an entry, and returns the Python expression that reads it.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Lowers the row policies of a cell to `PolicySpec`s."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from textwrap import shorten
 
@@ -109,7 +107,7 @@ def _used_of_caller(graph: CallGraph, body: Body) -> tuple[str, ...]:
     used = {"user", "roles", "claims"} if fields is None else fields
     if "claims" not in used:
         return tuple(sorted(used))
-    claims = (path for callee in graph.reachable([body]) for path in _used_claims(graph, callee))
+    claims = (*_used_claims(graph, callee) for callee in graph.reachable([body]))
     return tuple(sorted({*(used - {"claims"}), *claims}))
 
 

@@ -6,8 +6,6 @@ gives `("user",), ("3f…",), ("a1…", "9c…")`: the caller is not anonymous, 
 alternative. The digests are stored with the data, so a later compiler must give the same ones.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from hashlib import sha256
 
@@ -50,7 +48,7 @@ def _operands(node: n.Node, operator: str) -> Iterator[n.Node]:
 
 def _digest(program: Program, policy: RowPolicy, part: n.Node) -> str:
     graph = call_graph(program)
-    edges = (edge for node in walk(part) for edge in graph.edges_at(policy.body, node))
+    edges = (*graph.edges_at(policy.body, node) for node in walk(part))
     helpers = graph.reachable(edge.callee for edge in edges)
     own = _PolicyForm(program, policy.body, helpers).part(part)
     forms = [_PolicyForm(program, helper, helpers).whole() for helper in helpers]

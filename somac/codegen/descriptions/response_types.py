@@ -4,8 +4,6 @@ This covers the type of the return value and the responses that `response`, `htm
 `sse` create.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from somart.core.model.program_spec import ANY_STATUS, FAILURE, MESSAGE_BODY, RESPONSE

@@ -3,8 +3,6 @@
 `2 * len(ids) + 1` becomes `(("2", "len(ids)"), ("1",))`.
 """
 
-from __future__ import annotations
-
 import re
 from fractions import Fraction
 
@@ -56,7 +54,7 @@ def row_bound(program: Program, body: Body) -> tuple[tuple[str, ...], ...]:
     callees = (callee for callee in call_graph(program).reachable([body]) if callee is not body)
     # A quantity has the name under which the code that uses it knows it.
     own = {*body.params}.difference(*(callee.params for callee in callees))
-    for symbol in (symbol for symbols in cost.rows.terms for symbol in symbols):
+    for symbol in (*symbols for symbols in cost.rows.terms):
         path = _PATH.fullmatch(symbol.text)
         if symbol.open or path is None or (path[1] or path[2]) not in own:
             return ()

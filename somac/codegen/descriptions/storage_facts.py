@@ -1,7 +1,5 @@
 """Collects what the runtime needs to know about a program's stored data (`StorageFacts`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend.program import Program

@@ -1,7 +1,5 @@
 """Chooses the `to` argument of the calls that enqueue a job or send an event."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

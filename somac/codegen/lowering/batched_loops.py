@@ -5,8 +5,6 @@ each 100 id in ids {            def _step(batch):
 }                               return ops.in_steps(100, "id", ids, _step)
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -113,7 +111,7 @@ def _current_rows(lowering: Lowering, source: RowSource) -> tuple[str, bool]:
     Return its name, and whether it is a coroutine.
     """
     shared = lowering.routines.shares(*source.slot)
-    tests = (arg for stage in source.filters for arg in stage.args[1:])
+    tests = (*stage.args[1:] for stage in source.filters)
     waits = shared or any(lowering.effects.of(lowering.routine, test).waits for test in tests)
     waits |= any(
         lowering.effects.single_builtin(lowering.routine, target, stage.name, stage.args)

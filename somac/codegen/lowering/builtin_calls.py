@@ -5,8 +5,6 @@ len(items)              →       len(items)          if `items` is proved to be
 map("a", 1)             →       {"a": 1}
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...frontend import nodes as n

@@ -4,8 +4,6 @@ Users.find(id)          →       self.app.Users.find(id_)
 f(x)                    →       ops.call(f, x, "f")     if `f` is a variable
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from somart.core.errors import several_transactions

@@ -4,8 +4,6 @@ transition(id, "paid")  →       self.transition(id_, "paid")
 next_id()               →       self.next_id()
 """
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import PROGRESS
 from ...resolve.data_flow.id_flow import backfill_id_targets

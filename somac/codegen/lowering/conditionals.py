@@ -4,8 +4,6 @@ if a { f() } else if b { g() }          →       if a: f()  elif b: g()
 let sign = if x < 0 { -1 } else { 1 }   →       sign = -1 if x < 0 else 1
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...frontend import nodes as n

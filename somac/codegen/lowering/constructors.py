@@ -5,8 +5,6 @@ User { name: "Ann" }    →       {"name": "Ann"}
 Paid(5)                 →       Variant("Status", "Paid", (5,))
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...frontend import nodes as n

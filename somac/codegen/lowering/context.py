@@ -1,7 +1,5 @@
 """What the lowerings of all routines in a generated module share."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from ...frontend import nodes as n

@@ -5,8 +5,6 @@ require ok else 409 "no" at rows[i].qty  →  … ops.rejected(409, "no", "rows"
 ensure total >= 0               →       ops.ensure(total >= 0)
 """
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...resolve.web.blamed_paths import blamed_path
 from ..analysis import type_inference as k

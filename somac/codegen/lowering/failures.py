@@ -8,8 +8,6 @@ form?                   →       self.soma_valid(form)
 reply.status            →       ops.entry(self.soma_tested(reply, "status"), "status")
 """
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ..analysis import type_inference as k
 from ..python.literals import string

@@ -6,8 +6,6 @@ sha256(file.content)    →       std.file_sha256(file["content"])
 slice(file.content, 4)  →       await std.file_slice_async(file["content"], 4)
 """
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...resolve.annotations.wire_options import streams_files
 from ...typecheck.uses.file_uses import CONTENT, file_uses

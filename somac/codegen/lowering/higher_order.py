@@ -4,8 +4,6 @@ xs |> filter(x => x > 0)    →       [x for x in preempt.paced(xs) if x > 0]
 xs |> map(f)                →       std.map(xs, f)
 """
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...resolve.code.name_resolution import BuiltinCall

@@ -5,8 +5,6 @@ x => { let y = f(x)  y }    →       def _step(x): …
                                     Lambda("x", _step)
 """
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...resolve.code.scopes import FunctionScope
 from ..analysis import type_inference as k

@@ -5,8 +5,6 @@ for i in range(0, n) {          for i in range(n):
 }                                   total += i
 """
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.code.scopes import Var

@@ -6,8 +6,6 @@ match n {                       if n == 0:
 }                                   return "some"
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...frontend import nodes as n

@@ -5,8 +5,6 @@ user.name               →       user["name"]        if `user` is proved to be 
 users.get(id)           →       self.users.get(id_)
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...frontend import nodes as n

@@ -5,8 +5,6 @@ count + 1               →       count + 1           if `count` is proved to be
 name ?? "guest"         →       name if name is not None else "guest"
 """
 
-from __future__ import annotations
-
 from somart.core.values.string_order import MILLISECOND_END
 
 from ...frontend import nodes as n

@@ -9,8 +9,6 @@ for x in ys {                       for x in ys:
 See `analysis/ownership.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 
@@ -29,7 +27,7 @@ def owning(lowering: Lowering, region: n.For | n.While | n.Call) -> Iterator[Non
     outer = lowering.writers
     lowering.writers = dict(outer)
     if _may_have_writers(lowering, region):
-        owned = {var for ownership in outer for var in ownership.holders}
+        owned = {*ownership.holders for ownership in outer}
         for ownership in lowering.ownership.of_region(region, owned):
             if not _is_fresh(lowering, ownership, region):
                 name = lowering.temp(f"{lowering.py(ownership.var).strip('_')}_writer")

@@ -4,8 +4,6 @@
                                 second = v[1]
 """
 
-from __future__ import annotations
-
 from typing import assert_never
 
 from somart.core.model.http_options import OUTCOME_FIELDS

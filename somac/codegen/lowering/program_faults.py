@@ -4,8 +4,6 @@ format_time(at, zone ?? "Berlin")    →    std.with_invalid(std.format_time, 1,
 format_time(at, ZONE_SETTING)        →    std.with_setting(std.format_time, 1)(…)
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...frontend import nodes as n

@@ -6,8 +6,6 @@ notes.values |> take(n)     →       await self.soma_query_page_notes(n).run_as
                                         return std.slot_query(self.notes, "values").take(n)
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -180,10 +178,10 @@ class QueryLowering:
         lowering, is_plain = self._lowering, self._conditions.is_plain
         if (plan := fixed_plan(self._code.program, self._instance, run)) is None:
             return None
-        args = (arg for _, stage in run.pipelines[0].stages for arg in stage.args)
+        args = (*stage.args for _, stage in run.pipelines[0].stages)
         if not all(isinstance(x, n.Lambda) or is_plain(Term(self._body, x)) for x in args):
             return None
-        terms = (term for operand in plan.operands for term in inlined_terms(self._code, operand))
+        terms = (*inlined_terms(self._code, operand) for operand in plan.operands)
         waits = any(
             lowering.effects.of(lowering.routines.of(term.body.root), term.node).waits
             for term in terms
@@ -358,7 +356,7 @@ class QueryLowering:
                 types.append(self._types.of(key.body))
             elif self._types.of(key).kind == "Lambda":
                 types.append(ANY)
-        enums = [name for kind in types for name in enums_in(declarations, kind)]
+        enums = [*enums_in(declarations, kind) for kind in types]
         return self.order_of(enums, {name: field.kind for name, field in fields.items()})
 
     def order_of(self, enums: Sequence[str], fields: dict[str, str] | None = None) -> str:

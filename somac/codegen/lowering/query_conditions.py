@@ -3,8 +3,6 @@
 n.org == org && matches(n)   →   std.Junction("&&", (std.Comparison(".org:Int", "==", org), None))
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Protocol
@@ -166,7 +164,7 @@ class ConditionLowering:
         def lowered() -> PyExpr:
             return PyExpr(tuple_of([self._term(term).text for term in terms]))
 
-        captures = dict.fromkeys(default for term in terms for default in self.captures(term))
+        captures = dict.fromkeys(*self.captures(term) for term in terms)
         return self.function(list(captures), lowered, "operands")
 
     def _operand(self, term: Term) -> str:

@@ -6,8 +6,6 @@
 A method only builds its query, so a handler and its straight-line code can share it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ The method takes the variables that the body shares with the code around it, so 
 them is lost. See design/execution.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n

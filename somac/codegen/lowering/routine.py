@@ -1,7 +1,5 @@
 """Selects the lowering of each statement and expression of a routine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import assert_never

@@ -9,8 +9,6 @@ With a probe, the comparison reports its operands. With the written rows, the su
 See `somart/core/rules/probe.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from ...frontend import nodes as n

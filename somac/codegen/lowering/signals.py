@@ -4,8 +4,6 @@ emit placed(id)         →       self.emit("placed", id_)
 later ship(id) [in 1h]  →       self.soma_later("Shop", "ship", id_, after=3_600_000)
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...frontend import nodes as n

@@ -1,7 +1,5 @@
 """The state of one routine's lowering, and the operations that every construct's lowering uses."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Sequence
 from functools import cached_property

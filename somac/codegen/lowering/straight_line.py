@@ -8,8 +8,6 @@ Everything else is lowered as it is for a slot that never waits. Parameters and 
 precise annotations, which saves the casts that those would need.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from itertools import repeat

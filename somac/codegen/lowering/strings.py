@@ -3,8 +3,6 @@
 "{count} of {name}"     →       f"{count} of {ops.text(name)}"
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n

@@ -1,7 +1,5 @@
 """Questions about a node that the lowering answers before it emits any code."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 

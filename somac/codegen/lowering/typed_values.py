@@ -1,7 +1,5 @@
 """Lowers what the type checker asks for: conversions, and values for annotated destinations."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ...frontend import nodes as n

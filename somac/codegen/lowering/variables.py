@@ -5,8 +5,6 @@ xs = push(xs, x)        →       xs.append(x)
 total += 1                      total += 1
 """
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...resolve.code.scopes import Var

@@ -4,8 +4,6 @@ A name that Python or the runtime reserves gets a trailing `_`, which `core.erro
 when it reports an undefined variable. Other names are unchanged.
 """
 
-from __future__ import annotations
-
 import builtins
 import keyword
 import re
@@ -14,7 +12,6 @@ from collections.abc import Iterable
 # Module-level names in generated code, apart from cell classes.
 RUNTIME_NAMES = frozenset(
     [
-        "TYPE_CHECKING",
         "App",
         "Arrow",  # no longer imported, but a cell or type of this name is offered as `Arrow_`
         "AudienceSpec",

@@ -1,7 +1,5 @@
 """The Python names of a program's declarations, allocated once for all generated modules."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from ...frontend import nodes as n

@@ -3,8 +3,6 @@
 Names and calls are resolved in `somac.resolve`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ notes.values |> filter(…)       →       notes
 find_member(org, user)          →       find_member
 """
 
-from __future__ import annotations
-
 import re
 
 from ...frontend import nodes as n

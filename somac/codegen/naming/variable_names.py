@@ -1,7 +1,5 @@
 """Allocates Python names for the variables and the temporaries of one routine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from ...frontend import nodes as n

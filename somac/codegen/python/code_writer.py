@@ -1,7 +1,5 @@
 """A buffer of generated Python lines, each with the source span that it was lowered from."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import NamedTuple

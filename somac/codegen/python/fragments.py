@@ -4,8 +4,6 @@ Python's own compiler decides, because lowered code also reads temporaries and t
 inlined lambdas, which its Soma source does not name.
 """
 
-from __future__ import annotations
-
 import ast
 import symtable
 from collections.abc import Iterator, Sequence

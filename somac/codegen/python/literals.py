@@ -1,7 +1,5 @@
 """Renders values as Python literals. All program data enters generated code through this module."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Detects generated code that is nested too deeply for Python, and reports it in the source."""
 
-from __future__ import annotations
-
 import re
 from itertools import accumulate
 

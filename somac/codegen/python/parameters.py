@@ -1,7 +1,5 @@
 """Renders a handler's parameters for its method signature."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from decimal import Decimal
 

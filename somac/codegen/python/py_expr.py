@@ -1,7 +1,5 @@
 """A lowered Python expression with its precedence, and the destinations that it can have."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import Enum, auto
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The Python types of a program: its `types` module, and the annotations that refer to it."""
 
-from __future__ import annotations
-
 import keyword
 import re
 from collections.abc import Iterable
@@ -34,7 +32,7 @@ class PythonTypes:
         self.cells = [c for c in own if is_plain_type(c) and not sections(c, n.Setting)]
         self._classes = {cell.name: routines.names.of(cell).class_name for cell in self.cells}
         # In the body of a cell's class, an attribute would hide the type of the same name.
-        taken = {name for cell in routines.names.cells.values() for name in cell.namer.taken}
+        taken = {*cell.namer.taken for cell in routines.names.cells.values()}
         self.hidden = taken & {*self._classes.values(), *_SCALARS.values()}
 
     def of(self, kind: Type) -> str:
@@ -80,7 +78,7 @@ class PythonTypes:
                 records.append((names.of(cell).class_name, cell, fields, is_class))
             if not sections(cell, n.RecordFields):
                 aliases[names.of(cell).class_name] = "Variant" if cell.sections else "Value"
-        texts = [*aliases.values(), *(text for one in records for text in one[2].values())]
+        texts = [*aliases.values(), *(*one[2].values() for one in records)]
         return render(
             "types.py.j2",
             source=source,
@@ -90,7 +88,6 @@ class PythonTypes:
             imports=sorted(set(re.findall(r"\b(?:Value|Variant)\b", " ".join(texts)))),
             omissible=any(text.startswith("NotRequired[") for text in texts),
             decimals=self.imports(texts)[1],
-            former_modules=[names.of(cell).module for cell in self.cells],
         )
 
     def _field(self, field: n.Param, record: n.RecordFields) -> str:

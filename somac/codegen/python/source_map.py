@@ -4,8 +4,6 @@ Formatting moves lines but preserves the AST, so walking both ASTs in parallel m
 its new position.
 """
 
-from __future__ import annotations
-
 import ast
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence

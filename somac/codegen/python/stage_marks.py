@@ -6,8 +6,6 @@ The marks are control characters, which no escaped value contains. They stay wit
 wherever it is placed, and are removed from the rendered module.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Renders the files in `templates/`, with filters that escape values for their context."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from functools import cache

@@ -4,8 +4,6 @@ Lowering omits most variables that are never read. The few that remain are read 
 was not emitted: after a failure, or in an interpolation that remains literal text.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable

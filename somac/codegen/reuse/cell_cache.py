@@ -1,7 +1,5 @@
 """The generated files of cells, by a key for all that they were generated from."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

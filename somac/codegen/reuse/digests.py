@@ -1,7 +1,5 @@
 """Digests of syntax trees, types and plain data, which are the same in every process."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import fields, is_dataclass
 from enum import Enum
@@ -38,7 +36,7 @@ def _fields_of(kind: type[n.Node]) -> Callable[[n.Node], tuple[object, ...]]:
 def flattened(nodes: Iterable[n.Node]) -> list[object]:
     """Return the nodes of a tree, which come in pre-order, as scalars and without positions."""
     scalars: list[object] = []
-    _flatten([value for node in nodes for value in _fields_of(type(node))(node)], scalars)
+    _flatten([*_fields_of(type(node))(node) for node in nodes], scalars)
     return scalars
 
 

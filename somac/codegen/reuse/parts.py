@@ -75,7 +75,7 @@ class ProgramParts:
         self._resolution, self._effects = self._routines.resolution, effects_of(self._program)
         self._summaries, self._encoder = Summaries(context), Encoder()
         self._cells = {id(cell): self._divided(cell) for cell in self._program.all_cells}
-        sections = [section for cell in self._cells.values() for section in cell.sections]
+        sections = [*cell.sections for cell in self._cells.values()]
         self._by_root = {id(x.body): section.part for section in sections for x in section.routines}
         self._types = self._types_by_name()
         for job in job_calls(self._program):
@@ -94,11 +94,11 @@ class ProgramParts:
         roots: list[Part] = []
         for lowering in modules.lowerings:
             storage, sections = self._cells[id(lowering.cell)]
-            routines = [routine for section in sections for routine in section.routines]
+            routines = [*section.routines for section in sections]
             own.append(self._encoded(self._summaries.of_cell(lowering, routines)))
             roots += storage, *(section.part for section in sections)
             # The copy of a helper contains the query of its caller.
-            copies = (copy for routine in routines for copy in self._routines.copies_of(routine))
+            copies = (*self._routines.copies_of(routine) for routine in routines)
             roots += (self._by_root[id(self._routines.origins[copy].body)] for copy in copies)
         parts = list(dict.fromkeys(roots))
         seen = set(parts)

@@ -8,8 +8,6 @@ A result that is missing here would keep stale code. `tests/compiler/edits/test_
 therefore lists all that lowering reads of the whole program.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ...check.storage.affinity import has_links

@@ -1,7 +1,5 @@
 """Reads the rows of a backup again, once its checksum has been verified."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator
 from itertools import repeat

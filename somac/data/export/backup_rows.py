@@ -1,14 +1,12 @@
 """Decodes the rows of a backup as the program sees them, for `soma export` (design/schemas.md)."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from itertools import chain, groupby, islice, repeat
 from operator import itemgetter
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from somart.core.backends.backup_machines import machine_of, transitions_of
 from somart.core.backends.placement import SCHEMA
@@ -34,6 +32,8 @@ from somart.core.values.slot_keys import unescaped
 from somart.core.values.tuple_keys import decode_key
 from somart.core.values.value_types import FILE_TYPE
 from somart.data_commands.imported_files import references_in, with_ids
+lazy from somart.core.executor.app import App
+lazy from somart.core.txn.program import ProgramSpec
 
 from ..export_record import record_text
 from .backup_lines import BackupLines, Line
@@ -46,11 +46,6 @@ from .declarations import (
     slot_table,
     with_constraints,
 )
-
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
-    from somart.core.txn.program import ProgramSpec
-
 
 _COUNTER = ".#next_id"
 _OWN_TABLES = (SCHEMA, MIGRATIONS, _COUNTER, ID_FLOOR)
@@ -240,7 +235,7 @@ class BackupRows:
             keys, values = zip(*own, strict=True)
             if not is_readable:
                 self.sealed.add(self._names[stored])
-            yield self._of_slot(stored, list(keys), list(chain.from_iterable(values)))
+            yield self._of_slot(stored, list(keys), [*part for part in values])
 
     def _of_slot(self, stored: str, keys: list[Any], values: list[Value]) -> Batch:
         name, declared = self._names[stored], parse_type(self._type_of(stored.removesuffix("#log")))

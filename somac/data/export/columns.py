@@ -1,11 +1,8 @@
 """A column of an export. It has its declared type, unless stored values need a wider one."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from decimal import Decimal
-from itertools import chain
 from types import NoneType
 
 from somart.core.model.stored_types import StoredTypes, TypeName
@@ -66,7 +63,7 @@ class Column:
         elif kind is Decimal and self._is_plain:
             self.has_long_decimal |= any(Decimal(repr(float(x))) != x for x in values)
         elif kind is list and self._items:
-            self._items.observe(list(chain.from_iterable(values)))
+            self._items.observe([*items for items in values])
         elif kind is str:
             self.is_irregular |= not is_unicode(values)
             if self._is_plain and self._is_nested:

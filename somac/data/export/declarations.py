@@ -1,7 +1,5 @@
 """What a stored schema declares about the tables of an export."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple

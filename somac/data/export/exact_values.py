@@ -3,8 +3,6 @@
 Trying the import is slow, so whole columns of the usual values are recognized by their types first.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Sequence
@@ -97,7 +95,7 @@ def survives_json(codecs: Codecs, declared: TypeName, values: Sequence[Value]) -
 
 def _parts(values: Sequence[Value]) -> list[Value]:
     """Return the items of the Lists, and the keys and values of the Maps."""
-    items = chain.from_iterable(value for value in values if type(value) in (list, dict))
+    items = (*value for value in values if type(value) in (list, dict))
     members = (value.values() for value in values if type(value) is dict)
     return [*items, *chain.from_iterable(members)]
 

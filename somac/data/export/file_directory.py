@@ -1,7 +1,5 @@
 """Writes the streamed files of an export into a directory, each named by its SHA-256."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager

@@ -4,8 +4,6 @@ For `orders: Map<Int, Order>`, an importable table has `key, id, total, json`, a
 `id, total`. Stored rows need not fit their type, so all are observed before the first is written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from itertools import chain, repeat
 from typing import Any

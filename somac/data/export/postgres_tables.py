@@ -4,8 +4,6 @@ A table is emptied and altered instead of dropped, which keeps its grants, the u
 the views on it. `TRUNCATE` would show an empty table to a report with an older snapshot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import groupby
 

@@ -3,8 +3,6 @@
 As when a dump is restored, triggers do not fire, and foreign keys are checked after the last row.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Matches slots to the tables that a project was made from, for `soma export --source-tables`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime, tzinfo
 from typing import NamedTuple

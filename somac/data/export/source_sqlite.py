@@ -1,7 +1,5 @@
 """Fills the empty schema of an adopted SQLite database, in one transaction without triggers."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Writes an export as an SQLite database, and replaces an earlier one in an existing database."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from decimal import Decimal
@@ -71,7 +69,7 @@ def _fill(connection: apsw.Connection, tables: Tables) -> list[Constraint]:
             if keys := [x for x in table.constraints if x.kind == PRIMARY_KEY]:
                 return keys
             raise
-    constraints = [constraint for table in tables for constraint in table.constraints]
+    constraints = [*table.constraints for table in tables]
     violated = [x for x in constraints if x.kind == UNIQUE and not _create_index(connection, x)]
     unique = {
         (x.table, x.parts) for x in constraints if x.kind != FOREIGN_KEY and x not in violated

@@ -6,8 +6,6 @@ becomes `shop_orders` with a primary key, `UNIQUE ("number")` and
 `FOREIGN KEY ("customer") REFERENCES "shop_customers" ("id") ON DELETE CASCADE`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field

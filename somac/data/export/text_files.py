@@ -1,7 +1,5 @@
 """Writes an export as JSON Lines or CSV."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal

@@ -3,20 +3,16 @@
 The referring row may have been edited or linked again since, so only a person can decide.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from somart.core.values import Value, text
 from somart.data_commands.recovered_rows import Outcome
+lazy from somart.core.executor.app import App
 
 from ...frontend.declarations.foreign_keys import KEY
 from .copied_tables import CopiedTable, Reference, copied_tables, key_text, listed
-
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
 
 
 class NullableLink(NamedTuple):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from somart.core.base import limits
 from somart.core.context.call_context import BY_HAND, SYSTEM, call_scope
@@ -20,10 +20,8 @@ from somart.core.values import Value, text
 from somart.core.values.slot_keys import unescaped
 from somart.data_commands.recovered_rows import RecoveredRow
 from somart.data_commands.row_import import target_name
-
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
-    from somart.core.txn.cell import Cell
+lazy from somart.core.executor.app import App
+lazy from somart.core.txn.cell import Cell
 
 _LISTED = 20
 

@@ -3,12 +3,10 @@
 Filters and foreign keys then select among the newest versions, and unselected ones stay on disk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby, islice
 from operator import attrgetter
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import trio
 
@@ -22,11 +20,9 @@ from somart.core.txn.transaction import CURRENT
 from somart.core.values import equal
 from somart.data_commands.row_deletions import DeletedRow
 from somart.data_commands.row_import import ImportRequest, ImportResponse
+lazy from somart.core.executor.app import App
 
 from .copied_tables import CopiedTable
-
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
 
 _NOTE = "deleted "
 """Begins the keys under which the copy's history has the notes on overlaid rows."""

@@ -1,7 +1,5 @@
 """Decides which of the selected rows that history has as deleted come back, and in which form."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from somart.core.values import text
@@ -38,7 +36,7 @@ class LastVersions:
         dropped = {table: self._rewind(table, deletion) for table in linked}
         self._drop(dropped)
         outdated = [table.name for table in linked if not _has_history_of(table, deletion)]
-        if outdated := outdated + [name for table in linked for name in table.machines]:
+        if outdated := outdated + [*table.machines for table in linked]:
             self._warn(
                 f"as of the backup, without later changes and newer rows: {', '.join(outdated)}"
             )

@@ -1,10 +1,7 @@
 """Names the rows that rejected ones refer to, and that the service no longer has."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -13,12 +10,10 @@ from somart.core.storage.value_codec import encode
 from somart.core.values import Value, text
 from somart.data_commands.recovered_rows import Outcome
 from somart.data_commands.row_import import ImportRequest, ImportResponse
+lazy from somart.core.executor.app import App
 
 from ...frontend.declarations.foreign_keys import KEY
 from .copied_tables import CopiedTable, Reference, key_text
-
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
 
 
 def missing_parent_remedies(

@@ -3,8 +3,6 @@
 With orders from history and their counter from the backup, the next order would repeat a number.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from somart.core.errors import SomaError

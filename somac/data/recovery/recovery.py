@@ -1,12 +1,10 @@
 """Sends the selected rows of a backup to a node, as one transaction if they fit."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from secrets import token_hex
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from somart.core.base import limits
 from somart.core.errors import SomaError
@@ -15,13 +13,11 @@ from somart.core.storage.value_codec import encode
 from somart.core.txn.slots.slot import Slot
 from somart.data_commands.recovered_rows import Checks, Outcome
 from somart.data_commands.row_import import ImportRequest, ImportResponse
+lazy from somart.core.txn.program import ProgramSpec
 
 from ..import_files import ExportedFiles
 from ..import_options import ImportOptions
 from .copied_tables import CopiedTable, key_text
-
-if TYPE_CHECKING:
-    from somart.core.txn.program import ProgramSpec
 
 
 class _Row(NamedTuple):

@@ -1,9 +1,6 @@
 """Rejects a recovery in which a key may mean one thing in the copy, and another in the service."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -11,6 +8,7 @@ from somart.core.errors import SomaError
 from somart.core.values import Value, text
 from somart.core.values.row_digest import row_digest
 from somart.data_commands.row_import import ImportRequest, ImportResponse
+lazy from somart.core.executor.app import App
 
 from ...frontend.program import Program
 from ...resolve.data_flow.single_use_keys import has_single_use_keys
@@ -20,16 +18,13 @@ from .copied_tables import CopiedTable, listed
 from .selection import named_table
 from .tenant_rows import TenantRows, declared_tenants
 
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
-
 Send = Callable[[ImportRequest], ImportResponse]
 
 
 def reject_drawn_keys(app: App, tables: Sequence[CopiedTable]) -> None:
     """Raise SomaError if a backfill has given selected rows other keys than in the service."""
     cells = app.migrations.cells if app.migrations else ()
-    unrepeatable = {table for cell in cells for table in cell.backfills.unrepeatable}
+    unrepeatable = {*cell.backfills.unrepeatable for cell in cells}
     if names := [table.name for table in tables if table.target.table in unrepeatable]:
         raise SomaError(
             f"a backfill since the backup has drawn new keys for rows in {', '.join(names)}, so the"

@@ -1,9 +1,6 @@
 """Selects the rows of a backup that `--into`, `--key`, `--where` and `--tenant` name."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from somart.core.errors import SomaError
 from somart.core.storage.interface import KeyRange, TableHandle
@@ -12,6 +9,7 @@ from somart.core.values import Value
 from somart.core.values.string_format import excerpt
 from somart.data_commands.evaluation import compiled_function
 from somart.data_commands.row_import import Target
+lazy from somart.core.executor.app import App
 
 from ...frontend.program import Program
 from ..import_mapping import find_target
@@ -22,9 +20,6 @@ from .last_versions import LastVersions
 from .mixed_times import reject_mixed_times
 from .tenant_rows import TenantRows, declared_tenants
 from .undeclared_tables import undeclared_tables
-
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
 
 
 async def select_rows(

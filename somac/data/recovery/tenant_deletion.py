@@ -7,8 +7,6 @@ Here it begins at 12:00, so note 1 stays deleted, and the organisation gets its 
     12:01  erase_org    deletes note 2, and then the organisation
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from operator import attrgetter
 

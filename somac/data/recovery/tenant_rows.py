@@ -1,11 +1,9 @@
 """Finds the rows of a tenant, by the program's `tenant` declaration or by its foreign keys."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
-from typing import TYPE_CHECKING
 
 from somart.core.values import Value, text
+lazy from somart.core.executor.app import App
 
 from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import KEY
@@ -14,9 +12,6 @@ from ...frontend.declarations.tenant_slots import tenant_path
 from ...frontend.program import Program, slots_of
 from ...resolve.code.effects import effects_of
 from .copied_tables import CopiedTable, Reference, RowTest, reached_from
-
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
 
 _Link = tuple[list[str], CopiedTable, str]
 """The path of a value that names a row of a table, by its key or by a field."""

@@ -1,22 +1,16 @@
 """Finds the rows of a backup that the program does not declare, as after a rollback."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from somart.core.schema.comparison import differences
 from somart.core.schema.model import JOBS, KEY, decode_record, schema_of
 from somart.core.schema.survey import Survey
-
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
+lazy from somart.core.executor.app import App
 
 
 async def undeclared_tables(app: App) -> list[str]:
     """Return the names of the slots and state machines that have rows, but no declaration."""
     schema = schema_of(app.spec)
     entries = (app.hints().get(table, KEY) for table in app.schema_tables)
-    stored = [old for entry in entries if entry for old in decode_record(entry.value).schemas]
+    stored = [*decode_record(entry.value).schemas for entry in entries if entry]
     names = set()
     for old in stored:
         absent = {

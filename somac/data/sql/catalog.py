@@ -1,7 +1,5 @@
 """The tables of an SQL database, in a form that is the same for SQLite and PostgreSQL."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum, auto
@@ -177,7 +175,7 @@ def selected_columns(table: Table) -> str:
 def linked_columns(table: Table, tables: Iterable[Table]) -> set[str]:
     """Return the columns of a table that are at either end of a foreign key."""
     incoming = (key for other in tables for key in other.foreign_keys if key.table == table.name)
-    own = {name for key in table.foreign_keys for name in key.columns}
+    own = {*key.columns for key in table.foreign_keys}
     return own.union(*(key.referenced for key in incoming))
 
 

@@ -5,8 +5,6 @@ A field's default must be a constant, so `created timestamp default now()` becom
     on _defaults_of_orders() { return { created: utc_now() } }
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

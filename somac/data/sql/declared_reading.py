@@ -5,8 +5,6 @@ declared as `soma new` declares those. Other programs, such as those of Soma 0.4
 as it is stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from somart.core.model.stored_types import StoredTypes, TypeName, parse_type

@@ -1,7 +1,5 @@
 """Recognizes the simple SQL expressions in defaults, checks and unique indexes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import accumulate

@@ -1,7 +1,5 @@
 """Chooses the type of each column's field, from its SQL type and a sample of its values."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC
 from typing import Any
@@ -44,7 +42,7 @@ def sampled_types(database: Database, table: Table) -> tuple[dict[str, str], set
 
     SQLite enforces no type, and PostgreSQL has values such as the date `infinity`.
     """
-    linked = {*table.key, *(name for key in table.foreign_keys for name in key.columns)}
+    linked = {*table.key, *(*key.columns for key in table.foreign_keys)}
     columns, too_long = list(table.columns.values()), set[str]()
     fitting = [_candidates(column, column.name in linked) for column in columns]
     for row in database.rows(table, SAMPLE_ROWS):

@@ -1,7 +1,5 @@
 """The identifiers for SQL names, which may be in any script."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterable

@@ -9,8 +9,6 @@
 A rule about changes is checked for the written row alone, also if it compares with `lowercase`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from somart.core.validation.mismatch import TypeMismatch

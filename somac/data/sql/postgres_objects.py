@@ -4,8 +4,6 @@ Every catalog is searched unless it is known to be translated, so a kind of obje
 version adds is listed too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The sequences of a PostgreSQL database, as the last ids of tables and as counters."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

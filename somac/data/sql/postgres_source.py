@@ -1,9 +1,9 @@
 """The catalog and the rows of a PostgreSQL database."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy from psycopg import Connection
 
 from .catalog import (
     JSON,
@@ -19,9 +19,6 @@ from .catalog import (
 )
 from .postgres_objects import RELATIONS, other_objects, table_properties
 from .postgres_sequences import read_sequences
-
-if TYPE_CHECKING:
-    from psycopg import Connection
 
 SETTINGS = """set transaction isolation level repeatable read, read only;
     set local timezone = 'UTC'; set local datestyle = 'ISO'; set local intervalstyle = 'postgres';

@@ -1,7 +1,5 @@
 """Writes the source of a program whose slots hold the tables of a database."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal, InvalidOperation
@@ -164,7 +162,7 @@ class ProgramWriter:
 
 def _listed(database: Database, has_enums: bool) -> list[str]:
     tables = [*database.tables.values(), *database.counters]
-    omissions = [*database.omissions, *(line for table in tables for line in table.omissions)]
+    omissions = [*database.omissions, *(*table.omissions for table in tables)]
     if any(is_generated_key(x, column) for x in tables for column in x.columns.values()):
         omissions.append(Omission(Impact.DETAIL, _IDS))
     if has_enums:

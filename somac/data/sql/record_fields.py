@@ -1,7 +1,5 @@
 """The field that stands for a column, with the limits of the column's SQL type."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field

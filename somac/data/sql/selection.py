@@ -1,7 +1,5 @@
 """Reduces a database to the tables that `soma new` is asked for and can read."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """The record, key, constraints and rules that stand for one table."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress

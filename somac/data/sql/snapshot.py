@@ -1,7 +1,5 @@
 """Opens a read-only snapshot of an SQLite file or a PostgreSQL database."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterator
@@ -11,6 +9,9 @@ from pathlib import Path
 import apsw
 
 from somart.core.errors import SomaError
+lazy from somart.core.node.database_url import DatabaseUrl
+lazy from somart.postgres.database_checks import require_driver
+lazy from somart.postgres.store.connections.connection import connect
 
 from .catalog import Database, Table, assign_names, quoted
 from .postgres_source import SETTINGS, PostgresSource
@@ -92,12 +93,7 @@ def _postgres(url: str, is_read: TableFilter) -> Iterator[Database]:
 
     Any query takes the snapshot, so an earlier transaction must find out what to lock.
     """
-    from somart.postgres.database_checks import require_driver
-
     require_driver()
-    from somart.core.node.database_url import DatabaseUrl
-    from somart.postgres.store.connections.connection import connect
-
     with connect(DatabaseUrl.of(url)) as connection:
         locked: list[str] = []
         for _ in range(_LOCK_ATTEMPTS):

@@ -1,7 +1,5 @@
 """The catalog and the rows of an SQLite file."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Generator, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The limits of the frontend. Exceeding one produces a diagnostic that names it."""
 
-from __future__ import annotations
-
 FILE_CHARACTERS = 2 * 1024 * 1024  # sources are handwritten; more is a mistake or an attack
 BRACKET_DEPTH = 120  # open brackets of any kind; Python allows 200
 BLOCK_DEPTH = 48  # open braces; Python allows 100 levels of indentation in generated code

@@ -1,7 +1,5 @@
 """Finds similar known names, for "did you mean" suggestions and to detect misspellings."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Iterable
 from functools import lru_cache

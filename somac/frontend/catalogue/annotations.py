@@ -4,8 +4,6 @@ The checker and its suggestions, the editor, `soma explain` and the manual's lis
 The checks of an annotation's arguments are in the package of its subject.
 """
 
-from __future__ import annotations
-
 import re
 from enum import Enum
 from functools import cache

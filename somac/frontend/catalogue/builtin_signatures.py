@@ -17,8 +17,6 @@ does not show them:
 * A signature after `also` is accepted too.
 """
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from typing import NamedTuple
@@ -166,4 +164,4 @@ def _parameter(text: str) -> Parameter:
 def kinds_in(declared: str) -> frozenset[str]:
     """Return the kinds of values in a parameter's type. Raises KeyError for an unknown name."""
     names = _LIST_OF.sub("List", declared).replace("?", f" | {UNIT}").split(" | ")
-    return frozenset(kind for name in names if name for kind in TYPES[name])
+    return frozenset(*TYPES[name] for name in names if name)

@@ -1,7 +1,5 @@
 """The words with which a row of `builtin_table.py` describes its builtin to the analyses."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 Trait = Literal[

@@ -5,8 +5,6 @@ continues with the handlers. Each builtin is declared in `builtin_table.py`, and
 `somac/reference/builtins.txt`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace
@@ -139,7 +137,7 @@ class Builtin(Frozen):
     @property
     def never_fails(self) -> bool:
         """Whether it is total, and has no parameter that could get a value of the wrong type."""
-        parameters = (parameter for form in self.signatures for parameter in form.parameters)
+        parameters = (*form.parameters for form in self.signatures)
         return "total" in self.traits and all(parameter.is_any for parameter in parameters)
 
     @property

@@ -1,7 +1,5 @@
 """The table of slot operations, shared by all compiler passes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

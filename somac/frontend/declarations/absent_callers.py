@@ -5,8 +5,6 @@ so the planner and the prover see what runs. A helper that changes is copied, be
 call it too.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace
@@ -132,13 +130,13 @@ class _Body:
         self._program, self.cell, self.handler = program, cell, handler
         self.calls: dict[object, _Use] = {}
         nodes = list(walk(handler.body))
-        rebound = {name for node in nodes for name in bound_names(node)}
+        rebound = {*bound_names(node) for node in nodes}
         self._types = {p.name: p.type for p in handler.params if p.name not in rebound}
         self._origins = {p.name: origin for p, origin in zip(handler.params, origins, strict=False)}
         before: dict[str, _Origin] = {}
         while before != self._origins:
             before = dict(self._origins)
-            for name, origin in (pair for node in nodes for pair in self._bindings(node)):
+            for name, origin in (*self._bindings(node) for node in nodes):
                 if origin is not _Origin.NONE:
                     is_only = self._origins.get(name, origin) is origin
                     self._origins[name] = origin if is_only else _Origin.OPTIONAL
@@ -214,9 +212,9 @@ class _Body:
         """Return the parts of a value that come from the caller, and may be absent."""
         name, args = self.call_at(node)
         if has_trait(name, "keeps") or isinstance(node, n.MapLit) or name in ("map", "list"):
-            return [part for arg in args for part in self._optional_parts(arg)]
+            return [*self._optional_parts(arg) for arg in args]
         if isinstance(node, n.Str | n.Hole | n.ListLit | n.Record):
-            return [part for child in children(node) for part in self._optional_parts(child)]
+            return [*self._optional_parts(child) for child in children(node)]
         if not isinstance(node, n.Expr) or isinstance(node, n.Lambda) or self._is_present(node):
             return []
         return [node] if self.origin(node) is _Origin.OPTIONAL else []
@@ -231,7 +229,7 @@ class _Body:
         if len(args) != 2 or n.Unit() in args:
             return []
         if name in ("==", "!="):
-            parts = [part for arg in args for part in self._optional_parts(arg)]
+            parts = [*self._optional_parts(arg) for arg in args]
             is_moot = any(map(self._is_present, args))
             return [part for part in parts if not (is_moot and part in args)]
         if name in ("contains", "index_of") and self._optional_parts(args[0]):

@@ -7,8 +7,6 @@ becomes a helper with the parameters `order` and `id`, in which `used.set` is a 
 `BACKFILL_SLOT`. The file's slots are not those of the program, so only the planner sees them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
@@ -50,7 +48,7 @@ def with_backfill_helpers(migration: n.Migration) -> tuple[n.Migration, list[Dia
         return _lowered(node, uses)
 
     lowered = [rewrite(helper, lower) for helper in helpers]
-    errors = [error for helper in lowered for error in _misuses(helper, uses)]
+    errors = [*_misuses(helper, uses) for helper in lowered]
     return replace(migration, backfills=(*backfills,), helpers=(*lowered,)), errors
 
 

@@ -1,7 +1,5 @@
 """Copies the access rules of a cell, `cell Admin [role(admin)]`, to the handlers that it serves."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from .. import nodes as n

@@ -1,7 +1,5 @@
 """Turns the slot property `references(customer -> customers, cascade)` into an enforced rule."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
@@ -122,7 +120,7 @@ def with_foreign_key_rules(program: Program) -> tuple[Program, list[Diagnostic]]
                 errors.append(Diagnostic("E117", Severity.ERROR, message, span, fix=fix))
         return replace(cell, sections=(*cell.sections, *rules)) if rules else cell
 
-    if not any(key for cell in program.all_cells for key in foreign_keys(cell)):
+    if not any(*foreign_keys(cell) for cell in program.all_cells):
         return program, []
     return program.with_cells(tuple(rewrite(cell, extended) for cell in program.cells)), errors
 

@@ -4,8 +4,6 @@ They run before there is a caller, so they bypass policies, and they share the r
 Later phases see only an ordinary annotation, record and `if`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from .. import nodes as n
@@ -42,7 +40,7 @@ def identity_handlers(program: Program, *kinds: str) -> list[tuple[n.Cell, n.Han
 
 def users_slot(cell: n.Cell, handler: n.Handler) -> n.Slot | None:
     """Return the slot in `[first_login(users)]`, if it is a Map of the cell with String keys."""
-    names = [name for note in handler.named if note.word == FIRST_LOGIN for name in note.names]
+    names = [*note.names for note in handler.named if note.word == FIRST_LOGIN]
     slot = slots_of(cell).get(names[0]) if len(names) == 1 else None
     if slot is None or slot.type.name != "Map":
         return None

@@ -5,8 +5,6 @@ types are not those that the cell's code can construct, so the result is a copy 
 program's. Rows pass between conversions in their stored form, which is the same for both.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from .. import nodes as n

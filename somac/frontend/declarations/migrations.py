@@ -1,7 +1,5 @@
 """Turns the conversions of a cell's migrations into private handlers (design/schemas.md)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

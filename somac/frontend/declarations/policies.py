@@ -3,8 +3,6 @@
 The handler takes the caller, the key and the row, or for `old -> new` both rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial

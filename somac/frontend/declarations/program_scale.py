@@ -7,8 +7,6 @@
 Later phases thus see only the sections of cells and the properties of slots.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -46,7 +44,7 @@ def with_program_scale(program: Program) -> tuple[Program, list[Diagnostic]]:
         return program, []
     program = program.with_cells(tuple(_applied(cell, scales, None) for cell in program.cells))
     local_cells = filter(is_local, program.all_cells)
-    return program, [error for cell in local_cells for error in _contradictions(cell)]
+    return program, [*_contradictions(cell) for cell in local_cells]
 
 
 def _applied(cell: n.Cell, scales: tuple[n.Scale, ...], outer: n.Annotation | None) -> n.Cell:
@@ -90,7 +88,7 @@ def _inherited(scale: n.Scale, cell: n.Cell) -> n.Scale:
 
 
 def _contradictions(cell: n.Cell) -> Iterator[Diagnostic]:
-    properties = (prop for slot in slots_of(cell).values() for prop in slot.properties)
+    properties = (*slot.properties for slot in slots_of(cell).values())
     shared: list[tuple[str, n.Node]] = [("scale", scale) for scale in sections(cell, n.Scale)]
     shared += [(prop.name, prop) for prop in properties if prop.name in _SHARED]
     for word, node in shared:

@@ -1,7 +1,5 @@
 """Completes the paths of routes with their cell's `prefix` and the constants that they name."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

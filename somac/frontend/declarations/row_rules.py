@@ -6,8 +6,6 @@
 See design/schemas.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import reduce
@@ -63,7 +61,7 @@ def with_row_rules(program: Program) -> tuple[Program, list[Diagnostic]]:
             yield found
 
     def cell(one: n.Cell) -> n.Cell:
-        return replace(one, sections=tuple(x for old in one.sections for x in section(one, old)))
+        return replace(one, sections=tuple(*section(one, old) for old in one.sections))
 
     rules = (x for one in program.all_cells for x in one.sections if isinstance(x, n.DataRule))
     if not any(isinstance(rule.value, n.ForRows) for rule in rules):

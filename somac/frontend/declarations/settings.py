@@ -3,8 +3,6 @@
 That builtin has an effect, so no later phase can take a setting for its default.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -19,7 +17,7 @@ from ..syntax.shorthands import type_value
 
 def with_settings_cell(program: Program, modules: Sequence[n.Module]) -> Program:
     """Add a hidden cell for the settings, so that their types are treated like all others."""
-    declared = tuple(one for module in modules for one in module.settings)
+    declared = tuple(*module.settings for module in modules)
     if not declared:
         return program
     cell = n.Cell(
@@ -73,7 +71,7 @@ def _error(message: str, node: n.Node, fix: str) -> Diagnostic:
 
 
 def _undeclared(program: Program) -> Iterator[Diagnostic]:
-    parts = (part for cell in program.cells if cell.kind == "test" for part in cell.sections)
+    parts = (*cell.sections for cell in program.cells if cell.kind == "test")
     for test in (part for part in parts if isinstance(part, n.Test | n.Handler)):
         for one in test.body.statements:
             if (
@@ -90,7 +88,7 @@ def _misuses(program: Program) -> Iterator[Diagnostic]:
     settings = program.settings
     constants = (one.name for m in program.modules for one in walk(m) if isinstance(one, n.Const))
     taken = {*constants, *program.slots, *program.variants, *(c.name for c in program.all_cells)}
-    for node in (node for cell in program.cells for node in walk(cell)):
+    for node in (*walk(cell) for cell in program.cells):
         match node:
             case n.Setting(n.Param(name)) if not (name.isupper() and name[0].isalpha()):
                 message = f"setting '{name}' must be in uppercase, like its environment variable"

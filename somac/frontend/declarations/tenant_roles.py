@@ -11,8 +11,6 @@ One returns the role, as written. The other is the test that policies call:
 Testing each branch, and not the result as a whole, leaves the comparison where the planner sees it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -111,7 +109,7 @@ class _MembershipTest:
         self._cell = cell
         self._span = span
         self._body = body
-        self._variables = {name for node in walk(body) for name in bound_names(node)}
+        self._variables = {*bound_names(node) for node in walk(body)}
 
     def block(self) -> n.Block:
         own = walk(self._body, lambda node: not isinstance(node, n.Lambda))

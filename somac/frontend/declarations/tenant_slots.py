@@ -11,8 +11,6 @@ becomes
 The property moves to `Slot.tenant`, so it is no part of the stored schema.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial, reduce
@@ -73,7 +71,7 @@ def with_global_marks(program: Program) -> Program:
             return slot
         return replace(slot, properties=tuple(map(_with_global_mark, slot.properties)))
 
-    slots = (slot for cell in program.all_cells for slot in slots_of(cell).values())
+    slots = (*slots_of(cell).values() for cell in program.all_cells)
     if not any(_ends_with_global(prop) for slot in slots for prop in slot.properties):
         return program
     return _with_each_cell(program, partial(_with_each_slot, marked))

@@ -4,8 +4,6 @@ A rarely used builtin, such as `load`, leaves its name to a handler if all calls
 Each such call would otherwise be the error A436, so no working program changes its meaning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from .. import nodes as n
@@ -41,7 +39,7 @@ def _contested_names(program: Program) -> set[str]:
     names = set(filter(_is_rare, program.handlers))
     if not names:
         return names
-    constants = (const for module in program.modules for const in module.consts)
+    constants = (*module.consts for module in program.modules)
     return {name for const in constants for name, _ in _calls(const)} | {
         name
         for cell in program.all_cells

@@ -1,7 +1,5 @@
 """Decides which type names are built in."""
 
-from __future__ import annotations
-
 from somart.core.values.scalars import FORMATS
 
 from .. import nodes as n

@@ -6,8 +6,6 @@
 `somac/resolve/stored/constant_values.py` has their values.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from dataclasses import replace
@@ -23,6 +21,7 @@ from ..source import Span
 from ..syntax.shorthands import type_value
 from .builtin_types import formatted_types
 from .typed_literals import ANY, with_typed_literals
+lazy from .constant_evaluator import NotConstant, evaluate
 
 
 def has_named_default(param: n.Param) -> bool:
@@ -62,8 +61,6 @@ def scalar_literal(value: object, span: Span) -> n.Expr | None:
 
 def _evaluated(node: n.Expr, program: Program, declared: n.TypeRef = ANY) -> n.Expr:
     """Return the literal of a scalar constant, or else `node`. `check` reports a failure."""
-    from .constant_evaluator import NotConstant, evaluate
-
     with suppress(NotConstant):
         return scalar_literal(evaluate(node, program, declared), node.span) or node
     return node

@@ -10,8 +10,6 @@ Importing this module loads the runtime's values, so `check` does it only for a 
 defaults. The standard library is loaded only for a constant that calls a builtin.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from decimal import Decimal
@@ -20,6 +18,7 @@ from somart.core import ops
 from somart.core.values import Value, Variant, text
 from somart.core.values.decimals import parse_decimal
 from somart.core.values.scalars import FORMATS
+lazy from somart.core import std
 
 from .. import nodes as n
 from ..ast_walk import children, rewrite, walk
@@ -210,8 +209,6 @@ class _Evaluator:
             raise NotConstant(f"it has more than {limits.CONSTANT_NODES} parts")
         if self._types:
             return self._types.call(call, std_name(builtin), values)
-        from somart.core import std
-
         return getattr(std, std_name(builtin))(*values)
 
     def _builtin(self, call: n.Call) -> Builtin:

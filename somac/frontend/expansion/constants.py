@@ -1,7 +1,5 @@
 """Constants: validates `const` declarations and replaces each use with a copy of the value."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Decides whether `Decimal` is the built-in type in a program."""
 
-from __future__ import annotations
-
 from ..program import Program
 
 TYPE = "Decimal"

@@ -3,8 +3,6 @@
 See design/compiler.md.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ Form<Post>      →   FormOfPost { value: Post?, fields: FormFieldsOfPost, error
                     FormFieldsOfPost { title: FormField, author: FormFieldsOfAuthor }
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

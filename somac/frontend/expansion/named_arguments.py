@@ -1,7 +1,5 @@
 """Moves the named arguments of a call, `search(text, limit: 3)`, to their positions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from .. import nodes as n

@@ -1,7 +1,5 @@
 """Replaces the synonyms of `catalogue/synonyms.py` by their preferred names."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from .. import nodes as n

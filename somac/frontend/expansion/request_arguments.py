@@ -6,8 +6,6 @@ A test block never passes one, but a helper may. For `on add(req: Request, count
     add(req)    add(req, 2)    add({ user: "ann" })      pass it
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from .. import nodes as n

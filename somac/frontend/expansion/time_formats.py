@@ -5,8 +5,6 @@ format_time(at, "%H:%M")    →    format_time(at, "UTC", "%H:%M")
 A computed argument stays a zone, so that a client's zone can never become a format.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from .. import nodes as n

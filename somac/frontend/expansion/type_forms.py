@@ -1,7 +1,5 @@
 """Expands type aliases, the type parameters of handlers, and `Response<T>` (design/compiler.md)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace
@@ -49,7 +47,7 @@ class _Expander:
         self._has_response = RESPONSE not in types
         self._aliases: dict[str, n.Alias] = {}
         self._parameters: tuple[str, ...] = ()  # of the generic record that is being expanded
-        for alias in (alias for module in program.modules for alias in module.aliases):
+        for alias in (*module.aliases for module in program.modules):
             if alias.name in (*types, *self._aliases, *PRIMITIVES, "List", "Map", "Any"):
                 raise _InvalidType(f"there already is a type '{alias.name}'", alias, "rename it")
             self._aliases[alias.name] = alias

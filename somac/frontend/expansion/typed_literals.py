@@ -1,7 +1,5 @@
 """Pairs the parts of a List, Map or record literal with the parts of its declared type."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -51,5 +49,5 @@ def with_typed_literals(
                 (key, entry(key.value if isinstance(key, n.Str) else "", value, declared))
                 for key, value in entries
             )
-            return replace(node, args=tuple(part for pair in pairs for part in pair))
+            return replace(node, args=tuple(*pair for pair in pairs))
     return change(node, declared)

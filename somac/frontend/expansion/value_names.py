@@ -3,8 +3,6 @@
 In `notes |> take(notes.len - 1)`, that is the first `notes` and not the second.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from .. import nodes as n

@@ -1,7 +1,5 @@
 """Gives each use of a variant, such as `Open` or `Status.Open`, its name in `Program.variants`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from .. import nodes as n

@@ -3,8 +3,6 @@
 A type's `camel_case` and `omit_null` become notes of its fields, which a spread then copies.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 The formatter works on single files before this step, and so keeps what was written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from os.path import relpath
 from pathlib import PurePath

@@ -3,8 +3,6 @@
 A node has the texts, but not the folders and libraries that decided their imports and names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finds the file or directory that a `use` names, in the project or in a library."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

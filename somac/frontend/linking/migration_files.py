@@ -7,8 +7,6 @@ becomes the type `User__Blog_2`, and a migration of the cell that is stored as `
 desugared as a program of its own, so no name in it depends on the rest.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -37,7 +35,7 @@ def as_written(message: str) -> str:
 
 def with_former_cells(program: Program, files: Sequence[n.Module]) -> Program:
     """Return the program with an empty cell for each removed one that has migrations."""
-    for migration in (migration for file in files for migration in file.migrations):
+    for migration in (*file.migrations for file in files):
         path, span = migration.cell or "", migration.span
         if "." not in path and _cell_at(program.cells, path) is None:
             former = n.Cell("cell", path, (), name_span=span, span=span)
@@ -63,7 +61,7 @@ def with_migration_files(program: Program, files: Sequence[n.Module]) -> Outcome
         assert cell is not None  # see `_misplaced`
         added.setdefault(id(cell), []).extend(link.sections_for(cell, linked))
     cells = [_extended(cell, added) for cell in program.cells]
-    cells += (cell for link in linked for cell in link.types())
+    cells += (*link.types() for link in linked)
     snapshots = {unique: name for link in linked for name, unique in link.type_names.items()}
     return with_result_types(replace(program.with_cells((*cells,)), snapshots=snapshots)), errors
 
@@ -89,7 +87,7 @@ def _cell_at(cells: Sequence[n.Cell], path: str) -> n.Cell | None:
     cell = next((c for c in cells if c.kind == "cell" and stored_name(c) == first), None)
     if cell is None or not rest:
         return cell
-    return _cell_at([c for part in sections(cell, n.Interior) for c in part.cells], rest)
+    return _cell_at([*part.cells for part in sections(cell, n.Interior)], rest)
 
 
 def _extended(cell: n.Cell, added: dict[int, list[n.Section]]) -> n.Cell:
@@ -152,7 +150,7 @@ def _borrowed(alone: Program, program: Program) -> Iterator[Diagnostic]:
     """Report the types and variants that a file would otherwise take from the program."""
     types = {*program.type_names} - {*alone.type_names}
     values = {*types, *program.variants} - {*alone.type_names, *alone.variants}
-    for node in (node for cell in alone.cells for node in walk(cell)):
+    for node in (*walk(cell) for cell in alone.cells):
         if isinstance(node, n.TypeRef | n.Record | n.Name | n.Call | n.VariantPattern):
             borrowed = types if isinstance(node, n.TypeRef) else values
             if node.name in borrowed:
@@ -211,7 +209,7 @@ class _LinkedFile:
         """Yield the migration and its handlers, for the cell as it is declared now."""
         migration = self._renamed(self._migration)
         others = (file._migration for file in files if file.path == self.path)
-        onward = [step for x in others if x.number >= migration.number for step in x.steps]
+        onward = [*x.steps for x in others if x.number >= migration.number]
         steps = (self._step(step, cell, onward) for step in migration.steps)
         yield replace(migration, steps=tuple(steps))
         for handler in sections(self._host, n.Handler):
@@ -238,7 +236,7 @@ class _LinkedFile:
         return step
 
     def _renamed[N: n.Node](self, root: N) -> N:
-        variables = {name for node in walk(root) for name in bound_names(node)}
+        variables = {*bound_names(node) for node in walk(root)}
 
         def renamed(node: n.Node) -> n.Node:
             match node:

@@ -4,8 +4,6 @@ If orders.cell and posts.cell both declare `Draft`, later phases see `OrdersDraf
 See design/compiler.md.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -57,7 +55,7 @@ def with_unique_names(
     for module in modules:
         for declaration in _declarations(module):
             declared.setdefault(declaration.name, []).append(declaration)
-    declarations = [declaration for namesakes in declared.values() for declaration in namesakes]
+    declarations = [*namesakes for namesakes in declared.values()]
     prefixed = [
         declaration
         for declaration in declarations
@@ -78,7 +76,7 @@ def with_unique_names(
 
 def needs_unique_names(modules: Sequence[n.Module]) -> bool:
     """Return whether `with_unique_names` has anything to do."""
-    cells = (cell for module in modules for cell in module.cells)
+    cells = (*module.cells for module in modules)
     return len(modules) > 1 or any(map(_export_options, cells))
 
 
@@ -223,7 +221,7 @@ class _Linker:
         nodes = list(walk(item))
         inner = (node.name for node in nodes[1:] if isinstance(node, (n.Const, n.Cell)))
         self._local = {*local, *inner, *getattr(item, "type_params", ())}
-        self._variables = {name for node in nodes for name in bound_names(node)}
+        self._variables = {*bound_names(node) for node in nodes}
         self._members = {id(x.target): x.name for x in nodes if isinstance(x, (n.Field, n.Method))}
         self._in_test = in_test or isinstance(item, n.Test)
         return rewrite(item, self._node, nodes)

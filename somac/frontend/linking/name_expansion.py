@@ -7,8 +7,6 @@ becomes a call of the handler "Users.find" with the value of `MAX` at the positi
 The bare name of a List slot becomes `slot.list`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -112,7 +110,7 @@ class _CellRewriter:
         self.constants.check_variables(binders)
         self.piped = {node.right.span for node in nodes if isinstance(node, n.Pipe)}
         self.unread_types = {one.span: one for one in nodes if isinstance(one, n.Str) and one.type}
-        for declared in (name for node in nodes for name in slot_types(node)):
+        for declared in (*slot_types(node) for node in nodes):
             self.unread_types.pop(declared.span, None)
         section = rewrite(section, self._expanded, nodes)
         for one in self.unread_types.values():

@@ -6,8 +6,6 @@
 `Program.slots_for` looks up both names, so later phases need not tell them apart.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import replace

@@ -6,8 +6,6 @@ the largest cell, and keeps an error in one cell from affecting the others.
 Read `grammar` first, then `packrat` and `ast_builder`.
 """
 
-from __future__ import annotations
-
 import sys
 from bisect import bisect_left
 from collections.abc import Iterator
@@ -27,6 +25,7 @@ from .error_hints import hint_for, meant_keyword
 from .error_recovery import Brackets
 from .expected_tokens import expectation
 from .parse_tree import RuleMismatch
+lazy from . import packrat
 
 _TOP_LEVEL = {
     "use": "use",
@@ -146,8 +145,6 @@ class _Parser:
 
     def parse_item(self, rule: str, index: int) -> int | None:
         """Parse a `use`, cell or protocol at a token. Return its end offset, or None on error."""
-        from . import packrat  # importing parsimonious would slow commands that parse nothing
-
         try:
             tree = packrat.match(rule, self.clean, self.scan.tokens[index].start)
             node = self.builder.build(tree)
@@ -249,8 +246,6 @@ class _Parser:
 
     def _retry(self, rule: str, text: str, start: int) -> SyntaxProblem | None:
         """Reparse a partly blanked text. Return the next error, unless it may be a follow-on."""
-        from . import packrat
-
         try:
             tree = packrat.match(rule, text, start)
             AstBuilder(self.source, text).build(tree)

@@ -1,7 +1,5 @@
 """Builds the AST from a parse tree, with one `visit_` method for each grammar rule."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -26,6 +24,7 @@ from .literals import (
     string_value,
 )
 from .parse_tree import ParseTree, RuleMismatch
+lazy from . import packrat
 
 
 class InvalidSyntax(Exception):
@@ -1368,8 +1367,6 @@ def _parse_interpolation(source: Source, text: str, offsets: Sequence[int]) -> n
     scanned = scan(text)
     if scanned.problems:
         return n.Hole(text, None, scanned.problems[0].message, span=span)
-    from . import packrat  # importing parsimonious would slow commands that parse nothing
-
     try:
         tree = packrat.match(
             "hole", scanned.clean, scanned.tokens[0].start if scanned.tokens else 0

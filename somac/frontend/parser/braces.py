@@ -1,7 +1,5 @@
 """Decides which braces of a string enclose interpolations."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

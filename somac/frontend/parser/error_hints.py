@@ -1,7 +1,5 @@
 """Hints for common mistakes, shown under the caret of a syntax error."""
 
-from __future__ import annotations
-
 from difflib import get_close_matches
 
 from ..catalogue.operators import COMPARISONS

@@ -4,8 +4,6 @@ The offending statement is blanked first. If that does not help, the contents of
 braces follow, and so on outwards up to the whole cell. Offsets are preserved.
 """
 
-from __future__ import annotations
-
 from ..syntax.lexer import CLOSERS, OPENERS, ScanResult
 
 CONTINUES = frozenset(

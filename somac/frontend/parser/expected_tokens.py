@@ -1,7 +1,5 @@
 """Maps the grammar rule that failed last to the "expected …" part of a syntax error."""
 
-from __future__ import annotations
-
 STATEMENT = "statement (let, return, if, match, signal, require, or expression)"
 SECTION = "face, memory, interior, on, rules, state, every, or scale"
 FACE_ITEM = "promise, signal, or await"

@@ -1,7 +1,5 @@
 """Loads `grammar.peg` and derives the optimized form that `packrat.py` runs."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

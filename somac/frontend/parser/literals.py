@@ -1,7 +1,5 @@
 """Evaluates duration and string literals."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from fractions import Fraction

@@ -5,8 +5,6 @@ or the reported error: parsimonious would memoize every token and subexpression,
 alternative of a choice.
 """
 
-from __future__ import annotations
-
 from functools import cache, cached_property
 from typing import Any
 

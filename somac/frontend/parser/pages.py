@@ -1,7 +1,5 @@
 """Builds the nodes of pages from their parse trees."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

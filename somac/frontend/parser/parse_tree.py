@@ -1,7 +1,5 @@
 """Parse trees: the output of `packrat.py` and the input of the AST builder."""
 
-from __future__ import annotations
-
 # Rules that only choose or group. Their children take their place in the tree.
 TRANSPARENT = frozenset(
     [

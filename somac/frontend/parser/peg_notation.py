@@ -4,12 +4,12 @@ parsimonious parses a grammar with its own meta-grammar, which takes longer than
 program. This parser is much faster, and a test compares the two results rule by rule.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from functools import cache
 from typing import Any
+
+lazy import regex  # type: ignore[import-untyped]
 
 _TOKEN = re.compile(
     r"""(?:\s|\#.*)*(?:
@@ -193,6 +193,4 @@ def compile_pattern(pattern: str, flags: int) -> Any:
     try:
         return re.compile(pattern, flags)  # compiles faster than `regex` does
     except re.error:  # a variable-length lookbehind
-        import regex  # type: ignore[import-untyped]
-
         return regex.compile(pattern, regex.S if flags else 0)

@@ -1,7 +1,5 @@
 """Builds the nodes of workflows from their parse trees."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Protocol

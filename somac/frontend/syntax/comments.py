@@ -1,7 +1,5 @@
 """Extracts doc comments from source text."""
 
-from __future__ import annotations
-
 from ..source import Source
 
 

@@ -4,14 +4,13 @@ A hint explains an error that the parser or a check has already found. The table
 `foreign_syntax.toml`, is loaded on first use, so valid programs do not pay for it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import cache, lru_cache
 from pathlib import Path
 from typing import NamedTuple
+lazy import tomllib
 
 from ..diagnostics import Diagnostic
 from ..source import Span
@@ -83,8 +82,6 @@ def respelled_number(written: str) -> str | None:
 @cache
 def hints() -> dict[str, Hint]:
     """Return all hints by name, in order of priority."""
-    import tomllib
-
     table = tomllib.loads(Path(__file__).with_suffix(".toml").read_text("utf-8"))
     return {name: Hint(name, **fields) for name, fields in table.items()}
 

@@ -5,8 +5,6 @@ reported before any syntax error, limits nesting before any recursive pass runs,
 comment-free text to the parser and tokens to error recovery and diagnostics.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from bisect import bisect_left

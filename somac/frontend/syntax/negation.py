@@ -1,7 +1,5 @@
 """The `!` of a `require`, which the grammar applies to everything after it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from .. import nodes as n

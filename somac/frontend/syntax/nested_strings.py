@@ -4,8 +4,6 @@ The lexer masks their quotes and backslashes, so the grammar sees one ordinary s
 string's escapes leave them alone.
 """
 
-from __future__ import annotations
-
 import re
 
 from ..base import limits

@@ -5,8 +5,6 @@
 becomes `len(filter(rows, is_open))`, in which both calls are `piped` and know their `stage`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from .. import nodes as n

@@ -5,8 +5,6 @@ after a name, or a `{` after a capitalized name. The printer prevents this with 
 do not appear in the AST.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace
@@ -192,12 +190,7 @@ class ExpressionPrinter:
     def _entries(self, call: n.Call) -> list[str]:
         """Print the entries of a record literal."""
         if not isinstance(call, n.RecordBuilder):
-            return [
-                text
-                for part in call.args
-                if isinstance(part, n.Call)
-                for text in self._entries(part)
-            ]
+            return [*self._entries(part) for part in call.args if isinstance(part, n.Call)]
         texts = [f"...{self.expr(call.base)}"] if call.base else []
         for key, value in call.entries:
             plain = isinstance(key, n.Str) and not key.triple and is_name(key.value)

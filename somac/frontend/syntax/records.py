@@ -1,7 +1,5 @@
 """Builds the nodes for record literals, and for the calls that mean the same."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import reduce
 

@@ -3,8 +3,6 @@
 regex_test(code, "[0-9]{3}")    →    regex_test(code, "[0-9]{{3}}")
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 The variables that an expansion introduces have a space in their names, so no program can use them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import reduce
@@ -224,7 +222,7 @@ def with_failures(node: n.Node) -> n.Node:
             checked = _block(span, _unless_present(_VALUE, failure), _result(span))
             return _match(left, span, (n.Binding(_VALUE), checked))
         case n.Block(statements):
-            flat = tuple(part for one in statements for part in _let_and_require(one))
+            flat = tuple(*_let_and_require(one) for one in statements)
             return node if len(flat) == len(statements) else replace(node, statements=flat)
     return node
 

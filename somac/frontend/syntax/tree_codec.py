@@ -3,8 +3,6 @@
 Decoding can only create nodes, so a damaged or planted entry runs no code.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from .. import nodes as n

@@ -5,8 +5,6 @@
 A call that fails or does less without a row merely relies on the policy. See design/verifier.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import count
@@ -101,8 +99,8 @@ def deciding_reads(program: Program) -> list[AbsenceCheck]:
 def _findings(program: Program) -> tuple[list[AbsenceCheck], list[AbsenceCheck]]:
     entries = (x for x in rights_of(program).entries if not adds_no_check(program, x))
     finders = [_Finder(program, entry) for entry in entries]
-    checks = [check for finder in finders for check in finder.checks()]
-    return checks, [check for finder in finders for check in finder.deciding_reads()]
+    checks = [*finder.checks() for finder in finders]
+    return checks, [*finder.deciding_reads() for finder in finders]
 
 
 _Armed = tuple[str, AbsenceCheck, Effect]
@@ -313,7 +311,7 @@ class _Finder:
         return Flow(f"{operation.name} {name}", {**result.absent, name: outcome})
 
     def _note_write(self, node: n.Node, args: list[Flow]) -> None:
-        for name in dict.fromkeys(name for arg in args for name in arg.absent):
+        for name in dict.fromkeys(*arg.absent for arg in args):
             read = self._reads[name]
             per_user = (*read.per_user, *self._per_user_handlers())
             self._writes.append(AbsenceCheck(self._entry, read, node, False, per_user=per_user))
@@ -496,11 +494,11 @@ class _Finder:
         if not test.absent:
             return
         for holds, avoided in ((False, then), (True, otherwise)):
-            own = [x for root in avoided for x in walk(root)]
+            own = [*walk(root) for root in avoided]
             idle = {id(x) for root in filter(guards_nothing, own) for x in walk(root)}
             own = [x for x in own if id(x) not in idle]
             callees = graph.reachable(edge.callee for x in own for edge in graph.edges_at(body, x))
-            reached = (*own, *(x for callee in callees for x in self._resolution.nodes(callee)))
+            reached = (*own, *(*self._resolution.nodes(callee) for callee in callees))
             leaves = any(isinstance(x, n.Return | n.Break | n.Continue) for x in own)
             wanted = ACTIONS if leaves else Effect.NONE
             if any(map(_withholds, own)):
@@ -523,7 +521,7 @@ class _Finder:
         body, graph = self._frames[-1].body, self._effects.graph
         callees = (edge.callee for node in nodes for edge in graph.edges_at(body, node))
         readers = graph.reachable(x for x in callees if not self._effects.summary(x) & effects)
-        inner = (node for reader in readers for node in self._resolution.nodes(reader))
+        inner = (*self._resolution.nodes(reader) for reader in readers)
         return any(map(_rejects, (*nodes, *inner)))
 
     def _favouring(
@@ -542,7 +540,7 @@ class _Finder:
         frame = self._frames[-1]
         if isinstance(condition, n.For):
             condition = condition.iterable
-        nodes = [one for root in (*frame.lets, condition) for one in walk(root)]
+        nodes = [*walk(root) for root in (*frame.lets, condition)]
         outer = {*map(self._var, nodes)} - {*map(self._var, frame.lets)}
         is_local = not any(
             read in frame.variables[x].absent for x in outer & frame.variables.keys()

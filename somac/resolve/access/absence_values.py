@@ -1,7 +1,5 @@
 """What an expression evaluates to if a read finds no row. `absence_checks.py` uses it."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable, Iterable, Mapping
 from enum import Enum, auto
@@ -43,7 +41,7 @@ class Flow(NamedTuple):
     """
 
     text: str
-    absent: Mapping[str, Outcome] = {}
+    absent: Mapping[str, Outcome] = frozendict()
     constant: Outcome = UNKNOWN
     parts: tuple[str, ...] = ()
 

@@ -1,7 +1,5 @@
 """The audiences that jobs, events and slots declare (design/serving.md)."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.program import Program
 from ..annotations.slot_annotations import written_annotations

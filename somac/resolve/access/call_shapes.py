@@ -3,8 +3,6 @@
 `partial_loops.py` and `partial_reads.py` compare that with the policies of the rows that it uses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple

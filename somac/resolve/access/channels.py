@@ -1,7 +1,5 @@
 """The channels that a program sends events to, and those that its streams listen on."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

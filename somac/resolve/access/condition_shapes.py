@@ -7,8 +7,6 @@ The second uses `row.org`, `caller.user`, the slot `members`, its field `role` a
 `Admin`. That is enough for `soma check`, which has no solver (design/access-control.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import reduce
 from typing import NamedTuple

@@ -4,8 +4,6 @@
 `soma verify` decides those cases.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import cast
 
@@ -190,4 +188,4 @@ def _words(program: Program, node: n.Node) -> Iterator[str]:
             yield bare_name(name)
         case _:
             yield from (call.name for call in calls([node]))
-            yield from (word for child in children(node) for word in _words(program, child))
+            yield from (*_words(program, child) for child in children(node))

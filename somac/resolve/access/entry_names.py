@@ -1,7 +1,5 @@
 """The names that routes and slots have in the access table."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from ...frontend.program import Program, bare_name, per_program, slots_of

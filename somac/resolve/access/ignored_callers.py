@@ -6,8 +6,6 @@
 A policy sees all rows, so both hold for every user. See design/access-control.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -42,10 +40,10 @@ class _Lookups:
 
     def __init__(self, program: Program) -> None:
         self._program = program
-        slots = (slot for cell in program.all_cells for slot in slots_of(cell).values())
+        slots = (*slots_of(cell).values() for cell in program.all_cells)
         self._slots = {id(slot): slot for slot in slots}
         atoms = atoms_in(*(alternatives_of(program, policy) for policy in policies_of(program)))
-        self._memberships = {slot for atom in atoms if atom.under(CALLER) for slot in atom.slots}
+        self._memberships = {*atom.slots for atom in atoms if atom.under(CALLER)}
 
     def mistaken(self, policy: RowPolicy) -> Iterator[n.Slot]:
         for atoms in self._for_anybody(policy):

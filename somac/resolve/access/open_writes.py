@@ -6,8 +6,6 @@ It names no operation, so any user may also overwrite a published page. See
 design/access-control.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

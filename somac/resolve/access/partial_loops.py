@@ -5,8 +5,6 @@
 If only admins read `hooks`, a member's call delivers nothing. See design/access-control.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -7,8 +7,6 @@ the reads whose absence matters, and this module tells whether the caller sees a
 read selects. See design/access-control.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -99,7 +97,7 @@ class _Read:
 
         That is so in `if row == () || row.owner != req.user { … }`.
         """
-        tests = s.atoms_in(*(x for step in self._call.steps if step.acts for x in step.known))
+        tests = s.atoms_in(*(*step.known for step in self._call.steps if step.acts))
         return any(
             test.is_negated and test.operator == "==" and test.fields and s.USER in test.paths
             for test in tests
@@ -154,7 +152,7 @@ class _Read:
 
     def _references(self) -> Iterator[tuple[str, n.Slot]]:
         """Yield the paths under `ITEM` that have a foreign key, each with its target."""
-        for key in (key for cell in self._program.all_cells for key in foreign_keys(cell)):
+        for key in (*foreign_keys(cell) for cell in self._program.all_cells):
             if key.slot is self._slot and (parent := key.parent(self._program)):
                 if fields_of(key.path):
                     yield f"{ITEM}.{key.path}", parent

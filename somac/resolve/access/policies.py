@@ -1,7 +1,5 @@
 """The row policies of a program, and the code to which they apply (design/serving.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -134,8 +132,8 @@ def policies_at(program: Program, operation: Operation) -> list[RowPolicy]:
         keys = (key for key in foreign_keys(operation.slot[0]) if key.slot is slots[0])
         parents = [parent for key in keys if (parent := key.parent(program))]
     writes = bool(operation.effects & Effect.WRITE_DATA)
-    own = [policy for slot in slots for policy in restricting(program, slot, writes)]
-    return own + [policy for parent in parents for policy in restricting(program, parent)]
+    own = [*restricting(program, slot, writes) for slot in slots]
+    return own + [*restricting(program, parent) for parent in parents]
 
 
 def depends_on_caller(program: Program, body: Body) -> bool:

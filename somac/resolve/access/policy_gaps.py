@@ -3,8 +3,6 @@
 These are only candidates. `somac/verify/search/access_search.py` looks for calls that use them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
@@ -86,7 +84,7 @@ def policy_gaps(program: Program) -> PolicyGaps:
         return any(restricting(program, slot) for _, slot in _slots(program, bodies, wanted))
 
     unguarded = [body for body in client_handlers(program) if not _needs_privilege(body)]
-    for entry in (*unguarded, *(job for x in reached(*unguarded) for job in jobs[id(x.root)])):
+    for entry in (*unguarded, *(*jobs[id(x.root)] for x in reached(*unguarded))):
         bodies = reached(entry)
         exempt = [body for body in bodies if bypasses(body)]
         gaps.grants.extend(_grants(program, entry, reached(*exempt), entry in unguarded))

@@ -3,8 +3,6 @@
 The runtime tracks the rows of one transaction. This finds what comes from an earlier one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 
@@ -63,7 +61,7 @@ class ProtectedFlow:
 
     def hiding_slots(self, operations: Iterable[Operation]) -> list[n.Slot]:
         """Return the slots of some operations whose policies can hide rows."""
-        slots = (slot for operation in operations for slot in slots_at(self._program, operation))
+        slots = (*slots_at(self._program, operation) for operation in operations)
         return [slot for slot in slots if self.hides(slot)]
 
     def rows_of(self, body: Body) -> list[Row]:
@@ -86,7 +84,7 @@ class ProtectedFlow:
     def subject_of(self, call: JobCall) -> Row | None:
         """Return the first protected row whose key is an argument of a `later` or a `cancel`."""
         args = call.node.args
-        rows = [row for body in job_bodies(call) for row in self._passed_rows(body, args)]
+        rows = [*self._passed_rows(body, args) for body in job_bodies(call)]
         rows += [row for row in self.rows_of(call.caller) if row[1] in args]
         return rows[0] if rows else None
 
@@ -199,4 +197,4 @@ class _Taint:
                 if isinstance(node, n.For) and self.reaches(node.iterable):
                     self.names.add(node.name)
                 elif isinstance(node, _BINDERS) and self.reaches(node):
-                    self.names.update(name for inner in walk(node) for name in bound_names(inner))
+                    self.names.update(*bound_names(inner) for inner in walk(node))

@@ -1,7 +1,5 @@
 """Decides which code runs under row policies, and which as the system (design/serving.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from functools import cached_property
 
@@ -42,7 +40,7 @@ class ProgramRights:
         requested = [x for x in client_handlers(program) if not bypasses(x)] if policies else []
         restricted = graph.reachable(requested, self.restricted_successors)
         self._restricted = {id(body.root) for body in restricted}
-        jobs = (job for body in restricted for job in self._jobs[id(body.root)])
+        jobs = (*self._jobs[id(body.root)] for body in restricted)
         entries = {id(body.root): body for body in (*requested, *jobs) if self.is_restricted(body)}
         self.entries = list(entries.values())
         exempt = [x for x in graph.bodies if not (self.is_restricted(x) or x.is_test)]

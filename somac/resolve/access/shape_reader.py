@@ -1,7 +1,5 @@
 """Runs code on the shapes of `condition_shapes.py` in place of values."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
@@ -204,8 +202,8 @@ class ShapeReader:
         arms: list[tuple[Alternatives, n.Node | None]] = []
         unmatched = s.ALWAYS
         for arm in node.arms:
-            parts = [part for pattern in arm.patterns for part in walk(pattern)]
-            for name in (name for part in parts for name in bound_names(part)):
+            parts = [*walk(pattern) for pattern in arm.patterns]
+            for name in (*bound_names(part) for part in parts):
                 self._frames[-1].variables[name] = subject
             test = _pattern_test(subject, parts)
             if arm.guard:

@@ -1,7 +1,5 @@
 """The tenant of a program, and the slots that belong to it (design/access-control.md)."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from ...frontend import nodes as n

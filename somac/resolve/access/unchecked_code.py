@@ -1,7 +1,5 @@
 """Finds the operations on protected slots that no policy checks: bypasses and cascades."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n

@@ -91,15 +91,15 @@ def mistaken_guards(program: Program, handler: n.Handler) -> tuple[str, ...]:
     is_decided = PUBLIC in handler.annotations or any(one.word in NAMED for one in handler.named)
     if not words or is_decided or handler.name.startswith("_") or identity_kind(program, handler):
         return ()
-    handlers = (one for cell in program.live for one in handlers_of(cell).values())
-    roles = {role for one in handlers for role in names_of(one, ROLE)} - _OTHER_ANNOTATIONS
+    handlers = (*handlers_of(cell).values() for cell in program.live)
+    roles = {*names_of(one, ROLE) for one in handlers} - _OTHER_ANNOTATIONS
     patterns = (_ROLE_WORD,) if USER in handler.annotations else (_ROLE_WORD, _LOGIN_WORD)
     return tuple(w for w in words if w in roles or any(p.search(w.lower()) for p in patterns))
 
 
 def names_of(handler: n.Handler, word: str) -> tuple[str, ...]:
     """Return the distinct arguments of the handler's `word` annotations."""
-    found = (name for note in handler.named if note.word == word for name in note.names)
+    found = (*note.names for note in handler.named if note.word == word)
     return tuple(dict.fromkeys(found))
 
 

@@ -1,7 +1,5 @@
 """The record that gives `req.claims` its type."""
 
-from __future__ import annotations
-
 from ...frontend.program import Program
 
 CLAIMS = "Claims"

@@ -1,7 +1,5 @@
 """Decides whether a `convert jobs` can run while the program serves."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.program import Program

@@ -1,7 +1,5 @@
 """The annotation `rate_limit(100, "1min", user)` of a handler or a cell."""
 
-from __future__ import annotations
-
 import re
 
 from somart.core.base.units import TIME_UNITS
@@ -64,7 +62,7 @@ def has_rate_limits(cell: n.Cell | None, handler: n.Handler) -> bool:
 
 def argument_keys(handler: n.Handler) -> list[str]:
     """Return the keys of a handler's own limits that are paths in its arguments."""
-    own = (key for note in rate_limit_notes(handler) for key in keys_of(note, handler))
+    own = (*keys_of(note, handler) for note in rate_limit_notes(handler))
     keys = (key for key in own if key != BY_ADDRESS and not is_of_caller(key))
     return list(dict.fromkeys(keys))
 

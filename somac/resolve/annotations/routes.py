@@ -1,7 +1,5 @@
 """Route annotations on handlers: `[POST "/articles/{slug}", status(201)]`, `[error_handler]`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from somart.core.base.byte_sizes import bytes_of

@@ -1,7 +1,5 @@
 """The combined settings of a cell's `scale` sections."""
 
-from __future__ import annotations
-
 import re
 
 from ...frontend import nodes as n
@@ -102,7 +100,7 @@ def opts_out(cell: n.Cell) -> bool:
 
     Without `scale`, its ids and states then stay on the disk that has its rows.
     """
-    slots = [slot for memory in sections(cell, n.Memory) for slot in memory.slots]
+    slots = [*memory.slots for memory in sections(cell, n.Memory)]
     declared = [written_annotations(slot) for slot in slots]
     deciding = [written for written in declared if written.persistent] or declared
     return is_local(cell) or (bool(slots) and all(written.local for written in deciding))

@@ -4,8 +4,6 @@
 `immutable` implies it, `consistent`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache
 

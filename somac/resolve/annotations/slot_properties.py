@@ -1,7 +1,5 @@
 """The properties that a slot may have, and which others each contradicts, implies and requires."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from somart.core.base.lazy_dataclass import Frozen

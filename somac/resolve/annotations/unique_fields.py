@@ -1,7 +1,5 @@
 """The fields of the slot properties `unique` and `indexed`, and where `unique` is enforced."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.program import Program
 from .scale_settings import consistency_of

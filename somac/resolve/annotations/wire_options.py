@@ -1,7 +1,5 @@
 """Decides the wire options of each type, and the source of each parameter of a route."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -24,7 +22,7 @@ def wire_options(program: Program) -> dict[str, WireOptions]:
     """Return the options of the types that have any, and of their variants as `Type.Variant`."""
     cached = program.analyses.get(WireOptions)
     if not isinstance(cached, dict):
-        every = (pair for cell in program.all_cells for pair in _options_of(program, cell))
+        every = (*_options_of(program, cell) for cell in program.all_cells)
         cached = {name: options for name, options in every if options != NO_OPTIONS}
         program.analyses[WireOptions] = cached
     return cached
@@ -59,7 +57,7 @@ def _uses_streaming(program: Program) -> bool:
     """Return whether a program receives streamed files, or may send those of an earlier version."""
     if any(max_body_of(handler) for _, handler in routed_handlers(program)):
         return True
-    nodes = [node for cell in program.live for node in walk(cell)]
+    nodes = [*walk(cell) for cell in program.live]
     named = {type(node) for node in nodes if getattr(node, "name", "") == "send_file"}
     return named == {n.Call}  # a program may have its own handler of that name
 

@@ -1,7 +1,5 @@
 """The expressions that may give a node its value."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.program import Program
 from .bodies import Body

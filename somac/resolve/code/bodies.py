@@ -1,7 +1,5 @@
 """The bodies of a cell: its units of executable code, from handlers to transition guards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from somart.core.base.lazy_dataclass import Frozen

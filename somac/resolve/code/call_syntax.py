@@ -1,7 +1,5 @@
 """Helpers for the syntax of calls and their literal arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n

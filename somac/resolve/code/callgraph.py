@@ -5,8 +5,6 @@ Handlers call each other by name, by `delegate` and by `emit`. There are also im
 runs the invariants of its memory block.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 
@@ -61,7 +59,7 @@ class CallGraph:
     def steps(self, body: Body) -> tuple[CallEdge, ...]:
         """Return the edges to everything that `body` may call directly."""
         if id(body.root) not in self._edges:
-            edges = (e for node in self.resolution.nodes(body) for e in self.edges_at(body, node))
+            edges = (*self.edges_at(body, node) for node in self.resolution.nodes(body))
             self._edges[id(body.root)] = tuple(edges)
         return self._edges[id(body.root)]
 

@@ -3,8 +3,6 @@
 See design/execution.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n

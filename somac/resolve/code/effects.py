@@ -4,8 +4,6 @@ This is the only module that decides what a node reads, writes or sends. Other p
 operations by `Effect` and never by name, so a new builtin is declared only in the catalogue.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
@@ -89,7 +87,7 @@ class ProgramEffects:
     def own(self, body: Body, wanted: Effect = Effect.ANY) -> list[Operation]:
         """Return the operations with a `wanted` effect in `body` itself, in source order."""
         own = [one for one in self._by_node(body).values() if one.effects & wanted]
-        return own + [more for one in own if one.name == "delete" for more in self.cascades(one)]
+        return own + [*self.cascades(one) for one in own if one.name == "delete"]
 
     def cascades(self, operation: Operation) -> list[Operation]:
         """Return the deletions in other slots that a foreign key adds to a deletion.
@@ -109,7 +107,7 @@ class ProgramEffects:
 
     def in_bodies(self, bodies: Iterable[Body], wanted: Effect = Effect.ANY) -> list[Operation]:
         """Return the operations with a `wanted` effect in `bodies`, without their callees."""
-        return [one for body in bodies for one in self.own(body, wanted)]
+        return [*self.own(body, wanted) for body in bodies]
 
     def on_slot(self, slot: n.Slot) -> Sequence[Operation]:
         """Return the program's operations on `slot`, including the deletions that cascade to it."""
@@ -133,7 +131,7 @@ class ProgramEffects:
         nodes = list(nodes)
         callees = (edge.callee for node in nodes for edge in self.graph.edges_at(body, node))
         own = list(filter(None, (self.at(body, node) for node in nodes)))
-        own += [more for one in own for more in self.cascades(one)]
+        own += [*self.cascades(one) for one in own]
         return [*own, *self.in_bodies(self.graph.reachable(callees))]
 
     @cached_property

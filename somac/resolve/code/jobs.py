@@ -1,7 +1,5 @@
 """Resolution of each `later` to its job handler and callbacks (design/jobs.md)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 
@@ -28,7 +26,7 @@ OUTSIDE = "outside"
 
 def is_step_job(program: Program, body: Body) -> bool:
     """Return whether a body is the job of a workflow's step, which calls the step's handler."""
-    steps = (step for flow in program.workflows_of(body.cell).values() for step in flow.steps)
+    steps = (*flow.steps for flow in program.workflows_of(body.cell).values())
     return any(step.handlers.get("call") == body.name for step in steps)
 
 

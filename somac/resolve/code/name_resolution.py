@@ -4,8 +4,6 @@ Results apply to a node within its body, as the same text can mean something els
 are computed on demand and cached.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
@@ -83,7 +81,7 @@ class Resolution:
 
     def __init__(self, program: Program) -> None:
         self.program = program
-        self._bodies = [body for cell in program.all_cells for body in all_bodies(cell)]
+        self._bodies = [*all_bodies(cell) for cell in program.all_cells]
         self._handlers = {(id(body.cell), body.name): body for body in self._bodies if body.handler}
         self._slots = {id(cell): slots_of(cell) for cell in program.all_cells}
         self._parents = {
@@ -338,7 +336,7 @@ class Resolution:
         parent = self._parents.get(id(cell))
         if parent is None:
             return tuple(c for c in self.program.cells if c.kind != "test")
-        return tuple(c for interior in sections(parent, n.Interior) for c in interior.cells)
+        return tuple(*interior.cells for interior in sections(parent, n.Interior))
 
     def receivers(self, cell: n.Cell, signal: str) -> list[Body]:
         """Return the handlers that an `emit` in `cell` runs, in order. Its own are excluded."""
@@ -354,7 +352,7 @@ class Resolution:
         if len(args) < 2:
             return []
         owner, name = literal_string(args[0]), literal_string(args[1])
-        interior = [c for inner in sections(cell, n.Interior) for c in inner.cells]
+        interior = [*inner.cells for inner in sections(cell, n.Interior)]
         top = (c for c in self.program.cells if c.kind != "test")
         near = {id(c): c for c in (*interior, *self.peers(cell), *top)}
         found = [

@@ -1,7 +1,5 @@
 """Recognises the code of pages that analyses may skip (design/web-pages.md)."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.linking.import_paths import UI_LIBRARY
 from ...frontend.program import Program, per_program

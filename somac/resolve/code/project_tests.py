@@ -1,11 +1,10 @@
 """Finds the test files of a project, which nothing has to import."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 
 from ...frontend.manifest_file import MANIFEST
+lazy from ...manifest import load_manifest
 
 FOLDER = "tests"
 
@@ -18,8 +17,6 @@ def with_test_files(path: str) -> tuple[str, tuple[Path, ...]]:
     project = _project_of_test(Path(path)) or Path(path).parent
     if not (project / FOLDER).is_dir():
         return path, ()
-    from ...manifest import load_manifest  # lazy: slower to import than a cached check
-
     entry = project / load_manifest(project / MANIFEST)[0].package.entry
     if project != Path(path).parent:
         if not (entry.is_file() and Path(path).is_file()):

@@ -1,7 +1,5 @@
 """Lookup of the modules that Python handlers name (design/jobs.md). They are read, never run."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from pathlib import Path
@@ -56,7 +54,7 @@ def _module_names(program: Program) -> set[str]:
 def module_paths(program: Program) -> list[Path]:
     """Return the paths at which the modules of the handlers may be, whether or not they exist."""
     names = sorted(_module_names(program))
-    return [file for name in names for file in _candidates(folder_of(program), name)]
+    return [*_candidates(folder_of(program), name) for name in names]
 
 
 def python_inputs(program: Program) -> Digests:
@@ -113,7 +111,7 @@ def own_files(program: Program) -> tuple[Path, ...]:
         seen.add(top)
         files = list(_files(folder, top))
         found += files
-        queue += (one for file in files if file.suffix == ".py" for one in _imported(file))
+        queue += (*_imported(file) for file in files if file.suffix == ".py")
     return tuple(found)
 
 

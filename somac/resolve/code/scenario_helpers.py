@@ -7,8 +7,6 @@ A helper that could be either is a transaction if tests call it only by its bare
 released tests rely on its rollback and on the policies in it. See design/tooling.md.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import replace
@@ -169,7 +167,7 @@ class _Helpers:
     def _has_test_feature(self, helper: Body) -> bool:
         """Return whether a helper that is already a `ScenarioHelper` has to be one."""
         reached = (self.bodies[key] for key in _closure([id(helper.root)], self._callees))
-        nodes = (node for body in reached for node in self._resolution.written(body.root))
+        nodes = (*self._resolution.written(body.root) for body in reached)
         calls_builtin = any(isinstance(x, n.Call) and x.name in IN_TESTS for x in nodes)
         return calls_builtin or id(helper.root) in self._need_test
 
@@ -201,7 +199,7 @@ class _Helpers:
     ) -> Iterator[tuple[n.Node, str]]:
         """Yield what only a test block can do, with a description. Calling `helpers` counts."""
         nodes = self._resolution.written(body.root)
-        variables = {*body.params, *(name for node in nodes for name in bound_names(node))}
+        variables = {*body.params, *(*bound_names(node) for node in nodes)}
         for node in nodes:
             match node:
                 case n.Ensure() if node.is_assertion:

@@ -76,7 +76,7 @@ class Scopes:
     def all_variables(self) -> list[Var]:
         """The variables of the body, then those of its lambdas."""
         functions = (self.function, *self.functions.values())
-        return [var for function in functions for var in function.variables]
+        return [*function.variables for function in functions]
 
 
 class NameEnvironment(Protocol):
@@ -350,7 +350,7 @@ class ScopeResolver:
 def _binds(node: n.Node) -> frozenset[str]:
     """Return the names that an expression binds internally."""
     inner = (below for below in walk(node) if not isinstance(below, n.Assign))
-    return frozenset(name for below in inner for name in bound_names(below))
+    return frozenset(*bound_names(below) for below in inner)
 
 
 @cached_by_class

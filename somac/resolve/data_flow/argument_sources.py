@@ -1,7 +1,5 @@
 """Follows an argument back to the literals, settings and other expressions that it may be."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

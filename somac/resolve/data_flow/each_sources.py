@@ -4,8 +4,6 @@ Other transactions run between the steps. A step that wrote back a row as it was
 would undo their changes (design/execution.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator
 from typing import NamedTuple
 
@@ -92,7 +90,7 @@ class EachSources:
     def repeated_nodes(self) -> set[int]:
         """Return the ids of the nodes that steps evaluate again when they filter their rows."""
         sources = (self.source(node) for node in self._nodes if isinstance(node, n.Each))
-        filters = (stage for source in sources if source for stage in source.filters)
+        filters = (*source.filters for source in sources if source)
         return {id(node) for stage in filters for arg in stage.args[1:] for node in self._walk(arg)}
 
     def stale_slot(self, each: n.Each) -> n.Slot | None:
@@ -153,7 +151,7 @@ class EachSources:
         A filter that draws random numbers, or compares rows to a cursor that the loop advances,
         would drop rows that the program has selected.
         """
-        nodes = [node for arg in stage.args[1:] for node in self._walk(self._inlined(arg))]
+        nodes = [*self._walk(self._inlined(arg)) for arg in stage.args[1:]]
         # A lambda that is passed to a higher-order builtin is judged where it is written.
         found = (
             op for op in self._effects.within(self._body, nodes) if op.name not in HIGHER_ORDER

@@ -8,8 +8,6 @@ This decides a cost, and no guarantee. So a row that was read from a slot is tak
 back under its own key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

@@ -6,8 +6,6 @@
 A write that copies a field from a stored row says nothing about it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 from typing import NamedTuple
@@ -40,7 +38,7 @@ def field_habits(program: Program) -> dict[str, dict[str, object]]:
     """Return the `key_fields` and the `normalized_fields` of `StorageFacts`."""
     facts: dict[str, dict[str, object]] = {"key_fields": {}, "normalized_fields": {}}
     for cell in program.live:
-        for slot in (slot for memory in sections(cell, n.Memory) for slot in memory.slots):
+        for slot in (*memory.slots for memory in sections(cell, n.Memory)):
             writes, table = _Writes(program, slot), stored_names(program).of(cell, slot)
             for fact, fields in zip(facts.values(), writes.habits(), strict=True):
                 if fields:
@@ -77,7 +75,7 @@ class _Writes:
         """Return the position of each field in the key, and the normalizers of fields and keys."""
         keys = [self._key_parts(frame, write) for frame, write in self._writes]
         positions, normalized = {}, dict[str, set[str]]()
-        for position, sources in (part for key in keys for part in key.items()):
+        for position, sources in (*key.items() for key in keys):
             # Only insertions need to normalize a key, so one write that does is enough.
             normalized.setdefault(str(position), set()).update(*(x.normalizers for x in sources))
         types = self._slot.type.args  # a plain `Map` has none

@@ -4,8 +4,6 @@ Such a write means to insert, so it fails rather than replace a row. Unlike `id_
 analysis must never name a write that may be an update.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 
@@ -60,12 +58,12 @@ class _FreshKeys:
 
     def _visit(self, body: Body, args: Sequence[Fresh]) -> Fresh:
         nodes = self._graph.resolution.nodes(body)
-        bound = Counter([*body.params, *(name for node in nodes for name in bound_names(node))])
+        bound = Counter([*body.params, *(*bound_names(node) for node in nodes)])
         batches = [node.step for node in nodes if isinstance(node, n.Each)]
         given = zip(body.params, () if batches else args, strict=False)
         scope = {name: fresh for name, fresh in given if bound[name] == 1}
         # An id from before an `each` belongs to an earlier transaction.
-        searched = [part for step in batches for part in walk(step)] if batches else nodes
+        searched = [*walk(step) for step in batches] if batches else nodes
         if body.is_test:  # each statement and each call is a transaction of its own
             searched = []
         for node in searched:

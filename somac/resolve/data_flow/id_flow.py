@@ -3,8 +3,6 @@
 An id is followed through variables, patterns, arguments and results, in any order of statements.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
@@ -160,7 +158,7 @@ class _IdFlow:
                 inherited = self._parts(body, base) - given.keys() if base else set()
                 return self._id_fields(body, list(given.items())) | inherited
         results = (id(edge.callee.root) for edge in self._graph.edges_at(body, value))
-        return {part for root in results for part in self._id_parts[root, _RESULT]}
+        return {*self._id_parts[root, _RESULT] for root in results}
 
     def _id_fields(self, body: Body, fields: Sequence[tuple[str, n.Node]]) -> set[str]:
         return {name for name, value in fields if ITSELF in self._parts(body, value)}

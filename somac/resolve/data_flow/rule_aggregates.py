@@ -6,8 +6,6 @@ Here the rows of `holds` that a transaction leaves alone add the same to the sum
 it. The rule therefore still holds if the written rows change both sides alike (design/schemas.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Decides whether a node checks a rule at commit, and at what cost (design/schemas.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import Enum, auto
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Where `encrypted` slots and secret settings may flow (design/workflow-engine.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable
 
 from ...frontend import nodes as n

@@ -4,8 +4,6 @@ That holds if each write to the slot has a new id or UUID as its key, or changes
 read from the slot. What this analysis cannot follow counts as a reuse.
 """
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.ast_walk import bound_names
 from ...frontend.catalogue.builtins import Effect

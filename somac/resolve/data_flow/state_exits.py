@@ -1,7 +1,5 @@
 """The timeouts and jobs that make an entity leave a state."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from hashlib import sha256
 from typing import NamedTuple
@@ -81,7 +79,7 @@ def awaited_jobs(program: Program, cell: n.Cell, machine: n.Machine, state: str)
         return bool(exits and targets & {*exits, None})
 
     timeouts = (timer for timer in sections(cell, n.After) if timer.state == state)
-    bodies = (body for timer in timeouts for body in _bodies_of(program, timer.body))
+    bodies = (*_bodies_of(program, timer.body) for timer in timeouts)
     if leaves(_targets(program, _with_jobs(program, bodies))):
         return []
     jobs = _job_states(program)

@@ -4,8 +4,6 @@ It has a vertex for each expression and variable, and for each body's result and
 the order of statements, and does not tell the callers of a handler apart.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Sequence
 
@@ -107,7 +105,7 @@ class ValueFlow:
                 self._link([id(value)], variable_of(body, name))
             case n.Match(subject, arms):
                 parts = (x for arm in arms for pattern in arm.patterns for x in walk(pattern))
-                names = (name for part in parts for name in bound_names(part))
+                names = (*bound_names(part) for part in parts)
                 self._link([id(subject)], *(variable_of(body, name) for name in names))
             case n.Each(_, items, batch):
                 self._link([id(items)], variable_of(body, batch.param))

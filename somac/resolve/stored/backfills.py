@@ -4,8 +4,6 @@ With `use Users.users: … [after 2]`, a backfill waits for migration 2 of `User
 migration of `Users` that uses `users` waits for the backfill.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -105,7 +103,7 @@ class Backfills:
 
     def _used_slots(self, cell: n.Cell, migration: n.Migration) -> Iterator[UsedSlot]:
         bodies = call_graph(self._program).reachable(backfill_bodies(cell, migration))
-        nodes = (node for body in bodies for node in walk(body.root))
+        nodes = (*walk(body.root) for body in bodies)
         operations = set(filter(None, map(slot_operation, nodes)))
         used = {slot for slot, _ in operations} | {step.source for step in migration.backfills}
         written = {slot for slot, operation in operations if operation in WRITES}

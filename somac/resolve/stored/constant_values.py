@@ -1,10 +1,9 @@
 """The values of the defaults of fields, parameters and settings, as the runtime has them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from somart.core.values import Value
+lazy from somart.core.validation.declared_types import WITHIN
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
@@ -98,8 +97,6 @@ def _literal(param: n.Param, program: Program) -> n.Expr | None:
 
 
 def _validate(value: Value, declared: n.TypeRef, program: Program) -> None:
-    from somart.core.validation.declared_types import WITHIN  # few programs get here
-
     text = runtime_type(declared)
     try:
         codecs_for([text], program).of(text).convert(value, WITHIN)

@@ -1,7 +1,5 @@
 """Which fields a conversion copies: their indexes stay valid, and they can be copied back."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from itertools import permutations
@@ -79,7 +77,7 @@ def unwritable_slots(program: Program, cell: n.Cell, migration: n.Migration) -> 
 
     def can_rebuild(slot: str) -> bool:
         own = {s.target: one for s, one in steps_of(cell, migration, "rows") if s.source == slot}
-        origins = [p for one in own.values() for p in copied_fields(program, cell, one).values()]
+        origins = [*copied_fields(program, cell, one).values() for one in own.values()]
         return slot not in own or _covers(program, own[slot].params[0].type, origins, True)
 
     return [one for one in irreversible_slots(program, cell, migration) if not can_rebuild(one)]

@@ -6,8 +6,6 @@ fills `token`. This is only what the code appears to do: the runtime compares ea
 row that it replaces (design/schemas.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

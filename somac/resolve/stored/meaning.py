@@ -3,8 +3,6 @@
 They are stored with the data, so a later compiler must give the same ones.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from hashlib import sha256
 
@@ -84,7 +82,7 @@ class NormalForm:
         self._program = program
         self._body = body
         self._callees = {id(one.root): at for at, one in enumerate(bodies)}
-        names = [*body.params, *(name for node in walk(body.root) for name in bound_names(node))]
+        names = [*body.params, *(*bound_names(node) for node in walk(body.root))]
         self._variables = {name: at for at, name in enumerate(dict.fromkeys(names))}
         self._params = body.handler.params if body.handler else ()
         self._read = self._fields(*(one.type for one in self._params))

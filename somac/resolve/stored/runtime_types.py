@@ -1,7 +1,5 @@
 """Writes declared types in the notation from which the runtime builds its codecs."""
 
-from __future__ import annotations
-
 import json
 
 from somart.core.model.stored_types import TypeName

@@ -5,8 +5,6 @@
 A query that fixes such a field reads only one database (design/postgres.md).
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from ...frontend import nodes as n

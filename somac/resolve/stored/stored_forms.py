@@ -1,7 +1,5 @@
 """The form in which a program stores values: their stored names and defaults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
@@ -34,8 +32,8 @@ def _former_names(program: Program) -> Iterator[tuple[str, str]]:
     for cell in (cell for cell in program.all_cells if cell.kind == "type"):
         if cell.was is not None:
             yield cell.name, stored_name(cell)
-        fields = [one for record in sections(cell, n.RecordFields) for one in record.fields]
-        variants = [one for block in sections(cell, n.Variants) for one in block.variants]
+        fields = [*record.fields for record in sections(cell, n.RecordFields)]
+        variants = [*block.variants for block in sections(cell, n.Variants)]
         members: list[Named] = [*fields, *variants]
         for member in members:
             if member.was is not None:

@@ -1,7 +1,5 @@
 """The stored names of declarations: their own, or the one after `was` (design/schemas.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

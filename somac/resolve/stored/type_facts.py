@@ -1,12 +1,13 @@
 """Describes a program's declared types for the runtime's codecs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from somart.core.model.stored_types import Encoded, StoredRecord, StoredTypes, parse_type
+lazy from somart.core.model.program_spec import StorageFacts
+lazy from somart.core.txn.program import ProgramSpec
+lazy from somart.core.validation.codecs import Codecs
 
 from ...frontend import nodes as n
 from ...frontend.expansion.builtin_types import formatted_types
@@ -17,9 +18,6 @@ from ...frontend.syntax.printer import type_text
 from ..annotations.wire_options import wire_options
 from .runtime_types import runtime_type
 
-if TYPE_CHECKING:
-    from somart.core.validation.codecs import Codecs
-
 
 def codecs_for(
     declared: Iterable[str],
@@ -27,8 +25,6 @@ def codecs_for(
     default: Callable[[n.Param], Encoded | None] = lambda _field: None,
 ) -> Codecs:
     """Return the codecs that the running program has for these types and those inside them."""
-    # Few programs get here, and `check` starts faster without the codecs.
-    from somart.core.validation.codecs import Codecs
 
     def with_defaults(record: StoredRecord) -> StoredRecord:
         pairs = zip(record.fields, program.records[record.name].fields, strict=True)
@@ -49,9 +45,6 @@ def _stored_types(program: Program) -> StoredTypes:
 
 def runtime_types(program: Program, **facts: Any) -> StoredTypes:
     """Return the types as the runtime builds them, given further arguments of `StorageFacts`."""
-    from somart.core.model.program_spec import StorageFacts
-    from somart.core.txn.program import ProgramSpec
-
     storage = StorageFacts(**type_facts(program), **facts)
     return ProgramSpec("", (), storage=storage, **declared_types(program)).types
 

@@ -3,8 +3,6 @@
 draft.lines[i].qty      →       ["draft", "lines", i, "qty"]
 """
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 

@@ -5,8 +5,6 @@ let rows = totals(year)        ← a repeated check of access ends before this s
 stream_csv(rows)
 """
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import ROW_STREAMS, Effect

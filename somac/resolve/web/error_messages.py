@@ -1,7 +1,5 @@
 """Finds an error handler's searches in `error.message`, for words that only `detail` has."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 
@@ -60,7 +58,7 @@ def _searched_operands(program: Program, body: Body) -> Iterator[n.Node]:
                 sought = list(map(literal_string, operands))
             case n.Match(subject, arms):
                 operands = (subject,)
-                patterns = (pattern for arm in arms for pattern in arm.patterns)
+                patterns = (*arm.patterns for arm in arms)
                 sought = [_pattern_text(part) for pattern in patterns for part in walk(pattern)]
             case _:
                 continue
@@ -76,7 +74,7 @@ def _is_runtime_wording(program: Program, text: str) -> bool:
     """Return whether a text has the runtime's words, and no rejection of the program has it."""
     if not _RUNTIME_WORDING.search(text):
         return False
-    nodes = (node for body in call_graph(program).bodies for node in resolve(program).nodes(body))
+    nodes = (*resolve(program).nodes(body) for body in call_graph(program).bodies)
     rejections = (node for node in nodes if isinstance(node, n.Require))
     return not any(text in rejection.span.text for rejection in rejections)
 

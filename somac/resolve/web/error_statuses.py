@@ -1,7 +1,5 @@
 """Finds the handlers whose call is rolled back if they return a status of 400 or above."""
 
-from __future__ import annotations
-
 from somart.core.values.response_marker import FIRST_ERROR_STATUS, STATUS
 
 from ...frontend import nodes as n

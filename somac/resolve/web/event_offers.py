@@ -1,7 +1,5 @@
 """The events that each handler can stream, from which the runtime derives who may see them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -48,7 +46,7 @@ def restricting_offers(program: Program) -> list[EventOffer]:
     if not (any(streamed.values()) or socket_events(program)):
         return []
     offers, restricts = [], False
-    for body in (body for cell in program.live for body in handler_bodies(cell)):
+    for body in (*handler_bodies(cell) for cell in program.live):
         if body.handler is None or body.name.startswith("_") or id(body.root) in internal:
             continue
         reached = graph.reachable([body])

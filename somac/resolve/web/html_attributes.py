@@ -1,7 +1,5 @@
 """The attributes whose presence is their meaning (WHATWG HTML, "Index")."""
 
-from __future__ import annotations
-
 _BOOLEAN = """
     allowfullscreen allowpaymentrequest alpha async autofocus autoplay checked compact controls
     credentialless declare default defer disabled disablepictureinpicture disableremoteplayback

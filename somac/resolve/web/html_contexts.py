@@ -4,11 +4,10 @@ The template is tokenized as browsers do (WHATWG HTML, 13.2.5). It must begin an
 It can then be embedded wherever text can, and the contexts of its interpolations do not change.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import NamedTuple
+lazy from html import unescape
 
 from somart.core.base.lazy_pattern import lazy_pattern
 
@@ -348,8 +347,6 @@ class _HtmlTokenizer:
 
     def _url(self) -> str:
         """Return the literal text of the current value so far, as browsers read a URL."""
-        from html import unescape  # Imported lazily, as its entity table is large.
-
         return re.sub(r"[\t\n\r]", "", unescape(self.before)).lstrip()
 
     def _in_address(self, after: str) -> str | MarkupProblem:

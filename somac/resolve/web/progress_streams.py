@@ -1,7 +1,5 @@
 """The uses of a cell's progress streams (design/jobs.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

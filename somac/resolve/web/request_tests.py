@@ -3,8 +3,6 @@
 The runtime decides whether such an expression has the value of a failed request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from somart.core.model.http_options import OUTCOME_FIELDS
@@ -61,7 +59,7 @@ def _only_shown(scopes: Scopes, nodes: Sequence[n.Node]) -> set[int]:
     printed = (node for node in nodes if isinstance(node, n.Call) and node.name == "print")
     shown = {id(part) for call in printed for part in walk(call)}
     shown |= {id(node.expr) for node in nodes if isinstance(node, n.Hole)}
-    captured = {var for function in scopes.functions.values() for var in function.copies}
+    captured = {*function.copies for function in scopes.functions.values()}
     for node in reversed(nodes):  # uses come after their declaration
         if isinstance(node, n.Let) and (var := scopes.var(node)) not in captured:
             uses = (use for use in nodes if isinstance(use, n.Name) and scopes.var(use) is var)
@@ -74,5 +72,5 @@ def _looks_up_key(builtin: Builtin | None) -> bool:
     """Return whether a builtin looks for its second argument, as `pluck` and `contains` do."""
     if builtin is None:
         return False
-    seconds = (second for form in builtin.signatures for second in form.parameters[1:2])
+    seconds = (*form.parameters[1:2] for form in builtin.signatures)
     return "searches" in builtin.traits or any(second.type == "FieldName" for second in seconds)

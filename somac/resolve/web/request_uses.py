@@ -1,7 +1,5 @@
 """Whether a program can see `req.url`, which the server otherwise does not compute."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.program import Program, python_of
 from ..code.bodies import Body

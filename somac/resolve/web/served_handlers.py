@@ -1,7 +1,5 @@
 """Decides which handlers clients can call, and by which methods (design/serving.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

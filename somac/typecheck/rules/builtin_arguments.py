@@ -1,7 +1,5 @@
 """Checks the arguments of a builtin against its signatures in `builtin_table.py`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import pairwise, permutations
@@ -247,7 +245,7 @@ def _check_conversion(
     if given.kind == "Unit":
         fits = UNIT in accepted
     else:
-        kinds = {kind for member in given.options for kind in _kinds(context, member)}
+        kinds = {*_kinds(context, member) for member in given.options}
         fits = bool(kinds & {*accepted, "Variable"}) or (is_tuple and "Tuple" in accepted)
     if fits and given.kind == "List" and parameter.item_type and not is_tuple:
         fits = given.element.kind not in (*t.MAPS, "Lambda")

@@ -1,7 +1,5 @@
 """The result types of the builtins. Those with generic results have a rule of their own."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
@@ -75,7 +73,9 @@ class Call(NamedTuple):
     node: n.Node
     name: str
     args: tuple[n.Expr, ...]
-    key_types: Mapping[int, Type] = {}  # the results of the lambdas that are keys, by position
+    key_types: Mapping[int, Type] = (
+        frozendict()
+    )  # the results of the lambdas that are keys, by position
 
     def type(self, at: int) -> Type:
         """Return the type of an argument without `()`, or `Any` if it is omitted."""

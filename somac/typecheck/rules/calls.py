@@ -1,7 +1,5 @@
 """The typing rules of calls: of handlers, variants and builtins, and by `later` and `emit`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...frontend import nodes as n

@@ -1,7 +1,5 @@
 """The typing rules of `stub`, `calls` and `passthrough`. The runtime checks computed targets."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...frontend import nodes as n

@@ -4,8 +4,6 @@ A state machine stores its ids as Strings. Code that is valid with a String keep
 other code sees the type of the ids that the program passes to `transition`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...frontend import nodes as n

@@ -1,7 +1,5 @@
 """Finds enums that are written into a URL by their own names instead of their wire names."""
 
-from __future__ import annotations
-
 import re
 
 from ...frontend import nodes as n

@@ -1,7 +1,5 @@
 """Decides whether the patterns of a `match` cover every value of a type."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from ...frontend import nodes as n

@@ -4,8 +4,6 @@ The name is converted where it is evaluated, before any row is read. So the same
 without an index, and for no rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

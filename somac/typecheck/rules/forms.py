@@ -1,7 +1,5 @@
 """Types the builtins for forms."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...frontend import nodes as n

@@ -4,8 +4,6 @@ Such a handler is compiled once, with `Any` for its type parameters. The checker
 arguments of each call, which is safe because it has checked that the body works for every type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
@@ -27,7 +25,7 @@ def given_types(
 
 def unconverted_record(declarations: Declarations, given: list[Type]) -> Type | None:
     """Return the record to which some of these would be converted, if a handler declared it."""
-    options = [option for kind in given for option in kind.options]
+    options = [*kind.options for kind in given]
     for record in (option for option in options if option.kind == "Record"):
         wanted = declarations.type(n.TypeRef(record.name, optional=True))
         fits = not any(declarations.misfit(kind, wanted) for kind in given)

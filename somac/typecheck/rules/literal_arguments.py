@@ -5,8 +5,6 @@
 Code generation reads the same findings, so that such a failure is not blamed on a client.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Any

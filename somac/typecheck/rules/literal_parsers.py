@@ -3,24 +3,35 @@
 Each parser imports what it needs, since the standard library is slow to load for `check`.
 """
 
-from __future__ import annotations
-
 import re
 import warnings
 from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime
 from typing import Any
+lazy from decimal import Decimal
 
 from somart.core.errors import SomaError
 from somart.core.values.response_marker import REDIRECT_STATUSES
+lazy from somart.core import std
+lazy from somart.core.model.header_syntax import check_header
+lazy from somart.core.model.http_options import GET_OPTIONS, REQUEST_OPTIONS
+lazy from somart.core.model.time_zones import zone_of
+lazy from somart.core.std.conversions import to_int_in_base
+lazy from somart.core.std.csv.csv_format import csv_dialect, csv_options
+lazy from somart.core.std.files import file_encoding
+lazy from somart.core.std.times.time_parser import read_time_with_format
+lazy from somart.core.values.argument_checks import is_descending
+lazy from somart.core.values.dates import parse_date, parse_datetime
+lazy from somart.core.values.decimals import parse_decimal, rounded
+lazy from somart.core.values.json_codec import InvalidJSON, parse_json
 
-COMPUTED = object()
+COMPUTED = sentinel("COMPUTED")
 """Stands for an argument or an option whose value is not known before the program runs."""
 
 Parser = Callable[[str, Any], object]
 """Takes the builtin's name and a value. Raises SomaError or ValueError if that is invalid."""
 
-_HERE = object()
+_HERE = sentinel("_HERE")
 _A_TIME = datetime(2001, 2, 13, 16, 5, 6, tzinfo=UTC)
 _TIME_CODE = re.compile(r"%[-_0^#:]*[0-9]*[EO]?(.?)")
 _TIME_LETTERS = frozenset("aAbBcCdDefFgGhHIjklmMnpPrRsStTuUVwWxXyYzZ%")
@@ -73,22 +84,16 @@ def _call(*arguments: object) -> Parser:
     """Return a parser that calls the builtin itself, with the literal in the place of `_HERE`."""
 
     def parse(name: str, value: Any) -> None:
-        from somart.core import std
-
         getattr(std, name)(*(value if argument is _HERE else argument for argument in arguments))
 
     return parse
 
 
 def _zone(_name: str, zone: Any) -> None:
-    from somart.core.model.time_zones import zone_of
-
     zone_of(str(zone))
 
 
 def _time(name: str, time: Any) -> None:
-    from somart.core.values.dates import parse_date, parse_datetime
-
     if type(time) is str and not (parse_date(time) or parse_datetime(time)):
         examples = '"2030-05-01" or "2030-05-01T14:30:00Z"'
         raise ValueError(f'{name}: expected a time such as {examples}, got "{time}"')
@@ -105,8 +110,6 @@ def _time_format(name: str, pattern: Any) -> None:
 
 
 def _readable_time_format(name: str, pattern: Any) -> None:
-    from somart.core.std.times.time_parser import read_time_with_format
-
     _time_format(name, pattern)
     try:
         with warnings.catch_warnings(action="ignore"):  # Python deprecates a day without a year
@@ -116,23 +119,15 @@ def _readable_time_format(name: str, pattern: Any) -> None:
 
 
 def _decimal(name: str, digits: Any) -> None:
-    from somart.core.values.decimals import parse_decimal
-
     if type(digits) is str and parse_decimal(digits) is None:
         raise ValueError(f'{name}: "{digits}" is not a decimal number')
 
 
 def _places(name: str, places: Any, rounding: Any = None) -> None:
-    from decimal import Decimal
-
-    from somart.core.values.decimals import rounded
-
     rounded(name, Decimal(0), places, rounding)
 
 
 def _order(name: str, order: Any) -> None:
-    from somart.core.values.argument_checks import is_descending
-
     is_descending(name, (order,))
 
 
@@ -142,8 +137,6 @@ def _limit(name: str, limit: Any) -> None:
 
 
 def _json(name: str, text: Any) -> None:
-    from somart.core.values.json_codec import InvalidJSON, parse_json
-
     try:
         if type(text) is str:
             parse_json(text)
@@ -152,8 +145,6 @@ def _json(name: str, text: Any) -> None:
 
 
 def _base(_name: str, base: Any) -> None:
-    from somart.core.std.conversions import to_int_in_base
-
     to_int_in_base("0", base)
 
 
@@ -170,20 +161,14 @@ def _redirect_status(name: str, status: Any) -> None:
 
 
 def _header(_name: str, header: Any) -> None:
-    from somart.core.model.header_syntax import check_header
-
     check_header(str(header), "")
 
 
 def _file_encoding(_name: str, encoding: Any) -> None:
-    from somart.core.std.files import file_encoding
-
     file_encoding(encoding)
 
 
 def _request_options(name: str, options: Any) -> None:
-    from somart.core.model.http_options import GET_OPTIONS, REQUEST_OPTIONS
-
     known = GET_OPTIONS if name == "http_get" else REQUEST_OPTIONS
     if type(options) is dict and (unknown := [key for key in options if key not in known]):
         is_elsewhere = unknown[0] in REQUEST_OPTIONS
@@ -200,8 +185,6 @@ def _number_options(name: str, options: Any) -> None:
 
 
 def _csv_options(name: str, options: Any) -> None:
-    from somart.core.std.csv.csv_format import csv_options
-
     if type(options) is dict:
         options = {key: None if _is_computed(value) else value for key, value in options.items()}
     parsed = csv_options(name, [options])
@@ -214,8 +197,6 @@ def _csv_options(name: str, options: Any) -> None:
 
 
 def _csv_dialect(name: str, options: Any) -> None:
-    from somart.core.std.csv.csv_format import csv_dialect
-
     if type(options) is dict:
         options = {key: None if _is_computed(value) else value for key, value in options.items()}
     csv_dialect(name, options)

@@ -1,7 +1,5 @@
 """The typing rules of `x.name`, `x.name(…)` and `x[key]`, on values and on slots."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
 from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS, OPERATIONS

@@ -1,7 +1,5 @@
 """The typing rules of operators."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from somart.core.values.scalars import SCALARS

@@ -1,7 +1,5 @@
 """Decides which keys of `sort_by`, `min_by`, `max_by` and `agg` have the order of their type."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
@@ -103,5 +101,5 @@ def enums_in(declarations: Declarations, key: Type) -> list[str]:
     if key.dynamic or key.members:
         return list(declarations.program.sums)
     if key.kind == "List":
-        return [name for one in key.parts or (key.element,) for name in enums_in(declarations, one)]
+        return [*enums_in(declarations, one) for one in key.parts or (key.element,)]
     return [key.name] if key.kind == "Variant" else []

@@ -1,7 +1,5 @@
 """The typing of nested patches: a spread merges them, and other uses see whole records."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ...frontend import nodes as n

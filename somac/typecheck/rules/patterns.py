@@ -1,7 +1,5 @@
 """The typing rules of `match` patterns."""
 
-from __future__ import annotations
-
 from typing import assert_never
 
 from ...frontend import nodes as n

@@ -1,7 +1,5 @@
 """Makes a record equal to a Map that only lacks its optional fields, such as `{ city }`."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from .. import model as t
 from ..context import BodyContext

@@ -1,7 +1,5 @@
 """Decides what `len`, `.size`, `.len` and `.length` mean for a value that has fixed fields."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...resolve.annotations.wire_options import is_file
 from .. import model as t

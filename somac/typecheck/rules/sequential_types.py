@@ -5,8 +5,6 @@ read of a variable there gets the type that was decided for it, and each lookup 
 the typing rules draw the same conclusions in every copy.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from ...frontend import nodes as n

@@ -4,8 +4,6 @@ A variable keeps its type across a step. What is known about slots does not surv
 other transactions run meanwhile. An `undo` runs later, with the values that variables have then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import cast
 

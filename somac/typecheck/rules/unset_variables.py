@@ -1,7 +1,5 @@
 """Finds optional settings, parameters, fields and results that may end up in a string as "null"."""
 
-from __future__ import annotations
-
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.declarations.settings import setting_read
@@ -88,7 +86,7 @@ def _is_matched_optional(context: BodyContext, var: Var, steps: int) -> bool:
     for node in context.resolution.nodes(context.body):
         if not isinstance(node, n.Match):
             continue
-        patterns = [pattern for arm in node.arms for pattern in arm.patterns]
+        patterns = [*arm.patterns for arm in node.arms]
         for position, pattern in enumerate(patterns):
             if context.scopes.var(pattern) is var:
                 return _is_declared_optional(context, node.subject, steps)

@@ -1,7 +1,5 @@
 """Finds the expressions that read the content of streamed files (design/files.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cached_property
 

@@ -4,8 +4,6 @@ on _by_sku(rows: List) { … }
 _by_sku(lines)                  // `rows` at [*].sku hides String
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from ...frontend import nodes as n
@@ -25,7 +23,7 @@ class HiddenTypes:
 
     def of(self, *parts: Part | None) -> list[Type]:
         """Return the types that the program gives to a value, whether it keeps them or not."""
-        return [kind for _, kinds in self.traced(parts) for kind in kinds]
+        return [*kinds for _, kinds in self.traced(parts)]
 
     def traced(self, parts: Iterable[Part | None]) -> Iterator[tuple[Part, list[Type]]]:
         """Yield each origin up to the typed ones, with the types that it is known to have."""
@@ -57,7 +55,7 @@ class HiddenTypes:
                 inner = [kind.element]
             elif kind.kind == "List" and step == EACH:
                 inner = kind.parts or [kind.element]
-            yield from (leaf for field in inner for leaf in self._at(field, rest))
+            yield from (*self._at(field, rest) for field in inner)
 
     def _int_groups(self, part: Part) -> list[Type]:
         """Return the type with Int keys that `group_by` would have, if it knew its rows."""

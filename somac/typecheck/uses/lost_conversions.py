@@ -6,8 +6,6 @@
 Only the uses that are listed here are harmless. Any other use may show the difference.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 
 from ...frontend import nodes as n

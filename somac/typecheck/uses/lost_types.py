@@ -7,8 +7,6 @@ such as `Any` is compiled once for all of them. So each operation that depends o
 types its untyped operands hide.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cached_property
 from itertools import product
@@ -48,7 +46,7 @@ def lost_types(program: Program) -> list[Trap]:
     if types.mismatches:
         return []
     hidden, traps = HiddenTypes(types), dict[int, Trap]()
-    reported = {code for by_code in types.facts.traps.values() for code in by_code}
+    reported = {*by_code for by_code in types.facts.traps.values()}
     for body in types.signatures.graph.bodies:
         if not (body.native or body.is_test):
             operations = _Operations(types, hidden, body, reported)
@@ -243,7 +241,7 @@ class _Operations:
                     yield kind
 
     def _computed_name(self, name: n.Node, lists: tuple[n.Expr, ...]) -> Iterator[Trap]:
-        for item in (item for rows in lists for item in self._hidden_in(rows, EACH)):
+        for item in (*self._hidden_in(rows, EACH) for rows in lists):
             if rows := declared_rows(self.context, item):
                 if any(field != wire for field, wire in rows.wire_names.items()):
                     yield _lost(name, f"`{quoted(name)}` cannot be a wire name")

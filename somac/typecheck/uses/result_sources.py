@@ -38,7 +38,7 @@ class ResultSources:
         self._program = program
         self._types = infer(program)
         self._resolution = effects_of(program).resolution
-        fields = (field for record in program.records.values() for field in record.fields)
+        fields = (*record.fields for record in program.records.values())
         self._file_fields = {x.name for x in fields if holds_streamed_files(program, x.type)}
         self._file_fields.add("result")  # of `job_status`
 

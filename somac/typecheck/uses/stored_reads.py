@@ -4,8 +4,6 @@ A lambda is stored as the String "<lambda>", and the result of a `try` without i
 `suspensions.py` marks their types as `stored`. An untyped value is followed back across the step.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 from ...frontend import nodes as n

@@ -1,7 +1,5 @@
 """How a program differs from its recorded table."""
 
-from __future__ import annotations
-
 from difflib import unified_diff
 from enum import Enum
 from typing import NamedTuple

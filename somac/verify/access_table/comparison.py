@@ -3,11 +3,8 @@
 Equal fingerprints need no further work. The solver compares the policies that have changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from ...frontend import nodes as n
 from ...frontend.program import Program
@@ -23,9 +20,7 @@ from .recording import table_of
 from .route_comparison import changes_since_format_2, route_changes
 from .slots import OPERATIONS, condition_fingerprints, named_slots
 from .table import FORMAT, PART, Entry, Table
-
-if TYPE_CHECKING:
-    from ..prover.access.widening import PolicyComparison, Verdict
+lazy from ..prover.access.widening import Outcome, PolicyComparison, Verdict
 
 
 def changes_since(
@@ -108,8 +103,6 @@ class _Comparison:
             yield from self._of_policies(name, changed)
 
     def _of_policies(self, name: str, operations: list[str]) -> Iterator[Change]:
-        from ..prover.access.widening import Outcome, Verdict  # imports the prover
-
         if not self._is_rebuilt(name):
             sentence = f"the policies of `{name}` have changed, and cannot be compared"
             location, edits = self._location(name, operations[0]), self._edits(name)
@@ -172,8 +165,6 @@ class _Comparison:
 
     @cached_property
     def _solver(self) -> PolicyComparison:
-        from ..prover.access.widening import PolicyComparison
-
         assert self._earlier is not None
         return PolicyComparison(self._earlier, self._program, self._manifest)
 

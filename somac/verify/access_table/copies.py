@@ -8,8 +8,6 @@ no wider if each condition for reading the source is one for reading the target 
 a call looks up, or selects by a tenant or a parent, count as those of the target's tenant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache, reduce
 from typing import NamedTuple
@@ -83,7 +81,7 @@ class CopyFinder:
 
     def _selected(self, tests: list[Value]) -> Iterator[Row]:
         """Yield the rows that some tests select by their tenant, or by a row that they refer to."""
-        for test in (part for whole in tests for part in v.parts_of("&&", whole)):
+        for test in (*v.parts_of("&&", whole) for whole in tests):
             origins = v.shown_by(test.operands) if test.operator == "==" else ()
             yield from (x.row for x in origins if x.row and self._refers(x.row, x.field))
 
@@ -108,7 +106,7 @@ class CopyFinder:
         policies = restricting(self._program, row.slot)
         policies = [x for x in policies if not (among_members and x.node.of_tenant)]
         conditions = policy_conditions(self._program, row, policies)
-        tests = [test for condition in conditions for test in v.parts_of("&&", condition)]
+        tests = [*v.parts_of("&&", condition) for condition in conditions]
         facts = self._of_members(row) if among_members else set()
         return frozenset(test.digest for test in tests if not _follows(test, facts))
 

@@ -3,8 +3,6 @@
 They are compared like routes, and stand among them in the file.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 

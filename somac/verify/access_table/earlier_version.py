@@ -3,8 +3,6 @@
 Only the parts that a comparison needs are put back: the policies, or the names.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -85,7 +83,7 @@ def likely_renames(program: Program, recorded: Table, current: Table) -> dict[st
     groups, lost, renames = list(_name_groups(program)), before - after, {}
     for new, count in sorted((after - before).items(), key=lambda word: word[0] in before):
         # If both names are declared side by side, the code has switched from one to the other.
-        rivals = {name for group in groups if new in group for name in group}
+        rivals = {*group for group in groups if new in group}
         olds = [old for old in lost if lost[old] == count and old not in rivals]
         if rivals and olds:
             renames[new] = olds[0]

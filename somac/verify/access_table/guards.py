@@ -3,8 +3,6 @@
 Each function yields values whose fingerprints the route must keep, and adds their lines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from ...flow import values as v

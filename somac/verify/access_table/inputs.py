@@ -5,8 +5,6 @@
 depends on the field `notes:draft`, and on which rows `bans` has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from ...flow import values as v

@@ -7,8 +7,6 @@ row?.owner                                  row.owner
 if ok { work() } else { fail(403, "No") }   require ok else 403 "No";  work()
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from itertools import product
@@ -203,7 +201,7 @@ def clauses(failure: Value) -> list[Clause]:
     for part in v.parts_of("&&", failure):
         opposite = v.negation(_without_or(part))
         if opposite.operator == "&&" and opposite.operands:
-            choices.append([way for x in opposite.operands for way in clauses(v.negation(x))])
+            choices.append([*clauses(v.negation(x)) for x in opposite.operands])
         else:
             choices.append([(part,)])
     if prod(map(len, choices)) > CLAUSES_MAX:

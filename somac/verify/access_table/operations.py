@@ -1,7 +1,5 @@
 """What slots, builtins, events and jobs do to a trace."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import partial, reduce
@@ -269,7 +267,7 @@ class Operations:
 
     def _ways_to(self, target: Value) -> list[Value]:
         """Return the transitions to a state, which say for which entities a call succeeds."""
-        machines = (x for cell in self._program.all_cells for x in sections(cell, n.Machine))
+        machines = (*sections(cell, n.Machine) for cell in self._program.all_cells)
         edges = {(x.source, x.target) for machine in machines for x in machine.transitions}
         named = [edge for edge in edges if edge[1] == target.literal]
         return [v.apply(repr(edge)) for edge in sorted(named or edges)]

@@ -1,7 +1,5 @@
 """Puts the access table of a program together. It needs no solver."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ...frontend.program import Program
@@ -41,7 +39,7 @@ def table_of(
     traces = {name: route for name, route in sorted(traces.items()) if name not in covered}
     finder = UseFinder(program)
     uses = {name: route.uses(finder) for name, route in traces.items()}
-    slots = _slot_entries(program, [use for own in uses.values() for use in own])
+    slots = _slot_entries(program, [*own for own in uses.values()])
     facts = _facts(program, traces, slots)
     routes = dict(declaration_entries(program, manifest or Manifest()))
     routes |= {name: Entry("", is_recorded=False) for name in covered}
@@ -87,7 +85,7 @@ def _facts(
         inputs.add(tests, f"`{name}`" if route.identifies else f"the guards of `{name}`")
         if route.identifies:
             paths |= path_tests(tests)
-    inputs.add_sources([write for route in traces.values() for write in route.writes])
+    inputs.add_sources([*route.writes for route in traces.values()])
     guarded = {
         f"{name}{PART}{target.split(PART)[2]}"
         for name, entry in slots.items()

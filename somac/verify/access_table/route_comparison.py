@@ -1,7 +1,5 @@
 """Compares the routes of a program with their recorded entries."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The lines that a reviewer reads about a route. They decide nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from textwrap import wrap
 

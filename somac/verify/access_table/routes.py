@@ -4,8 +4,6 @@ A route that stays within the policies has only its guards, its copies and its w
 of policies and guards.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -119,7 +117,7 @@ class RouteTrace:
         trace = self.trace
         if self.identifies:
             return [*trace.tests, *trace.requirements, self.result]
-        tests = [x for test in (*trace.tests, *trace.filters) for x in v.parts_of("&&", test)]
+        tests = [*v.parts_of("&&", test) for test in (*trace.tests, *trace.filters)]
         tests += (v.junction("&&", x) for failure in trace.requirements for x in clauses(failure))
         return [x for x in tests if v.CALLER in x.uses or (self.bypasses and x.is_unchecked)]
 
@@ -182,7 +180,7 @@ class RouteRecorder:
 
     def _add_named_values(self) -> None:
         """Show the constants and the defaults of parameters that the route's own lines name."""
-        words = {word for line in self.lines.own for word in IDENTIFIER.findall(line[-1])}
+        words = {*IDENTIFIER.findall(line[-1]) for line in self.lines.own}
         params = self._body.handler.params if self._body.handler else ()
         values = {x.name: default_text(self._program, x) for x in params if x.default}
         values |= constant_texts(self._program, self._body.cell.name)
@@ -218,7 +216,7 @@ class RouteRecorder:
 
     def _needs_user(self, step: Step) -> bool:
         policies = restricting(self._program, step.slot, writes=True) if step.slot else []
-        closed = {x for policy in policies if not policy.is_public for x in policy.operations}
+        closed = {*policy.operations for policy in policies if not policy.is_public}
         return closed.issuperset(step.operations) and bool(closed)
 
     # --- Fingerprints -----------------------------------------------------------------------------
@@ -324,7 +322,7 @@ class RouteRecorder:
     def _add_bypass(self) -> None:
         """Record all requirements, and all that is done as the system or with unchecked rows."""
         trace, others = self._trace, []
-        ways = (clause for failure in trace.requirements for clause in clauses(failure))
+        ways = (*clauses(failure) for failure in trace.requirements)
         self._entry.required += map(clause_fingerprint, ways)
         self._require(constraint for _, constraint in self._constraints())
         names = slot_names(self._program)

@@ -1,7 +1,5 @@
 """Makes the entries of slots: their policies as written, and a fingerprint for each operation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from ...flow import values as v
@@ -103,7 +101,7 @@ def _is_private(program: Program, slot: n.Slot, operation: str) -> bool:
     """Return whether an operation is only for the members of a row's tenant, or for its user."""
     policies = [x for x in restricting(program, slot, writes=True) if operation in x.operations]
     conditions = policy_conditions(program, any_row(program, slot), policies)
-    tests = [test for condition in conditions for test in v.parts_of("&&", condition)]
+    tests = [*v.parts_of("&&", condition) for condition in conditions]
     return any(policy.node.of_tenant for policy in policies) or any(
         test.digest == FALSE.digest
         or (test.operator == "==" and USER.digest in (x.digest for x in test.operands))
@@ -154,9 +152,9 @@ def _roles(program: Program) -> list[str]:
 @per_program
 def written_cells(program: Program) -> dict[str, n.Cell]:
     """Return the cells as the files have them, before loading has expanded anything."""
-    cells = [cell for module in program.modules for cell in module.cells]
+    cells = [*module.cells for module in program.modules]
     for cell in cells:  # grows during iteration
-        cells += (inner for interior in sections(cell, n.Interior) for inner in interior.cells)
+        cells += (*interior.cells for interior in sections(cell, n.Interior))
     return {cell.name: cell for cell in cells if cell.kind != "type"}
 
 
@@ -167,7 +165,7 @@ def _policies(program: Program, cell: n.Cell, slot: n.Slot) -> list[n.Policy | n
 
 def constant_texts(program: Program, cell: str) -> dict[str, str]:
     """Return the source of the value of each constant that a cell can use by its plain name."""
-    constants = [constant for module in program.modules for constant in module.consts]
+    constants = [*module.consts for module in program.modules]
     if written := written_cells(program).get(cell):
         constants += sections(written, n.Const)
     return {constant.name: one_line(constant.value, {}) for constant in constants}

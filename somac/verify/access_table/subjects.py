@@ -6,8 +6,6 @@
 The subjects of a value are the arguments and the rows from which it is computed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import reduce
 

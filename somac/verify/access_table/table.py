@@ -1,7 +1,5 @@
 """The access table as data: the source that a reviewer reads, and the fingerprints that decide."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 It has no line numbers and no totals. Its fingerprints come last, so that reviewers can skip them.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib
@@ -147,7 +145,7 @@ def _table(document: Mapping[str, Any]) -> Table:
             _fill(entries[name], name, f"{words} /" if version == 2 else words, entries is slots)
     helpers, shared = _texts(document, "helpers"), _texts(document, "shared")
     inputs = _inputs(_section(document, "inputs"))
-    for name in {name for entry in routes.values() for name in entry.named} - inputs.keys():
+    for name in {*entry.named for entry in routes.values()} - inputs.keys():
         raise ValueError(f"`inputs` lacks `{name.replace(PART, '.')}`")
     return Table(slots, helpers, inputs, routes, shared, version)
 

@@ -8,8 +8,6 @@ target that is not recorded has those of the next more general one, or else none
 as `value:status:Approved` has the guards that an insertion needs to store that value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from ...flow import values as v
@@ -49,12 +47,12 @@ class UseFinder:
         self, trace: Trace, result: Value, writes: list[Write], declared: Collection[str]
     ) -> Iterator[Use]:
         """Yield the uses of a route with `declared` guards. A bypass has only `value:` ones."""
-        failures = [x for failure in trace.requirements for x in clauses(failure)]
+        failures = [*clauses(failure) for failure in trace.requirements]
         for write in writes:
             yield from self._uses_of(write, failures, declared)
         # A response is not limited to one branch, so any test may relate a row to a guard.
         all_tests = (*trace.tests, *trace.filters, *trace.requirements)
-        facts = [x for test in all_tests for x in _atoms(test)]
+        facts = [*_atoms(test) for test in all_tests]
         failures = [clause for clause in failures if any(map(_depends_on_caller, clause))]
         known: dict[tuple[Row, frozenset[Value]], tuple[Guards, Guards]] = {}
         for shown, field, tests in result.shows:
@@ -78,7 +76,7 @@ class UseFinder:
             if len(way) == 1:
                 facts.append(v.negation(way[0]))
         ways += _failures_of(x.value for x in step.path if x.heading)
-        ways += _failures_of(test for origin in row.key.shows for test in origin.guards)
+        ways += _failures_of(*origin.guards for origin in row.key.shows)
         guards = self._guards(row, step.operations[-1], ways, facts, declared)
         if not step.bypasses:
             yield from (Use(row.name, target, step.text, *guards) for target in _targets(write))
@@ -117,7 +115,7 @@ class UseFinder:
             policies = [x for x in policies if operation in x.operations]
             tests = policy_conditions(self._program, any_row(self._program, slot), policies)
             failures = (v.negation(x) for test in tests for x in with_consequences(test))
-            ways = (way for x in failures if x.digest != FALSE.digest for way in clauses(x))
+            ways = (*clauses(x) for x in failures if x.digest != FALSE.digest)
             self._by_policies[key] = [self._fingerprint(way) for way in ways]
             if not all(policy.is_public for policy in policies):
                 self._by_policies[key].append(NEEDS_USER)
@@ -151,13 +149,13 @@ class UseFinder:
 
 
 def _failures_of(tests: Iterable[Value]) -> Iterator[Clause]:
-    return (x for test in tests if CALLER in test.uses for x in clauses(v.negation(test)))
+    return (*clauses(v.negation(test)) for test in tests if CALLER in test.uses)
 
 
 def _atoms(test: Value) -> Iterator[Value]:
     """Yield the comparisons and other tests that a condition consists of."""
     if test.operator in ("!", "&&", "||"):
-        yield from (atom for operand in test.operands for atom in _atoms(operand))
+        yield from (*_atoms(operand) for operand in test.operands)
     else:
         yield test
 
@@ -209,11 +207,11 @@ def guards_by_target(program: Program, slot: n.Slot, uses: list[Use]) -> dict[st
     """Return the weakest guards of each target of a slot, unless a general one has the same."""
     recorded = _guards_of_values(program, slot, uses)
     uses = [use for use in uses if not use.target.startswith(VALUE)]
-    targets = sorted({target for use in uses for target in _with_general_ones(use.target)})
+    targets = sorted({*_with_general_ones(use.target) for use in uses})
     weakest = {x: _weakest(use.guards for use in uses if _overlap(use.target, x)) for x in targets}
     # Where a policy tells users apart, it decides about whatever no route does yet.
     policies = (x for x in restricting(program, slot, writes=True) if not x.node.of_tenant)
-    decided = {operation for policy in policies for operation in policy.operations}
+    decided = {*policy.operations for policy in policies}
     for target in targets:
         if target == READ:
             is_decided = READ in decided

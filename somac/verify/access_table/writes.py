@@ -4,8 +4,6 @@ notes.set(id, { ...notes[id], draft: false })      an update of `draft`
 notes.set(next_id(), { owner: req.user })          an insertion, whose `draft` has its default
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import Enum
 from typing import NamedTuple

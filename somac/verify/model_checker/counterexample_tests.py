@@ -1,11 +1,8 @@
 """Generates a pytest file per counterexample, which fails while the bug exists."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ...codegen.python.templates import render
 from .machines.handler_graph import EffectiveMachine
@@ -17,10 +14,7 @@ from .machines.trace_arguments import (
 )
 from .machines.trace_steps import TraceStep
 from .results.report import PropertyVerdict, VerifyReport
-
-if TYPE_CHECKING:
-    # These import the runtime, which most reports do not need.
-    from .replicas.replica_counterexamples import ReplicaCounterexample
+lazy from .replicas.replica_counterexamples import ReplicaCounterexample, events, prefix_steps
 
 MARK = "Written by `soma verify --emit-tests`"
 NAME_CHARACTERS = 80  # limit for a file name; some file systems allow only 255 bytes
@@ -109,8 +103,6 @@ def _replica_test_source(
     source: str, machine: str, name: str, counterexample: ReplicaCounterexample
 ) -> str:
     """Return a test that replays the replicas' trace, unless that is impossible."""
-    from .replicas.replica_counterexamples import events, prefix_steps
-
     rendered = partial(_render, "replicas", source, machine, name, counterexample=counterexample)
     try:
         found = events(counterexample)
@@ -147,7 +139,7 @@ def candidate_calls(step: TraceStep) -> Iterator[CandidateCall]:
 
 def _entity(attempts: Iterable[Iterable[CandidateCall]]) -> str:
     """Return the entity id for a replay: one that a handler hard-codes, else one valid for all."""
-    found = [attempt for step in attempts for attempt in step]
+    found = [*step for step in attempts]
     fixed = [attempt.entity for attempt in found if attempt.entity is not None]
     if fixed:
         return fixed[0]

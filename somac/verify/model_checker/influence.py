@@ -1,7 +1,5 @@
 """Finds the properties that an edit of some cells can break."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from ...frontend import nodes as n
@@ -54,7 +52,7 @@ class Influence:
         writes = self._effects.in_bodies(self._with_callees(), Effect.WRITE_STATE)
         guards = (body for body in self._bodies.values() if body.kind in ("guard", "effect"))
         bodies = (*guards, *(write.body for write in writes))
-        return {name for body in bodies for name in self._machines_of(body)}
+        return {*self._machines_of(body) for body in bodies}
 
     def _machines_of(self, body: Body) -> set[str]:
         """Return the cell of a body if that has a state machine, or else all cells that do."""

@@ -5,8 +5,6 @@ explore. `models.json` stores the results with a digest of the source files that
 is ignored if any of those has changed.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from functools import partial

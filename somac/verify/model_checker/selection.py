@@ -3,8 +3,6 @@
 A selection leaves out properties and never code, so a verdict is always about the whole program.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
@@ -77,7 +75,7 @@ def required_rules(program: Program) -> frozenset[str]:
 
 def tenant_rules(program: Program) -> frozenset[str]:
     """Return the names of the rules of a tenant. Proofs may use them, but they get no verdict."""
-    rules = (rule for cell in program.all_cells for rule in sections(cell, n.DataRule))
+    rules = (*sections(cell, n.DataRule) for cell in program.all_cells)
     return frozenset(rule.name for rule in rules if rule.of_tenant)
 
 
@@ -118,10 +116,10 @@ def select(
     if not (files or cells or titles):
         return EVERYTHING
     declared = [*_in_cells(program), *_in_manifest(program, manifest)]
-    sources = {source for path in files for source in _sources_in(program, path)}
+    sources = {*_sources_in(program, path) for path in files}
     names = {cell.name for cell in _live_cells(program) if cell.span.source in sources}
     names.update(cell.name for name in cells for cell in _cells_named(program, name))
-    named = [prop for title in titles for prop in _with_title(declared, title)]
+    named = [*_with_title(declared, title) for title in titles]
     chosen = [*named, *(prop for prop in declared if not names.isdisjoint(prop.cells))]
     users = users_of(program, sources)
     affected = names.union(cell.name for cell in _live_cells(program) if cell.span.source in users)
@@ -209,7 +207,7 @@ def _cells_named(program: Program, name: str) -> list[n.Cell]:
         hint = _suggestion(name, [cell.name for cell in _live_cells(program)])
         raise SelectionError(f"there is no cell '{name}'{hint}")
     for cell in cells:  # The list grows during iteration.
-        cells += (inner for interior in sections(cell, n.Interior) for inner in interior.cells)
+        cells += (*interior.cells for interior in sections(cell, n.Interior))
     return cells
 
 

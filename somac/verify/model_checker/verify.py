@@ -1,7 +1,5 @@
 """The verifier's entry point, which turns programs and their manifest into a report."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
@@ -37,6 +35,7 @@ from .results.report import (
     TemporalResults,
     VerifyReport,
 )
+lazy from .checks.replica_safety import check_cluster, check_replication, on_replicas
 
 
 def verify(
@@ -67,8 +66,8 @@ def verify(
                 work.inner(MachineOwner(program, cell, constants, running))
     if wishes.count() and not (work.temporal or skipped_cells):
         work.diagnostics.append(_no_machine_warning(wishes.count()))
-    costs = (cost for x in programs for cost in cost_verdicts(x))
-    shards = (routing for program in programs for routing in routings(program))
+    costs = (*cost_verdicts(x) for x in programs)
+    shards = (*routings(program) for program in programs)
     return VerifyReport(
         blocks=tuple(work.blocks),
         temporal=tuple(work.temporal),
@@ -170,10 +169,6 @@ class _VerifyRun:
 
     def cluster(self, cell: n.Cell, name: str) -> None:
         """Check the cluster that a cell declares."""
-        from .checks.replica_safety import (
-            check_cluster,  # Imported lazily, because it loads the runtime.
-        )
-
         survival = check_cluster(name, plan_of(cell), self.delivers, self.memory)
         self.survivals += [survival] if survival is not None else []
 
@@ -187,9 +182,6 @@ class _VerifyRun:
         """Check a machine on its cell's replicas, and fail the verdicts that do not hold there."""
         if scale_of(driver.cell) is None:
             return verdicts
-        # Imported lazily: programs without `scale` do not need the runtime.
-        from .checks.replica_safety import check_replication, on_replicas
-
         plan = plan_of(driver.cell)
         survival = check_replication(fsm, props, plan, self.delivers, driver, self.memory)
         self.survivals += [survival] if survival is not None else []

@@ -15,14 +15,13 @@ Read `results` first for what a proof is. Reading order, from the lowest layer u
 8. `edits/`: checks edited handlers against the proofs of an earlier run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ...frontend.program import Program, stated_rules
 from ...manifest import Manifest
 from ..model_checker.logic.model_cache import ModelCache
 from .results import Obstacle, Proof
+lazy from .goals.program_proofs import ProgramProofs
 
 __all__ = ["Obstacle", "Proof", "prove"]
 
@@ -40,6 +39,4 @@ def prove(
     has_rules = any(stated_rules(cell) for cell in program.all_cells)
     if not has_rules and manifest.verify.keys().isdisjoint(("together", "at_most_one", "once")):
         return {}
-    from .goals.program_proofs import ProgramProofs
-
     return ProgramProofs(program, manifest, cache).prove(on_proof)

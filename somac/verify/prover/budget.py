@@ -1,7 +1,5 @@
 """The work that the proofs of one run may do together. It counts the solver's resources."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The results of the prover. This module does not import z3."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Literal, NamedTuple, Protocol
 

@@ -1,7 +1,5 @@
 """Checks the prover's hints before they are printed (design/verifier.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import closing
 from dataclasses import replace

@@ -4,13 +4,13 @@ The state graph has no data, so it can neither prove nor refute that these do th
 design/verifier.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache, cached_property
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+lazy from somart.core.model.program_spec import SourceMap
 
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import Program
@@ -37,12 +37,15 @@ from ..model_checker.results.report import (
 from ..prover.budget import WorkBudget
 from ..verdicts.property_verdicts import continuation
 from .progress import Progress, Stage
-
-if TYPE_CHECKING:
-    from ..prover.goals.liveness import LivenessModel, Reason
-    from ..prover.smt.reply_cache import ReplyCache
-    from ..prover.smt.solver import Solver
-    from ..search.liveness_search import LivenessCounterexample
+lazy from ..prover.edits.recheck import CONTROL
+lazy from ..prover.goals.liveness import LivenessModel, MachineLiveness, NeedsMoreWork, Reason
+lazy from ..prover.goals.program_model import model_of
+lazy from ..prover.goals.workflow_liveness import WorkflowLiveness
+lazy from ..prover.smt.reply_cache import ReplyCache
+lazy from ..prover.smt.solver import Solver
+lazy from ..search.counterexamples.counterexample_report import FindingFormatter
+lazy from ..search.liveness_search import LivenessCounterexample, LivenessTarget, liveness_search
+lazy from ..search.model.trace_step import HTTP
 
 ASSUMPTIONS = (
     "a node keeps running, and no transaction exceeds a limit on its size",
@@ -111,8 +114,6 @@ class LivenessProofs:
 
     @cached_property
     def _replies(self) -> ReplyCache:
-        from ..prover.smt.reply_cache import ReplyCache
-
         return ReplyCache(self._cache, _TOPIC)
 
     @cached_property
@@ -121,9 +122,6 @@ class LivenessProofs:
 
     @cached_property
     def model(self) -> LivenessModel:
-        from ..prover.goals.liveness import LivenessModel  # imports z3 and the runtime
-        from ..prover.goals.program_model import model_of
-
         ruled = as_verified(self._program, self._manifest)[0]
         return LivenessModel(model_of(ruled, self._manifest, _TOPIC), self._solver)
 
@@ -131,8 +129,6 @@ class LivenessProofs:
         """Decide the machines that need neither lemmas nor a search."""
         if not self.is_open:
             return
-        from ..prover.goals.liveness import NeedsMoreWork
-
         self._progress.begin(Stage.FIRST_ATTEMPTS)
         self.model.is_first_attempt = True
         for at in self._machines:
@@ -157,8 +153,6 @@ class LivenessProofs:
         """Return the tables whose writers can change a verdict, as long as shared lemmas hold."""
         if not self._machines:
             return frozenset()
-        from ..prover.edits.recheck import CONTROL
-
         tables = {CONTROL, *self.model.lemma_tables}
         for at, (verdicts, diagnostics) in self.decided.items():
             if diagnostics or any(x.inconclusive or not x.passed for x in verdicts):
@@ -225,9 +219,6 @@ class _Judge:
         machine: EffectiveMachine,
         results: TemporalResults,
     ) -> None:
-        from ..prover.goals.liveness import MachineLiveness
-        from ..prover.goals.workflow_liveness import WorkflowLiveness
-
         self._program, self._manifest, self._machine = model.context.program, manifest, machine
         self._model = model
         declared, name = machine.declared.machine, (machine.owner.cell.name, results.machine)
@@ -316,7 +307,7 @@ class _Judge:
         routes: dict[str, Sequence[Body]] = {
             state: own.routes for state, own in exits.items() if not own.is_certain
         }
-        jobs = dict.fromkeys(name for own in exits.values() for name in own.retried)
+        jobs = dict.fromkeys(*own.retried for own in exits.values())
         needs = [f"an attempt of `{name}` succeeds in the end" for name in jobs]
         if self._is_fair:
             needs.append("the transitions in `fair` are taken")
@@ -328,7 +319,7 @@ class _Judge:
         fixes = []
         for kind, (assumption, fix) in _UNSENDABLE.items():
             blocked = (x for x in states if (why := self._blocked(x)) and why.unsendable == kind)
-            if bodies := [body for state in blocked for body in exits[state].routes]:
+            if bodies := [*exits[state].routes for state in blocked]:
                 needs.append(assumption.format(routes=route_names(bodies)))
                 fixes.append(fix)
         remarks = clients_remark(self._machine, routes)
@@ -344,11 +335,6 @@ class _Judge:
     def _violated(
         self, verdict: PropertyVerdict, example: LivenessCounterexample, reason: Reason | None
     ) -> PropertyVerdict:
-        from somart.core.model.program_spec import SourceMap
-
-        from ..search.counterexamples.counterexample_report import FindingFormatter
-        from ..search.model.trace_step import HTTP
-
         calls = list(
             FindingFormatter(self._program, SourceMap(), lambda _: []).lines(example.trace)
         )
@@ -356,7 +342,7 @@ class _Judge:
         if example.loop is not None:
             calls.insert(example.loop, "# repeat from here")
             message, reason = f"{self._entity} can loop forever through '{example.state}'", None
-        draws = (draw for step in example.trace for draw in step.draws)
+        draws = (*step.draws for step in example.trace)
         is_assumed = bool(reason and reason.reads_result and any(x.kind == HTTP for x in draws))
         if is_assumed:
             message += ", if the service responds as shown"
@@ -389,8 +375,6 @@ class _Judge:
     def _search(
         self, prop: TemporalProperty, suspects: Sequence[str], loops: bool
     ) -> LivenessCounterexample | None:
-        from ..search.liveness_search import LivenessTarget, liveness_search
-
         if not (suspects or loops):
             return None
         self._model.begin_costly_work()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ...frontend.program import Program
 from ...manifest import REQUIRE_PROOF, Manifest
@@ -11,9 +11,7 @@ from ...resolve.code.callgraph import call_graph
 from ..model_checker.logic.model_cache import ModelCache
 from ..model_checker.selection import EVERYTHING, Selection
 from ..prover.limits import RESOURCES_PER_HANDLER, RUN_RESOURCES, THOROUGH_FACTOR
-
-if TYPE_CHECKING:
-    from ..search import SearchBudget
+lazy from ..search import SearchBudget
 
 
 class RunOptions(NamedTuple):

@@ -12,13 +12,10 @@ The second stage is always complete, and each of its queries has a limit. The la
 the budget is used up. Only a proof that the program requires has no budget.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from ...frontend.program import Program
 from ...manifest import Manifest
@@ -33,13 +30,11 @@ from ..verdicts.property_verdicts import with_findings, with_policies
 from .liveness_verdicts import LivenessProofs
 from .options import RunOptions, run_resources
 from .progress import Progress, Stage
-
-if TYPE_CHECKING:
-    from ..search import ExplorationResult
-    from ..verdicts.policy_verdicts import PolicyVerdicts
-    from .policy_verification import PolicyVerification
-    from .rule_verification import Results, RuleVerification
-    from .run_record import RunRecord, RunResults
+lazy from ..search import ExplorationResult, PriorResults, SearchBudget, explore
+lazy from ..verdicts.policy_verdicts import PolicyVerdicts
+lazy from .policy_verification import PolicyVerification
+lazy from .rule_verification import Results, RuleVerification
+lazy from .run_record import RunRecord, RunResults
 
 RULES_SHARE = 0.65
 """The part of the budget that rules may use if other properties wait for it."""
@@ -90,8 +85,6 @@ class _Run:
         access: AccessReview,
         liveness: LivenessProofs,
     ) -> None:
-        from ..search import SearchBudget
-
         self._program, self._manifest, self._options = program, manifest, options
         self._progress, self._access, self._liveness = progress, access, liveness
         self._budget = options.budget or SearchBudget(is_short=options.is_short)
@@ -127,8 +120,6 @@ class _Run:
     def _new_rules(self) -> RuleVerification | None:
         if not has_properties(self._program, self._manifest):
             return None
-        from .rule_verification import RuleVerification  # imports the prover
-
         rules = RuleVerification(
             self._program, self._manifest, self._budget, self._options, self._progress
         )
@@ -137,8 +128,6 @@ class _Run:
     def _new_policies(self) -> PolicyVerification | None:
         if not self._options.selection.policies_in(self._program):
             return None
-        from .policy_verification import PolicyVerification  # imports the prover
-
         return PolicyVerification(
             self._program, self._manifest, self._budget, self._options, self._progress
         )
@@ -155,8 +144,6 @@ class _Run:
     def _finish_rules(self, whole: WorkBudget) -> Callable[[], Results]:
         """Prove the open rules, and return a function that waits for the end of their search."""
         if self._rules is None:
-            from ..search import PriorResults, explore
-
             budget = replace(self._budget, is_short=False)
             return lambda: (explore(self._program, self._manifest, budget, PriorResults()), {})
         has_others = self._policies is not None or self._liveness.is_open
@@ -185,8 +172,6 @@ class _Run:
         has_merges = any(consistency_of(cell) not in (None, "strong") for cell in program.all_cells)
         if has_merges or not (options.reuses_results and (has_proofs or self._has_liveness)):
             return None
-        from .run_record import RunRecord  # imports the prover
-
         return RunRecord(program, manifest, options)
 
     def _reuse_results(self) -> RunResults | None:

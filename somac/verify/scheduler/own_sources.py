@@ -1,7 +1,5 @@
 """Attaches a finding from another process to the sources of this one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ...frontend.program import Program

@@ -1,7 +1,5 @@
 """The work on row policies: proofs that hidden rows pass no check, and a search for faults."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -216,7 +214,7 @@ class PolicyVerification:
         unproved = [x for x in searchable if self._budget.is_deep or not x.proof.proved]
         search = AccessResults([])
         if unproved or gaps.has_candidates:
-            checks = [check for group in unproved for check in group.checks]
+            checks = [*group.checks for group in unproved]
             search_budget = _for_policies(self._budget, checks)
             search = find_faults(program, self._manifest, checks, gaps, search_budget)
         refuted = {

@@ -1,7 +1,5 @@
 """What a run tells its observer while it works. This module imports nothing that is slow."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from enum import Enum

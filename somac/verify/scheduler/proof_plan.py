@@ -1,7 +1,5 @@
 """Decides how much work each data property gets."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from ...frontend.program import Program

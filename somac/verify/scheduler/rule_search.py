@@ -1,7 +1,5 @@
 """The search for counterexamples to data properties, on a second core beside their proofs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
@@ -38,7 +36,7 @@ class RuleSearch:
         self._skipped = skipped
         self._program, self._manifest, self._budget = program, manifest, budget
         self._on_violation = on_violation
-        rules = (rule for cell in program.all_cells for rule in sections(cell, n.DataRule))
+        rules = (*sections(cell, n.DataRule) for cell in program.all_cells)
         self._enforced = {rule.name for rule in rules if rule.enforced}
         self._pause = ExitStack()
 

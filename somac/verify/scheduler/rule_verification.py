@@ -4,8 +4,6 @@ The search is imported where it runs, because a run that reuses it would spend a
 on those imports.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
@@ -31,6 +29,10 @@ from .options import RunOptions, run_resources
 from .own_sources import with_own_sources
 from .progress import Progress, Stage
 from .proof_plan import ProofPlan, proof_plan
+lazy from ..search.explorer import compiled_program
+lazy from ..search.model.properties import compared_statuses
+lazy from .checked_hints import with_checked_hints
+lazy from .rule_search import RuleSearch, prior_results
 
 Results = tuple[ExplorationResult, dict[str, Proof]]
 _ASSUMPTIONS = "the assumptions of the proofs of rules"
@@ -148,9 +150,6 @@ class RuleVerification(ExitStack):
         return reach
 
     def _start_search(self, skipped: Collection[str]) -> None:
-        from ..search.explorer import compiled_program
-        from .rule_search import RuleSearch
-
         program, manifest, is_lazy = self._program, self._manifest, self._options.trusts_proofs
         if not is_lazy:
             compiled_program(program, manifest)  # Each process would otherwise do that for itself.
@@ -169,13 +168,9 @@ class RuleVerification(ExitStack):
         return self._rejecting_rules()
 
     def states(self) -> Sequence[SeenState]:
-        from .rule_search import RuleSearch
-
         return self._search.submit(RuleSearch.states)()
 
     def continue_for_unproved(self) -> None:
-        from .rule_search import RuleSearch
-
         if not self._has_continued:
             self._has_continued = True
             proved = [name for name, proof in self.results.items() if proof.proved]
@@ -198,9 +193,6 @@ class RuleVerification(ExitStack):
             return lambda: (earlier, shown)
         if trusts_proofs and (result := _without_search(self._program, proofs)):
             return lambda: (result, proofs)
-        from .checked_hints import with_checked_hints
-        from .rule_search import RuleSearch, prior_results
-
         self.continue_for_unproved()
         known = prior_results(proofs)
         # The solver's candidates are part of the budget.
@@ -245,11 +237,9 @@ class RuleVerification(ExitStack):
 
 def _without_search(program: Program, proofs: dict[str, Proof]) -> ExplorationResult | None:
     """Return a finding for each of the rules, or None if the search has to judge one of them."""
-    from ..search.model.properties import compared_statuses
-
     findings = []
     for cell in program.all_cells:
-        states = {x for machine in sections(cell, n.Machine)[:1] for x in state_names(machine)}
+        states = {*state_names(machine) for machine in sections(cell, n.Machine)[:1]}
         for rule in (rule for rule in sections(cell, n.DataRule) if rule.name in proofs):
             # A misspelt state can make a rule true.
             if not (proofs[rule.name].proved and states.issuperset(compared_statuses(rule))):

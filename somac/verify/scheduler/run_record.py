@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.program import Program, sections
@@ -30,9 +30,7 @@ from .options import RunOptions
 from .proof_plan import ProofPlan
 from .rule_verification import OpenRules, RuleVerification
 from .stored_values import Outdated, Unpacker, pack
-
-if TYPE_CHECKING:
-    from .policy_verification import PolicyVerification, StoredGroups
+lazy from .policy_verification import PolicyVerification, StoredGroups
 
 
 class RunResults(NamedTuple):
@@ -111,13 +109,13 @@ class RunRecord:
     def _sources(self) -> list[Source]:
         """Return the files, and the texts from which the manifest's rules were parsed."""
         program = self._program
-        rules = (rule for cell in program.all_cells for rule in sections(cell, n.DataRule))
+        rules = (*sections(cell, n.DataRule) for cell in program.all_cells)
         others = [NOWHERE.source, *(rule.span.source for rule in rules), self._manifest.source]
         return list({x.path: x for x in (*others, *program.sources) if x}.values())
 
     def _slice(self, name: str) -> list[str]:
         """Return the entry points that can influence a property."""
-        rules = (x for cell in self._program.all_cells for x in sections(cell, n.DataRule))
+        rules = (*sections(cell, n.DataRule) for cell in self._program.all_cells)
         handlers = self._slicer.influencing(next((x for x in rules if x.name == name), None))
         return sorted(f"{cell}.{handler}" for cell, handler in handlers)
 
@@ -246,7 +244,7 @@ def _deciding_tables(results: RunResults) -> set[str]:
         if proof.vacuous:
             tables |= results.reach[name]
     for groups in results.groups.values():
-        tables.update(name for group in groups for name in group.reach)
+        tables.update(*group.reach for group in groups)
     return tables
 
 
@@ -255,6 +253,6 @@ def _amended(proof: Proof, reach: frozenset[str], model: EditedModel) -> Proof:
     writers = [step for step in model.steps[1:] if step.may_write(reach)]
     if not writers:
         return proof
-    assumptions = (*proof.assumptions, *(x for step in writers for x in step.run.assumptions))
+    assumptions = (*proof.assumptions, *(*step.run.assumptions for step in writers))
     confluent = None if proof.confluent is None else False
     return replace(proof, assumptions=tuple(dict.fromkeys(assumptions)), confluent=confluent)

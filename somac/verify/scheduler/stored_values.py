@@ -1,7 +1,5 @@
 """Stores results that point into the source, so that they can be read after lines have moved."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable, Mapping

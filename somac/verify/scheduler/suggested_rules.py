@@ -1,7 +1,5 @@
 """Checks a rule that the prover would suggest, in the form in which the user would paste it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ...check import check

@@ -12,21 +12,8 @@ Read `explorer` first for an overview. Reading order, from the lowest layer up:
 5. `explorer`, `liveness_search` and `access_search`: the entry points, which schedule the searches.
 """
 
-from typing import TYPE_CHECKING
-
 from .model.findings import ExplorationResult as ExplorationResult
 from .model.progress import ExplorationMonitor as ExplorationMonitor
 from .model.search_budget import SearchBudget as SearchBudget
-
-if TYPE_CHECKING:
-    from .explorer import explore as explore
-    from .searches.results import PriorResults as PriorResults
-else:
-
-    def __getattr__(name: str) -> object:
-        """Import the searches on first use, since they load the code generator and the runtime."""
-        if name not in ("explore", "PriorResults"):
-            raise AttributeError(name)
-        from . import explorer
-
-        return getattr(explorer, name)
+lazy from .explorer import explore as explore
+lazy from .searches.results import PriorResults as PriorResults

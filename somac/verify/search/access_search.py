@@ -9,8 +9,6 @@ A typical result: `a` creates a team, and the stranger calls `join(team)` and ca
 rows.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -172,7 +170,7 @@ def _in_turns(focuses: list[Focus], checks: Sequence[AbsenceCheck]) -> list[Focu
     others = [focus for focus in focuses if focus not in unproved]
     if not 0 < len(unproved) < len(others):
         return focuses
-    return [focus for pair in zip(cycle(unproved), others) for focus in pair]
+    return [*pair for pair in zip(cycle(unproved), others)]
 
 
 class _Search:
@@ -376,9 +374,7 @@ class _Search:
         step = min(
             self._rng.sample(suspect_steps, len(suspect_steps)), key=lambda step: step.is_rejected
         )
-        stored = dict.fromkeys(
-            value for row in sorted(step.before) for value in self._world.scalars(row)
-        )
+        stored = dict.fromkeys(*self._world.scalars(row) for row in sorted(step.before))
         calls = [
             call for new in stored for call, _ in _varied(step.call, partial(_if_same_type, new))
         ]

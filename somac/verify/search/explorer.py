@@ -5,13 +5,13 @@ budget. A property stays *undecided* until a round finds a decisive counterexamp
 witness. Later rounds search only for the undecided properties.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING
+
+lazy from somart.core.txn.machines.entity_state_machine import Machine
+lazy from somart.core.txn.program import ProgramSpec
 
 from ...codegen import generate
 from ...codegen.descriptions.row_bounds import is_declared_bounded
@@ -73,14 +73,10 @@ from .searches.search_schedule import (
 )
 from .searches.seen_states import seen_states
 from .searches.symmetry import interchangeable, words_of
+lazy from ..prover.results import SeenState
+lazy from .searches.stuck_entities import StateGraph
 
-if TYPE_CHECKING:
-    from somart.core.txn.machines.entity_state_machine import Machine
-    from somart.core.txn.program import ProgramSpec
-
-    from ..prover.results import SeenState
-
-    Compiled = tuple[ProgramSpec, dict[str, n.DataRule], GuardLog]
+type Compiled = tuple[ProgramSpec, dict[str, n.DataRule], GuardLog]
 
 BEFORE_REPEATING = 3
 """Maximum number of setup steps before a call is repeated."""
@@ -264,7 +260,7 @@ class ProgramExplorer:
         solve = self._prior.solve
         if solve is None or not undecided:
             return
-        needed = {name for prop in undecided for name in self._slices[prop.name].handlers}
+        needed = {*self._slices[prop.name].handlers for prop in undecided}
         shown = {violation.prop.name for _, result in done for violation in result.violations}
         with self.world.meter.paused():
             idle = sorted(needed & self._public - self.world.committed)
@@ -272,7 +268,7 @@ class ProgramExplorer:
         done += self._replay_candidates(candidates, undecided)
         undecided = _applicable(_undecided(props, done), ONE_NODE, self._prior)
         if candidates and undecided and (search := self._guided.get(ONE_NODE)):
-            search.add_examples(event for _, calls in candidates for event in _events(calls))
+            search.add_examples(*_events(calls) for _, calls in candidates)
             round_ = SearchRound(GUIDED, 0)
             seconds = budget.seconds * WITH_EXAMPLES
             extra_budget = replace(budget, seconds=seconds, states=2 * budget.states)
@@ -521,7 +517,7 @@ class ProgramExplorer:
 
     def _stubbed(self) -> tuple[str, ...]:
         """Return the kinds of things that the searches have replaced by stubs."""
-        kinds = {kind for world, _ in self._worlds.values() for kind in world.stubs.simulated}
+        kinds = {*world.stubs.simulated for world, _ in self._worlds.values()}
         return tuple(sorted(kinds))
 
     def _lost_updates(self, budget: SearchBudget) -> tuple[LostUpdate, ...]:
@@ -557,21 +553,19 @@ class ProgramExplorer:
         """
         world = self.world
         wanted = self._manifest.verify
-        machines = [machine for cell in world.app.cells.values() for machine in cell.soma_bound]
+        machines = [*cell.soma_bound for cell in world.app.cells.values()]
         final_states = {
             machine: finals
             for machine in machines
             if (finals := final_states_of(wanted, machine.decl.name)) is not None
         }
-        timers = (info for cell in world.app.top_level for info in cell.soma_timers)
+        timers = (*cell.soma_timers for cell in world.app.top_level)
         has_one_shot_timer = any(info.kind == "after" and not info.state for info in timers)
         if not any(
             has_one_shot_timer or self._never_left(machine) - finals
             for machine, finals in final_states.items()
         ):
             return
-        from .searches.stuck_entities import StateGraph
-
         values = ValueGenerator(hints_of(self.program, inside=True), wide=True)
         with self._isolated(world, ()):
             graph = StateGraph(world, ActionGenerator(world, self.program, values))
@@ -639,7 +633,7 @@ def _undecided(props: list[StateProperty], done: RoundResults) -> list[StateProp
 
     One that is violated only after a fault may still be violated without one.
     """
-    violations = (violation for _, result in done for violation in result.violations)
+    violations = (*result.violations for _, result in done)
     settled = {violation.prop.name for violation in violations if violation.is_decisive}
     return [prop for prop in props if prop.name not in settled]
 

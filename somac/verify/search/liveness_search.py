@@ -5,8 +5,6 @@ a state that no job or timer will change, or in a cycle (a lasso) that restores 
 `failed -> retrying -> failed`.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from contextlib import closing, contextmanager
@@ -103,7 +101,7 @@ class LivenessSearch:
         self._world = model.world
         self._reads_clock = reads_clock
         cells = (owner for owner in model.world.app.cells.values() if owner.soma_name == cell)
-        bound = (candidate for owner in cells for candidate in owner.soma_bound)
+        bound = (*owner.soma_bound for owner in cells)
         if not (named := [candidate for candidate in bound if candidate.decl.name == machine]):
             raise ValueError(f"cell '{cell}' has no state machine '{machine}'")
         self._machine = named[0]
@@ -167,7 +165,7 @@ class LivenessSearch:
         """
         paths = [_Path((self._model.start,))]
         for title in titles:
-            longer = [new for path in paths for new in self._followed(path, title, target)]
+            longer = [*self._followed(path, title, target) for path in paths]
             paths = longer[:BRANCHES_MAX]
         if target.loops:
             return any(self._loop(path) is not None for path in paths)

@@ -1,7 +1,5 @@
 """Counterexample replay, called by the tests that `verify --emit-tests` generates."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

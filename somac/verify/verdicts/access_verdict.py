@@ -1,10 +1,7 @@
 """The verdict of `soma verify` on a program's access file (design/access-control.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from ...frontend.declarations.policies import READ
 from ...frontend.program import Program
@@ -24,9 +21,7 @@ from ..access_table.table import Table
 from ..access_table.table_file import WRITE_COMMAND, InvalidAccessFile, read_access_file
 from ..model_checker.results.findings import INCONCLUSIVE, PROVED, VIOLATED, Finding, VerdictKind
 from ..model_checker.results.report import VerifyReport
-
-if TYPE_CHECKING:
-    from .policy_verdicts import ShownAccess
+lazy from .policy_verdicts import ShownAccess
 
 _NO_FILE = f"no access table is recorded; after `{WRITE_COMMAND}`, wider access fails `verify`"
 _REVIEW = f"review the change and, if it is intended, record it with `{WRITE_COMMAND}`"

@@ -1,7 +1,5 @@
 """The verdict on each row policy, which is about what it cannot stop (design/verifier.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
@@ -235,9 +233,9 @@ def _joined(policy: RowPolicy, proofs: Sequence[Proof], trusted: Sequence[str]) 
         "policy",
         policy.node.name,
         next((proof.obstacle for proof in proofs if proof.obstacle), None),
-        tuple(dict.fromkeys(lemma for proof in proofs for lemma in proof.lemmas)),
-        tuple(dict.fromkeys(rule for proof in proofs for rule in proof.rules)),
-        tuple(dict.fromkeys((*(x for proof in proofs for x in proof.assumptions), *trusted))),
+        tuple(dict.fromkeys(*proof.lemmas for proof in proofs)),
+        tuple(dict.fromkeys(*proof.rules for proof in proofs)),
+        tuple(dict.fromkeys((*(*proof.assumptions for proof in proofs), *trusted))),
     )
 
 

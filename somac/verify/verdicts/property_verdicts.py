@@ -3,13 +3,10 @@
 A violation that the explorer has replayed always wins over a proof.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import REFERENCES
@@ -40,12 +37,10 @@ from ..model_checker.results.findings import (
 )
 from ..model_checker.results.report import PropertyVerdict, VerifyReport
 from ..model_checker.selection import EVERYTHING, Selection
-
-if TYPE_CHECKING:
-    from ..prover.results import Obstacle, Proof
-    from ..search import ExplorationResult
-    from ..search.model.findings import TracedFinding
-    from .policy_verdicts import PolicyVerdicts
+lazy from ..prover.results import Obstacle, Proof
+lazy from ..search import ExplorationResult
+lazy from ..search.model.findings import TracedFinding
+lazy from .policy_verdicts import PolicyVerdicts
 
 Remark = tuple[str, str]
 

@@ -1,7 +1,5 @@
 """The rules that name something unknown, and so cannot mean what their author intended."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ For example, node a has added 1 three times, and drops the key. It remembers "3 
 so its next one is sent as "4 increments, sum 4", which supersedes the earlier three on any owner.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -11,8 +11,6 @@ Memory holds the digests, recently used versions, and committed changes that are
 which always take precedence over the disk.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
@@ -36,7 +34,7 @@ _DELETED = "d"
 _EXPIRES = "e"
 _DIGESTS = "n"
 _VERSION = "s"
-_UNKNOWN: Any = object()
+_UNKNOWN: Any = sentinel("_UNKNOWN")
 
 Row = tuple[str, str, str, int, int]
 """A row's key, value, type and two timestamps. In a version row, the first timestamp is a flag for

@@ -4,8 +4,6 @@ Revisions cannot do that. Without a local copy, a row has revision 0 both before
 it and afterwards.
 """
 
-from __future__ import annotations
-
 from weakref import WeakSet, WeakValueDictionary
 
 from ...core.backends.tables.read_set import ReadSet

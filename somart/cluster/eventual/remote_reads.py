@@ -1,9 +1,9 @@
 """Reads from other nodes: the bridge from slots, which wait, to the non-blocking core."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol
+
+lazy import trio
 
 from ...core.errors import SomaError
 from ...core.protocols.wire.messages import Write
@@ -64,8 +64,6 @@ class Waiter(Protocol):
 
 def trio_waiter() -> Waiter:
     """Return a new `trio.Event`."""
-    import trio
-
     return trio.Event()
 
 

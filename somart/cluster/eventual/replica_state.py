@@ -8,8 +8,6 @@ origin on top of the last write, so concurrent ones add up: if a adds 1 and b ad
 10, both reach 13. Replicas that have merged the same writes, in any order, are equal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from sys import intern

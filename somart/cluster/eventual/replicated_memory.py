@@ -6,11 +6,9 @@ core is notified through `on_batch` when the commit is applied, and through `on_
 stored. Nothing leaves the node before then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from ...core.backends.placement import Placement, counters_of, placements_of
 from ...core.backends.sqlite.engine import StandaloneEngine
@@ -63,9 +61,7 @@ from .sharded_reader import ShardedReader
 from .standalone_import import VersionedTable, adopt, convert_to_string_keys
 from .version_storage import VersionChanges, VersionStore
 from .version_table import VersionChange, VersionTable
-
-if TYPE_CHECKING:
-    from ...core.backends.sqlite.database import Changes, Row
+lazy from ...core.backends.sqlite.database import Changes, Row
 
 BOOTS_SINCE = 1_577_836_800
 """The epoch (2020) of boot numbers, which count seconds but grow by at least one per start."""
@@ -117,7 +113,7 @@ class ReplicatedStore:
         """The floors that tables report while they open. None once the counters are restored."""
         self._counter_names = frozenset(counters_of(spec))
         self.replica = Replica(self.placements, clock, self)
-        for slot in (slot for cell in spec.all_cells for slot in cell.soma_slots.values()):
+        for slot in (*cell.soma_slots.values() for cell in spec.all_cells):
             for name in (slot.table, f"{slot.table}#log"):
                 self.replica.lifetimes[name] = Lifetime(*lifetime_of(slot.props))
         self.ids = IdAllocator(config, clock, self)

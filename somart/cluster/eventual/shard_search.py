@@ -4,8 +4,6 @@ All nodes order rows in the same way, by *position*, so their pages can be merge
 (`cluster/replication/remote_searches.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from operator import itemgetter
 from typing import Any, NamedTuple

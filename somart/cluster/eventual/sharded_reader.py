@@ -3,8 +3,6 @@
 What it has fetched is kept until the transaction ends, so that reads are repeatable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable
 from contextlib import suppress
 from functools import partial

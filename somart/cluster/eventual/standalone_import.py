@@ -6,12 +6,10 @@ versions, so that they do not overwrite the cluster's data. If the directory is 
 standalone again, the rows that changed get new versions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from itertools import pairwise
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ...core.backends.tables.table import Table
 from ...core.backends.version_rows import GONE, row_checksum, version_row
@@ -20,9 +18,7 @@ from ...core.protocols.conflict_resolution import BEGINNING, HlcTimestamp
 from ...core.protocols.key_versions import Version, decode_version, retimed
 from ...core.protocols.record_keys import carry_counter_overflow, record_key
 from ...core.storage.rows import Key, TableEntry
-
-if TYPE_CHECKING:
-    from ...core.backends.sqlite.database import Changes, Storage
+lazy from ...core.backends.sqlite.database import Changes, Storage
 
 _ARCHIVE = "set-aside"
 
@@ -105,7 +101,7 @@ def quarantine_database(folder: Path) -> Path | None:
     Returns that subdirectory, or None if there is nothing to move. Nothing is deleted. Raises
     OSError if the move fails.
     """
-    matches = (path for pattern in ("soma.db*", "session.key*") for path in folder.glob(pattern))
+    matches = (*folder.glob(pattern) for pattern in ("soma.db*", "session.key*"))
     files = sorted(filter(Path.is_file, matches))
     if not files:
         return None

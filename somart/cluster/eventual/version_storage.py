@@ -7,14 +7,11 @@ last start. A process that did not maintain the copy has not updated the mark, s
 rebuilt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from ...core.backends.tables.table import Table
 from ...core.backends.version_rows import GONE, VersionInfo
@@ -27,12 +24,10 @@ from ...core.storage.rows import Key, TableEntry
 from .disk_versions import VersionsOnDisk
 from .standalone_import import VersionedTable
 from .version_table import VersionChange, VersionsInMemory, VersionTable
-
-if TYPE_CHECKING:
-    from ...core.backends.sqlite.database import Changes, Storage
-    from ...core.backends.sqlite.engine import StandaloneEngine
-    from ...core.backends.sqlite.group_commit import Undo
-    from ...core.backends.tables.disk_table import RowStore
+lazy from ...core.backends.sqlite.database import Changes, Storage
+lazy from ...core.backends.sqlite.engine import StandaloneEngine
+lazy from ...core.backends.sqlite.group_commit import Undo
+lazy from ...core.backends.tables.disk_table import RowStore
 
 VERSION_BYTES = 400
 """The approximate size of a version in memory."""

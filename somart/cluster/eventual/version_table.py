@@ -5,8 +5,6 @@ two replicas of a segment are equal if their digests are. Versions are held in m
 tables, on disk (`disk_versions.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from hashlib import blake2b
 from heapq import heappop, heappush

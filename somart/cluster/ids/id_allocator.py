@@ -18,8 +18,6 @@ with the next block that it is granted.
 The counters of strong cells are *retired* once the Raft log provides their ids (`log_ids.py`).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial

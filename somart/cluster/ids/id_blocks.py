@@ -1,7 +1,5 @@
 """The id blocks that a node holds for one `next_id` counter, and their order of use."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ After a restart, the allocator's data may be an older copy, or lost. It therefor
 members, which have stored each ceiling that it announced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Set
 from dataclasses import dataclass
 from random import Random

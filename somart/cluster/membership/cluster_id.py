@@ -6,8 +6,6 @@ In a cluster that predates names, each member proposes one, adopts any smaller p
 receives, and finalizes it once all others propose the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from msgspec.structs import replace

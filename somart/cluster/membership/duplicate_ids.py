@@ -1,7 +1,5 @@
 """Detects two processes that share a node id (a copied data directory) and picks one to stop."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 

@@ -5,8 +5,6 @@ and Motivala, 2002), §3 and §4.3 (shuffled round-robin). At any cluster size, 
 acknowledges one probe per period on average, and probes each member within two rounds.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from random import Random
 from typing import NamedTuple, Protocol

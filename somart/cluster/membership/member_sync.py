@@ -5,8 +5,6 @@ table in pages, and if the tables still differ the peer responds with its own. A
 one table per `gossip_ms`, except to new nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ...core.protocols.wire.clocks import Clock

@@ -7,8 +7,6 @@ suspect) overrides (3, alive), and only the member itself can refute that, with 
 it was last removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from hashlib import blake2b
 from typing import NamedTuple

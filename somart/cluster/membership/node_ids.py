@@ -1,7 +1,5 @@
 """The ids of nodes that start without `--node-id`."""
 
-from __future__ import annotations
-
 import re
 import secrets
 

@@ -5,8 +5,6 @@ its disk. Dialling stops when the member connects or is no longer expected (`clu
 when another member is connected at its address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Protocol
 

@@ -4,8 +4,6 @@ Without data, it cannot tell a first start from the loss of its disk. So it dial
 a joining node does, and founds a cluster only if each of them replies that it has none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from ...core.bus.program_fingerprint import ITSELF

@@ -10,8 +10,6 @@ a partition heals whichever nodes reconnect first. Changes are returned in order
 (`member_table.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from random import Random

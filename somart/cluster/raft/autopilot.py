@@ -4,8 +4,6 @@ Members beyond the declared number of replicas remain learners, which hold all d
 writes to the leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Set
 from typing import NamedTuple
 

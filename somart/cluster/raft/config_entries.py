@@ -1,7 +1,5 @@
 """The encoding of cluster configurations as log entries."""
 
-from __future__ import annotations
-
 import msgspec
 
 from ...core.protocols.wire.raft_messages import Configuration, Entry

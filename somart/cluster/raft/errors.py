@@ -1,7 +1,5 @@
 """Errors of proposals and reads."""
 
-from __future__ import annotations
-
 
 class ConsensusFailure(Exception):
     """A proposal or read failed. If `definite` is true, it is known to have had no effect."""

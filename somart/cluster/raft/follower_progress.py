@@ -1,7 +1,5 @@
 """The leader's view of each follower's log, with flow control."""
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass, field
 from typing import Literal

@@ -4,8 +4,6 @@ During such an operation, a leader keeps sending heartbeats and a follower keeps
 leader. Otherwise a large transaction would trigger an election.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 KEEPALIVE_ROWS = 1_000

@@ -1,7 +1,5 @@
 """The in-memory Raft log, which holds the entries after the last snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from ...core.protocols.wire.raft_messages import Configuration, Entry

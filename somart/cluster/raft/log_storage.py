@@ -7,8 +7,6 @@ applied index.
 Each row stores a checksum in its write-time column. Older versions store 0 there and ignore it.
 """
 
-from __future__ import annotations
-
 from typing import Any, Protocol
 from zlib import crc32
 

@@ -3,8 +3,6 @@
 See design/consensus.md.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import msgspec

@@ -7,8 +7,6 @@ write it. The first in the log becomes revision 8. The second is rejected, becau
 read has changed since revision 7, and its node runs the handler again.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

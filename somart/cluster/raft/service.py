@@ -12,8 +12,6 @@ A proposal is resent until it is applied or times out, and the replicated state 
 A failure is *definite* only if every attempt was rejected, so that no log can contain the command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Timeouts and size limits of the consensus service."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from ...core.base import limits

@@ -4,8 +4,6 @@ A snapshot is one msgpack array `[state, changes, rows]`, which may be split at 
 versions of Soma encode and decode it as a whole; the bytes are the same.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from itertools import chain

@@ -8,8 +8,6 @@ delayed by chunks in each of them. Chunks are therefore read one at a time, pref
 client is waiting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Protocol

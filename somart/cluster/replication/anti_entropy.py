@@ -11,8 +11,6 @@ For example, if two nodes differ in one key of segment 130, they find the table,
 (segments 128-191), then segment 130, list the keys of that segment alone, and transfer one entry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
@@ -346,11 +344,7 @@ class SyncSession:
         assert isinstance(requested, SyncRequest)
         if requested.level == TABLES:
             equal = {table for table, _ in requested.tables}.difference(message.tables)
-            matching = [
-                write
-                for table in sorted(equal)
-                for write in quarantine.take_segments(table, lambda _: True)
-            ]
+            matching = [*quarantine.take_segments(table, lambda _: True) for table in sorted(equal)]
         elif requested.level == GROUPS:
             matching = list(
                 quarantine.take_segments(requested.table, outside_groups(message.numbers))

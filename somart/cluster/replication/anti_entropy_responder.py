@@ -1,7 +1,5 @@
 """The stateless responding side of anti-entropy (see `anti_entropy.py`)."""
 
-from __future__ import annotations
-
 from ...core.protocols.wire.messages import (
     SyncDiffers,
     SyncDone,

@@ -1,7 +1,5 @@
 """A node's running anti-entropy sessions, and the rules for merging the entries they bring."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Protocol

@@ -4,8 +4,6 @@ Early batches are buffered, up to two windows per origin. Duplicates are acknowl
 is acknowledged once it is durable together with its version vector entry.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from ...core.protocols.conflict_resolution import deliverable

@@ -4,8 +4,6 @@ A batch is stored in the commit that it describes, and is sent only once that co
 Otherwise a crash could reuse its number, and peers would discard the new batch as a duplicate.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

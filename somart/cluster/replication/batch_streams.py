@@ -8,8 +8,6 @@ For example, if only batches 4 and 7 write keys that a peer owns, 7 is sent with
 peer that receives 7 but lacks 4 asks to resume from its last durable batch.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 

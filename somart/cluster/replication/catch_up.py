@@ -1,7 +1,5 @@
 """Decides whether a node has caught up with the others, which its phase depends on."""
 
-from __future__ import annotations
-
 from ...core.protocols import cluster_phase as phases
 
 

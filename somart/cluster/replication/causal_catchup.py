@@ -14,8 +14,6 @@ For example, this node owns segments 1 and 2. The holder of segment 1 has seen o
 segments, only x's batches up to 6 count as seen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@ seen everything that their sender had. While a node fetches data that no batch w
 state is ahead of its vector, and it serves no reads until the vector catches up.
 """
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable, Iterable
 

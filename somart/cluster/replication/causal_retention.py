@@ -8,8 +8,6 @@ A node that drops writes records the last batch affected, and from then on cover
 (`causal_catchup.py`).
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterator
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """State shared by the replication components: node id, ring, links, timers and outputs."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from hashlib import blake2b

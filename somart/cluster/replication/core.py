@@ -7,8 +7,6 @@ Components are constructed in dependency order. One that must notify a later com
 Protocol, which the core implements by forwarding.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 

@@ -3,8 +3,6 @@
 See design/replicas.md.
 """
 
-from __future__ import annotations
-
 from ..membership.member_table import ALIVE, READY
 from .core import ClusterCore
 

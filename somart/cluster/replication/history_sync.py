@@ -5,8 +5,6 @@ anti-entropy cannot notice, because the states are equal. So a node that receive
 does not follow its own history requests the whole history.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 
 from ...core.base import limits

@@ -1,7 +1,5 @@
 """The persisted membership records with which a node finds its cluster after a restart."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 import msgspec

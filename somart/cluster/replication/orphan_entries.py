@@ -5,8 +5,6 @@ therefore compares them with an owner. Entries that the owner lacks and that can
 deleted are reinstated and handed off.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ...core.protocols.wire.messages import VectorWire, Write

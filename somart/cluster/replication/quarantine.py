@@ -7,8 +7,6 @@ costs only as much as has changed. The rest is dropped when the fetch completes 
 exits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from ...core.protocols.wire.messages import VectorWire, VersionWire, Write

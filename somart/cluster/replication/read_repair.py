@@ -4,10 +4,7 @@ The node queries all owners, takes the newest state and sends it to the owners w
 Table scans are in `remote_scans.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
 
 from ...core.errors import UNAVAILABLE, SomaError
 from ...core.protocols import key_versions
@@ -25,9 +22,7 @@ from ...core.storage.value_codec import decode, encode
 from ..eventual.replica_state import from_wire, to_wire
 from ..timer_queue import ScheduledAction
 from .segment_digests import lacks
-
-if TYPE_CHECKING:
-    from .read_source import ReadSource
+lazy from .read_source import ReadSource
 
 WHOLE_TABLE = -1
 """A pseudo-segment for the whole of a fully replicated table."""

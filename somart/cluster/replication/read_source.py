@@ -1,7 +1,5 @@
 """What a remote read uses of the `ReadCoordinator` that started it (`remote_reads.py`)."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple, Protocol
 
 from ...core.protocols.wire.messages import Write

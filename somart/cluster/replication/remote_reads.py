@@ -6,8 +6,6 @@ responds for a segment, the read fails with an error that names the nodes and se
 returns a partial result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from ...core.errors import SomaError

@@ -8,8 +8,6 @@ This node's copies of other owners' keys take part too, since they may be newer.
 been deleted since, so the owners of those segments send their tombstones from the start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from ...core.errors import SomaError
@@ -339,7 +337,7 @@ class TableScan:
         needed = [part for part in self._parts.values() if part.needed]
         self._failed.update({part.peer: True for part in needed})
         if needed:
-            self._fail([segment for part in needed for segment in part.segments])
+            self._fail([*part.segments for part in needed])
             return
         for part in list(self._parts.values()):
             part.cancel()

@@ -12,11 +12,9 @@ For example, if node a sends keys 1, 4 and 9, and node b sends 2, 3 and 5, and b
 horizon is 5. Key 9 waits for the next round, because b may have rows between 5 and 9.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from msgspec import msgpack
 
@@ -40,9 +38,7 @@ from ..timer_queue import ScheduledAction
 from .anti_entropy import MAX_KEYS_PER_MESSAGE
 from .read_repair import keep_newest, unavailable
 from .remote_scans import DIGESTS
-
-if TYPE_CHECKING:
-    from .read_source import ReadSource
+lazy from .read_source import ReadSource
 
 _ALL_SEGMENTS = (1 << SEGMENTS) - 1
 _GROWTH = 4
@@ -317,7 +313,7 @@ class TableSearch:
 
     def _fail(self, segments: list[int]) -> None:
         context = self._context
-        owners = {node for segment in segments for node in context.owners(self._table, segment)}
+        owners = {*context.owners(self._table, segment) for segment in segments}
         self._on_result(unavailable(owners - {context.me}, self._table, segments))
 
     def _close(self) -> None:

@@ -6,8 +6,6 @@ Invariant: a segment is served only after it has been synced with a member that 
 after every other owner has reported that it lacks the segment too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum, auto
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Digests of the segments that two nodes share, and comparison of wire-format versions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 from ...core.protocols.wire.messages import VersionWire

@@ -4,8 +4,6 @@ These are segments that the node no longer owns and keys that it wrote for other
 them to all current owners and drops them once each has confirmed having them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import islice
 from typing import Protocol

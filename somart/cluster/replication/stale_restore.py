@@ -10,8 +10,6 @@ batch would be number 31, which peers would discard as a duplicate. A peer's rep
 this.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ...core.protocols.wire.messages import Received, Stream

@@ -1,7 +1,5 @@
 """The startup barrier: what a node waits for before it serves requests (design/replicas.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from ...core.protocols.wire.messages import IdRequest

@@ -1,18 +1,13 @@
 """A node's cluster status (`/__soma/cluster`) and phase."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
-from typing import TYPE_CHECKING
 
 from ...core.protocols import cluster_phase as phases
 from ...core.protocols.wire.messages import size_of
 from .version_vector import member_of
-
-if TYPE_CHECKING:
-    from ..membership.swim import Membership
-    from ..raft.service import ConsensusService
-    from .core import ClusterCore
+lazy from ..membership.swim import Membership
+lazy from ..raft.service import ConsensusService
+lazy from .core import ClusterCore
 
 
 def status_of(core: ClusterCore) -> dict[str, object]:

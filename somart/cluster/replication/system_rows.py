@@ -1,7 +1,5 @@
 """A write-through cache of the replication core's system tables."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Protocol
 

@@ -6,8 +6,6 @@ prevent that. An `after` runs once: a new owner runs those that are due and that
 announced as run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ...core.protocols.wire.messages import TimerRan

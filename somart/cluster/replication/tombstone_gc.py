@@ -10,8 +10,6 @@ more per node. Nothing is purged while a member is down. If it is removed from t
 are quarantined (`quarantine.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ...core.protocols.conflict_resolution import BEGINNING, HlcTimestamp

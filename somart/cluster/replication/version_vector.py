@@ -5,8 +5,6 @@ member's data directory. A member whose directory was wiped or may be stale numb
 increments from the start under a new origin (`stale_restore.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import Protocol

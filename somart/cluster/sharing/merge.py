@@ -6,14 +6,12 @@ holds even if the two orders are equal. Other equal rows may be one fact, like t
 seeds, or two, like each node's revenue: they do not block the merge, but the operator is told.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import trio
 
@@ -29,11 +27,9 @@ from ...core.storage.rows import Key, TableEntry
 from ...core.txn.outbox.job_outbox import OUTBOX
 from ...core.txn.transaction import CURRENT, fetched
 from ...core.values import equal
-
-if TYPE_CHECKING:
-    from ...core.executor.app import App
-    from ..engine import ClusterEngine
-    from .set_aside import Ledger, SetAside
+lazy from ...core.executor.app import App
+lazy from ..engine import ClusterEngine
+lazy from .set_aside import Ledger, SetAside
 
 Rows = Sequence[tuple[TableHandle, Key, TableEntry]]
 
@@ -70,7 +66,7 @@ class RowMerge:
         self._record = record
         self._folder = ledger.data / record.folder
         cells = [app.cells[kind.soma_path] for kind in app.spec.all_cells]
-        self._row_tables = {name for cell in cells for name in row_tables_of(type(cell))}
+        self._row_tables = {*row_tables_of(type(cell)) for cell in cells}
         slots = (
             getattr(cell, decl.attribute) for cell in cells for decl in cell.soma_slots.values()
         )
@@ -155,7 +151,7 @@ class RowMerge:
             return table.name in self._keyed_by_ids or not equal(theirs.value, entry.value)
         slots = (slot for slot in self._slots if table in (slot.table, slot.log))
         try:
-            for unique in (unique for slot in slots for unique in slot.unique):
+            for unique in (*slot.unique for slot in slots):
                 unique.check(transaction, table, "" if table.log else key, entry.value)
         except SomaError as error:
             if error.kind in TRANSIENT:

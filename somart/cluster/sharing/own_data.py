@@ -1,9 +1,6 @@
 """A member's own data: the rows that its program has only begun to share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -11,14 +8,12 @@ from ...core.backends.sqlite.disk_health import storage_error
 from .merge import RowMerge, declare_progress
 from .peers import SharingGuard
 from .set_aside import set_aside_rows
-
-if TYPE_CHECKING:
-    from ...core.executor.app import App
-    from ...core.node.options import ServeOptions
-    from ...core.node.shutdown_signals import ShutdownController
-    from ...core.protocols.wire.handshake import Hello
-    from ...core.txn.program import ProgramSpec
-    from ..engine import ClusterEngine
+lazy from ...core.executor.app import App
+lazy from ...core.node.options import ServeOptions
+lazy from ...core.node.shutdown_signals import ShutdownController
+lazy from ...core.protocols.wire.handshake import Hello
+lazy from ...core.txn.program import ProgramSpec
+lazy from ..engine import ClusterEngine
 
 
 class OwnData:

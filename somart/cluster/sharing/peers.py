@@ -4,16 +4,11 @@ A member applies the Raft log to every table that the log names, so the second n
 its rows with the cluster's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from ...core.bus.program_fingerprint import CONSENSUS, ENCRYPTED, scale_name, slot_name
 from ...core.protocols.wire.handshake import Hello
-
-if TYPE_CHECKING:
-    from ...core.txn.program import ProgramSpec
+lazy from ...core.txn.program import ProgramSpec
 
 
 class SharingGuard:

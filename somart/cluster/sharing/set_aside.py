@@ -4,13 +4,11 @@ Left in place, they would be visible on this replica only. They go to a data dir
 own, `set-aside-N`, before the engine opens; `merge.py` then writes them in ordinary transactions.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Collection, Iterator
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 import apsw
 import msgspec
@@ -31,9 +29,7 @@ from ...core.schema.coexistence import between_versions
 from ...core.schema.model import KEY, Schema, decode_record, schema_of
 from ...core.txn.slots.file_store import FILES
 from ..strong.raft_driver import KNOWN_TABLES
-
-if TYPE_CHECKING:
-    from ...core.txn.program import ProgramSpec
+lazy from ...core.txn.program import ProgramSpec
 
 LEDGER = "set-aside.json"
 _KEY_FILE = "soma.key"
@@ -104,7 +100,7 @@ def set_aside_rows(spec: ProgramSpec, data: Path, despite_conflicts: bool) -> Le
     Raises OSError or SomaError, also if rows may be hidden and `despite_conflicts` is false.
     """
     ledger = Ledger(data)
-    shared = {name for cell in spec.all_cells for name in shared_tables_of(cell)}
+    shared = {*shared_tables_of(cell) for cell in spec.all_cells}
     for record in ledger.unmerged():
         if unshared := sorted(record.rows.keys() - shared):
             raise storage_error(
@@ -121,7 +117,7 @@ def set_aside_rows(spec: ProgramSpec, data: Path, despite_conflicts: bool) -> Le
         old = _own_schema(directory)
         if tables := list(_newly_shared(spec, directory, old)):
             # After a crash, the ledger may have tables that are still in place.
-            known = {name for record in ledger.unmerged() for name in record.tables}
+            known = {*record.tables for record in ledger.unmerged()}
             if unarchived := [name for name in tables if name not in known]:
                 if not despite_conflicts:
                     _reject_unordered_merge(spec, directory, unarchived)
@@ -137,7 +133,7 @@ def _reject_unordered_merge(
     spec: ProgramSpec, directory: ClosedDirectory, tables: Collection[str]
 ) -> None:
     """Raise SomaError if rows would be merged without consensus, which cannot find conflicts."""
-    rows = {name for cell in spec.all_cells for name in row_tables_of(cell)}
+    rows = {*row_tables_of(cell) for cell in spec.all_cells}
     unordered = sorted(rows.intersection(tables) - strong_tables_of(spec))
     filled = [name for name in unordered if directory.has_rows(name)]
     if filled and directory.members > 1:

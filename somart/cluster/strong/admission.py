@@ -14,11 +14,11 @@ Turns only avoid conflicts. Every proposal is still validated, so nothing depend
 about the queue, and a node that has waited too long simply takes the turn.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import cast
+
+lazy import trio
 
 from ...core.backends.tables.table import Table
 from ...core.base import limits
@@ -324,8 +324,6 @@ class Admission(AdmissionControl):
     async def _back_off(self, losses: int) -> None:
         """Back off for a random time up to a bound that doubles with each loss."""
         if losses >= _LOSSES_BEFORE_PAUSES:
-            import trio
-
             max_seconds = min(limits.CONFLICT_PAUSE_SECONDS, 0.001 * 2.0**losses)
             await trio.sleep(self._jitter.uniform(0.0, max_seconds))
 

@@ -8,8 +8,6 @@ The order of `commit` calls is a serial order of this node's transactions. Only 
 elsewhere can invalidate one of them, and with it those that have read its writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 

@@ -11,8 +11,6 @@ the node's row, so that the original proposal can no longer be applied. The row 
 it was. A node has one intent at a time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, NamedTuple

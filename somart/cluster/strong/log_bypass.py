@@ -4,8 +4,6 @@ While the bypass is open, the log is empty and the tables are its snapshot. A me
 that snapshot, so it needs no entry for the commits that are in it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -3,8 +3,6 @@
 An entry's checksum stays that of its plain form, so version 0.4 rejects the log as damaged.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from ...core.backends.sqlite.encryption import Cipher

@@ -6,8 +6,6 @@ that it has granted. So the two never issue the same id, whichever members have 
 handover.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """What strong memory needs from its node, and shows to the node's timers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 

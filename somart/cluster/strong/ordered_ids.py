@@ -8,8 +8,6 @@ A run that must not suspend needs its ids beforehand. It gets as many as the han
 has drawn, and starts over if those are too few.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Hashable, Iterable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A transaction between its commit on this node and the decision of consensus."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from ...core.backends.tables.log_tables import NEW_RECORDS
@@ -198,11 +196,11 @@ def merged_proposal(
     writes = tuple(
         (name, APPENDED if _is_provisional(key) else key, row) for (name, key), row in rows.items()
     )
-    shapes = _distinct(name for transaction in group for name in transaction.shapes)
-    wholes = _distinct(name for transaction in group for name in transaction.wholes)
-    spans = tuple(span for transaction in group for span in transaction.spans)
-    steps = tuple(step for transaction in group for step in transaction.steps)
-    events = tuple(event for transaction in group for event in transaction.events)
+    shapes = _distinct(*transaction.shapes for transaction in group)
+    wholes = _distinct(*transaction.wholes for transaction in group)
+    spans = tuple(*transaction.spans for transaction in group)
+    steps = tuple(*transaction.steps for transaction in group)
+    events = tuple(*transaction.events for transaction in group)
     parts = sequencer.revision, tuple(keys), shapes, wholes, writes, group[0].tick, events
     # Only a `RangeProposal` may shrink the conflict window, so large writes use one too.
     ranged = bool(spans) or len(writes) > FEW_WRITES

@@ -1,7 +1,5 @@
 """The undecided transactions of this node, indexed by the rows that they read and write."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import pairwise
 
@@ -146,7 +144,7 @@ class PendingWrites:
 
     def _affects(self, part: PartialRead) -> bool:
         """Return whether a pending write may change the result of a range read."""
-        keys = [key for table in part.tables for key in self._changed(table)]
+        keys = [*self._changed(table) for table in part.tables]
         if not keys:
             return False
         span = part.span()

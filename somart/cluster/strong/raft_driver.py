@@ -1,11 +1,9 @@
 """The embedded Raft log as the sequencer of strong memory. It performs Raft's writes and sends."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from ...core.backends.history.write_buffer import BUCKETS
 from ...core.backends.sqlite.engine import StandaloneEngine
@@ -27,12 +25,10 @@ from .log_encryption import decrypted_row, is_sealed, seal_entries
 from .order_interface import EngineHost, ScheduleFence
 from .tables import StrongTables
 from .tickets import too_many_rows
-
-if TYPE_CHECKING:
-    from ...core.backends.sqlite.database import Changes, Storage
-    from ...core.backends.sqlite.database import Row as StoredRow
-    from ...core.backends.sqlite.encryption import Cipher
-    from ...core.backends.tables.disk_table import RowStore
+lazy from ...core.backends.sqlite.database import Changes, Storage
+lazy from ...core.backends.sqlite.database import Row as StoredRow
+lazy from ...core.backends.sqlite.encryption import Cipher
+lazy from ...core.backends.tables.disk_table import RowStore
 
 KNOWN_TABLES = "kept"
 """The system table that lists the strong tables of all builds that have run on this node."""

@@ -1,7 +1,5 @@
 """The readers of a cluster node's transactions: of pending writes, and of a snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
@@ -122,7 +120,7 @@ class SnapshotReader(NodeReader):
     def has_read_earlier_rows(self) -> bool:
         """Return whether it may have returned an entry that is no longer the current one."""
         reads = self.reads
-        ranges = (*reads.shapes, *(table for part in reads.parts for table in part.tables))
+        ranges = (*reads.shapes, *(*part.tables for part in reads.parts))
         if any(map(self._changed, ranges)):
             return True
         return any(key in self._changed(table) for table, key in reads.keys)

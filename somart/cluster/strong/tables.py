@@ -1,12 +1,10 @@
 """The tables of strong cells, which only log entries change and which all replicas share."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import chain
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from ...core.backends.history.write_buffer import BUCKETS
 from ...core.backends.sqlite.staging_tables import NEXT, STEPS, staging_step
@@ -18,10 +16,8 @@ from ..raft.keepalive import with_keepalive
 from ..raft.log_storage import Changes
 from ..raft.proposal import Key, Row
 from ..raft.snapshot_chunks import SnapshotRow
-
-if TYPE_CHECKING:
-    from ...core.backends.sqlite.database import Row as StoredRow
-    from ...core.backends.tables.disk_table import RowStore
+lazy from ...core.backends.sqlite.database import Row as StoredRow
+lazy from ...core.backends.tables.disk_table import RowStore
 
 SMALL_TABLE_ROWS = 256
 SMALL_TABLE_BYTES = 128 * 1024

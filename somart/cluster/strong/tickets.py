@@ -1,7 +1,5 @@
 """The tickets of operations that wait for consensus, and the errors that they can end in."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

@@ -5,8 +5,6 @@ only reads strong memory is confirmed by the read index. All others go through `
 Both kinds get a negative ticket.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from itertools import chain
 from typing import cast

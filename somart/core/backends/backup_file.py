@@ -5,8 +5,6 @@ and a trailer with the row count and a SHA-256 of all preceding lines, which det
 corruption.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """The indexes that a backup names, which let a restore compute entries without the program."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

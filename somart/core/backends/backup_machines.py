@@ -1,7 +1,5 @@
 """Reads the state machines in a backup, whose histories have the layout of their backend."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

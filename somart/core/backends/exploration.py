@@ -3,8 +3,6 @@
 The explorer switches states millions of times, so it writes rows directly through `StateTable`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from random import Random
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """The stored form of an intent: local writes that wait for the other half of their commit."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

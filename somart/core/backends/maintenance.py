@@ -1,9 +1,9 @@
 """The background work of the embedded backends: deleting expired rows and building indexes."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Protocol
+
+lazy import trio
 
 from ..base import limits
 from ..errors import SomaError
@@ -28,8 +28,6 @@ class Maintained(Protocol):
 
 async def maintain(engine: Maintained) -> None:
     """See `Store.maintain`. At least half of the time is left to requests."""
-    import trio
-
     next_sweep = trio.current_time() + limits.SWEEP_SECONDS
     while True:
         begin = trio.current_time()

@@ -1,10 +1,8 @@
 """Which tables of a program are replicated, and to how many nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ..base.timer_ticks import RUNS, TICKS, due_table, operator_actions_table
 from ..model.migration_spec import MIGRATIONS, STAGING
@@ -22,11 +20,9 @@ from ..txn.sessions import REVOCATIONS, revokes_sessions
 from ..txn.slots.file_store import file_tables_of
 from .history.history_rows import HISTORY
 from .history.write_buffer import BUCKETS, PAGES
-
-if TYPE_CHECKING:
-    from ..txn.cell import Cell
-    from ..txn.owner import SlotSpec
-    from ..txn.program import ProgramSpec
+lazy from ..txn.cell import Cell
+lazy from ..txn.owner import SlotSpec
+lazy from ..txn.program import ProgramSpec
 
 STRONG = "strong"
 ANSWERS = "#answers"
@@ -240,7 +236,7 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
         found[f"{cell.soma_path}.{MIGRATIONS}"] = location = Placement(cell.soma_path, STRONG)
         if any(one.rewrites for one in cell.soma_migrations):
             found[f"{cell.soma_path}.{STAGING}"] = location
-        for drop in (drop for one in cell.soma_migrations for drop in one.drops):
+        for drop in (*one.drops for one in cell.soma_migrations):
             for table in drop.tables(cell.soma_path):
                 found[table] = location._replace(stamped=table.endswith(LOGS))
     if cell.soma_streams:
@@ -270,7 +266,7 @@ def counters_of(spec: ProgramSpec) -> list[str]:
     if not has_counters(spec):
         return []
     scaled = [cell for cell in spec.all_cells if cell.soma_scale is not None]
-    return list(dict.fromkeys(name for cell in scaled for name in cell_counters(cell)))
+    return list(dict.fromkeys(*cell_counters(cell) for cell in scaled))
 
 
 def ordered_counters_of(spec: ProgramSpec) -> list[str]:
@@ -280,7 +276,7 @@ def ordered_counters_of(spec: ProgramSpec) -> list[str]:
     weak = (
         cell for cell in spec.all_cells if cell.soma_scale and cell.soma_scale.consistency != STRONG
     )
-    available = {name for cell in weak for name in cell_counters(cell)}
+    available = {*cell_counters(cell) for cell in weak}
     return [name for name in counters_of(spec) if name not in available]
 
 

@@ -3,15 +3,11 @@
 A restore has no program, and needs these facts to convert between the layouts of the backends.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .history.history_rows import DAYS
 from .placement import distribution_of
-
-if TYPE_CHECKING:
-    from ..txn.program import ProgramSpec
+lazy from ..txn.program import ProgramSpec
 
 FACTS = ("version", "slots", "local", "consistency", "history_days", "distribution")
 """The keys of `facts_of`. Backups of version 0.1 have only the first two, and only a program

@@ -4,8 +4,6 @@ A row's position is its number in the import. Stored rows that the checks need a
 negative positions. A *deferred* row is left to ordinary transactions, and is invisible here.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Generator, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from pathlib import Path

@@ -3,8 +3,6 @@
 A backup and a restore use this form on every node, so that their data can found a cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, NamedTuple, Protocol
 from zlib import crc32

@@ -1,7 +1,5 @@
 """Helpers for the runtime's own files: owner-only permissions and crash-safe atomic writes."""
 
-from __future__ import annotations
-
 import errno
 import os
 from pathlib import Path

@@ -5,8 +5,6 @@ which is the digest of the rest of the certificate. This distinguishes a hand-ed
 copied package from a verified one. It is not a signature: a forger can compute a new seal.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

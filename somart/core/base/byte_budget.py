@@ -1,7 +1,5 @@
 """The budget of bytes that a node holds in memory for its clients (design/serving.md)."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Parsing of human-readable sizes such as `256MiB`, `1.5 GB` and `4096`."""
 
-from __future__ import annotations
-
 import re
 
 _UNITS = {

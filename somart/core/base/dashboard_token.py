@@ -1,7 +1,5 @@
 """The secret with which a user proves to a node that a request is not from a local proxy."""
 
-from __future__ import annotations
-
 import os
 import re
 import secrets

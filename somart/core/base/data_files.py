@@ -1,7 +1,5 @@
 """Reads the JSON files beside a generated module, whether that is on disk or in memory."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping

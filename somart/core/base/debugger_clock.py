@@ -4,8 +4,6 @@ All timeouts and leases of a node are measured on its event loop, so a stop trig
 Debuggers do not announce a stop. Instead, the loop wakes at every tick, and a longer gap is a stop.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable

@@ -1,11 +1,8 @@
 """Which of Python's tools watch this process. Only the `soma` command sets these flags."""
 
-from __future__ import annotations
+lazy from trio.abc import Clock
 
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from trio.abc import Clock
+lazy from .debugger_clock import DebuggerClock
 
 has_debugger = False
 has_profiler = False
@@ -22,6 +19,4 @@ def event_loop_clock() -> Clock | None:
     """Return the clock for an event loop that runs handlers, or None for trio's own."""
     if not has_debugger:
         return None
-    from .debugger_clock import DebuggerClock
-
     return DebuggerClock()

@@ -3,8 +3,6 @@
 A node writes its own log besides, so these print nothing unless the program sets up `logging`.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import sys

@@ -1,7 +1,5 @@
 """Cooperation between CPU-bound work and the other tasks of the event loop."""
 
-from __future__ import annotations
-
 from time import process_time
 
 import trio

@@ -4,8 +4,6 @@ A tracker uploads the local variables of each frame, which here would be rows, r
 The frames of a stand-in have only a file, a line and a name.
 """
 
-from __future__ import annotations
-
 import builtins
 import traceback
 from collections.abc import Iterator, Sequence

@@ -5,8 +5,6 @@ reference counting. With Python's default thresholds the collector still scans e
 thousand requests, which pauses the node for tens of milliseconds and frees nothing.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 from contextlib import contextmanager

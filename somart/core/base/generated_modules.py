@@ -1,13 +1,9 @@
 """The one place where generated Python is executed from a string."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from types import CodeType, ModuleType
-from typing import TYPE_CHECKING, Any, cast
-
-if TYPE_CHECKING:
-    import ast
+from typing import Any, cast
+lazy import ast
 
 
 def execute_module(module: ModuleType, python: str | ast.Module | CodeType) -> None:

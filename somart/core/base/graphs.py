@@ -1,7 +1,5 @@
 """Graph algorithms that the verifier and the simulator share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 

@@ -1,7 +1,5 @@
 """Short, fixed-length row keys for names that may be long or confidential."""
 
-from __future__ import annotations
-
 from hashlib import blake2b
 
 

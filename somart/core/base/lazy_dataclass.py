@@ -9,8 +9,6 @@ The classes have no slots, which would need a metaclass. That triples the time o
 `isinstance` or class pattern, the commonest operation of the compiler.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import MISSING, Field, FrozenInstanceError, field, make_dataclass
 from functools import cache
@@ -63,7 +61,7 @@ class Frozen(metaclass=type):  # noqa: UP050 (or mypy takes the classes to be un
     meant for this module and for AST traversal.
     """
 
-    kinds: ClassVar[dict[str, str]] = {}
+    kinds: ClassVar[dict[str, object]] = {}
     defaults: ClassVar[dict[str, Field[Any]]] = {}
     compared: ClassVar[tuple[str, ...]] = ()
     in_repr: ClassVar[tuple[str, ...]] = ()

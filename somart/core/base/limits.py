@@ -1,7 +1,5 @@
 """The limits of the runtime core, each with its rationale."""
 
-from __future__ import annotations
-
 OPTIMISTIC_RUNS = 5
 """Optimistic runs of an interleaved handler before it runs exclusively: enough for bursts, and few
 enough to prevent starvation.

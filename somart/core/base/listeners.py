@@ -1,7 +1,5 @@
 """Accepting connections while the process has run out of file descriptors."""
 
-from __future__ import annotations
-
 import errno
 import math
 from collections.abc import Callable

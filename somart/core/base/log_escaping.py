@@ -1,7 +1,5 @@
 """Escaping of untrusted text for log lines."""
 
-from __future__ import annotations
-
 from .lazy_pattern import lazy_pattern
 from .secret_text import without_settings
 

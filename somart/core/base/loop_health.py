@@ -1,7 +1,5 @@
 """Tracks the background loops of a node that keep failing, for readiness and the dashboard."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass

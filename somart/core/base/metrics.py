@@ -1,7 +1,5 @@
 """Metrics as plain data, which any layer may produce. `operations/prometheus.py` formats them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
@@ -12,7 +10,7 @@ class MetricSample(NamedTuple):
     """A value and its labels. `ending` is the suffix of its name (`_total`, `_bucket`)."""
 
     value: float
-    labels: Mapping[str, str] = {}
+    labels: Mapping[str, str] = frozendict()
     ending: str = ""
 
 

@@ -3,8 +3,6 @@
 trio's resolver uses its default threads, and a thread for each caller.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Hashable, Iterator
 from contextlib import contextmanager

@@ -7,8 +7,6 @@ A store must not pause within an update. What a store may call therefore polls o
 takes a `Pace`, for which handlers and builtins pass `walked`, or it takes `may_pause`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import batched, chain

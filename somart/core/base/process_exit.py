@@ -4,8 +4,6 @@ The interpreter joins threads, runs `atexit` hooks and closes files. If that tak
 blocking call is interrupted as by Ctrl-C: Python shows where it was, and goes on with the rest.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

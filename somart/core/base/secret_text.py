@@ -3,8 +3,6 @@
 `values/masking.py` applies this to values (design/serving.md).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from functools import lru_cache

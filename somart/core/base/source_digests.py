@@ -1,7 +1,5 @@
 """Digests of the files and folders that a program is compiled from."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a starting node is busy with, which decides whether its requests wait or are rejected."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from time import monotonic

@@ -4,8 +4,6 @@ Each facility is looked for by itself, so a test can hide it. Measurements are N
 offers none.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import signal

@@ -1,11 +1,12 @@
 """Decode the bytes of a text file: sources, manifests, secrets and data all go through here."""
 
-from __future__ import annotations
-
 import codecs
 import json
 import re
 from collections.abc import Iterable
+
+lazy import chardet  # takes 70 ms, which Unicode never pays
+lazy import webencodings  # type: ignore[import-untyped]
 
 _MARKED = ("utf-8-sig", "utf-16", "utf-32")
 """The codecs of data that begins with a byte-order mark. They remove it."""
@@ -80,8 +81,6 @@ def codec_name(encoding: str) -> str:
 
     The labels mean what people's files contain: "shift_jis" includes the characters of Windows.
     """
-    import webencodings  # type: ignore[import-untyped]
-
     try:
         labelled = webencodings.lookup(encoding)
         name = codecs.lookup(labelled.codec_info.name if labelled else encoding).name
@@ -107,6 +106,4 @@ def guess_encoding(lines: Iterable[bytes]) -> str:
         return "utf-8"
     if _WESTERN_SYMBOL.sub(b"", sample).isascii():
         return "Windows-1252"
-    import chardet  # takes 70 ms, which Unicode never pays
-
     return chardet.detect(sample, include_encodings=_CODE_PAGES)["encoding"] or "utf-8"

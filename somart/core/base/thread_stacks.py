@@ -3,10 +3,9 @@
 A Soma call is one Python frame, sometimes with C frames in between (a lambda inside `map`).
 """
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
+lazy import ctypes
 
 from . import system
 
@@ -46,6 +45,4 @@ def start_deep(thread: threading.Thread) -> None:
 def _share_one_heap() -> None:
     """Stop glibc from reserving 64 MiB of mostly unused address space for each thread."""
     with suppress(ImportError, OSError, AttributeError):  # only glibc needs this
-        import ctypes
-
         ctypes.CDLL(None).mallopt(_M_ARENA_MAX, 1)

@@ -1,7 +1,5 @@
 """Due times of schedules, and the scheduled runs that the nodes of a cluster agree on."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

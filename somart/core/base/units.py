@@ -1,7 +1,5 @@
 """Formats sizes and durations for messages and reports."""
 
-from __future__ import annotations
-
 SIZE_UNITS = (("Gi", 1024**3), ("Mi", 1024**2), ("Ki", 1024))
 TIME_UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
 

@@ -1,7 +1,5 @@
 """Remove credentials from a URL before it is shown in an error or a log."""
 
-from __future__ import annotations
-
 import re
 
 from .lazy_pattern import lazy_pattern

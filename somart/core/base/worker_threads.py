@@ -3,8 +3,6 @@
 trio's default threads are left to the node's own disk: commits, files and imports.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """An authenticated trio connection with a bounded send queue and batched delivery."""
 
-from __future__ import annotations
-
 import errno
 import os
 import secrets

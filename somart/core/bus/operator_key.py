@@ -4,8 +4,6 @@ The node rejects the first connection of an operator or a member, and names a fi
 directory. The peer connects again with a proof of the file's content.
 """
 
-from __future__ import annotations
-
 import hmac
 import os
 import secrets

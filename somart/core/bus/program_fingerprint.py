@@ -3,24 +3,20 @@
 Handlers may differ and one program may extend the other, which allows rolling upgrades.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..backends.placement import STRONG
 from ..model.slot_properties import INDEXING, JUDGED_BY_SCHEMA, retention_of
 from ..model.stored_types import parse_type
 from ..protocols.wire.handshake import DIGESTS_MAX, Hello
-
-if TYPE_CHECKING:
-    from ..model.program_spec import Prop
-    from ..txn.cell import Cell
-    from ..txn.program import ProgramSpec
-    from ..txn.slots.slot_decl import SlotDecl
+lazy from ..model.program_spec import Prop
+lazy from ..txn.cell import Cell
+lazy from ..txn.program import ProgramSpec
+lazy from ..txn.slots.slot_decl import SlotDecl
 
 ITSELF = "it is this node itself"
 _BELONGS = "belongs to the cluster"

@@ -12,7 +12,7 @@ import random
 from collections import OrderedDict, deque
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import trio
 
@@ -31,12 +31,10 @@ from ..validation.handler_signature import ValidationError
 from ..validation.request_type import BUS
 from ..values.json_codec import InvalidJSON, keeping_digits, parse_json, to_json
 from .channel import Channel, LinkError, dial, innermost_error
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..executor.transaction_loop import Ended
-    from ..txn.event_hub import Event
-    from ..values import Value
+lazy from ..executor.app import App
+lazy from ..executor.transaction_loop import Ended
+lazy from ..txn.event_hub import Event
+lazy from ..values import Value
 
 ACK_EVERY = 64
 """Acknowledge after this many handled signals, even if later commits are not yet durable."""

@@ -5,8 +5,6 @@ decides what to send. This module moves bytes and bounds the send queues, the nu
 unauthenticated connections and the log lines that they cause.
 """
 
-from __future__ import annotations
-
 import random
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence

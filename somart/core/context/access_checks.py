@@ -1,7 +1,5 @@
 """What a program's code sees while a transfer's access is checked again (design/files.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -4,8 +4,6 @@ Each entry point sets it once. It labels the call's metrics (`call_metrics.py`) 
 entries that it writes (`backends/history/entity_history.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar

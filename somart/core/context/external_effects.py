@@ -3,8 +3,6 @@
 An operation counts from its start, so one that is interrupted stays counted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -5,22 +5,18 @@ in which the job works: waiting for one of the node's threads, processes or conn
 Except where noted, an attempt is used only on the event loop.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import trio
 
 from ..base import limits
 from ..errors import SomaError
 from ..ops import PROPAGATES
 from .external_effects import ExternalEffects
-
-if TYPE_CHECKING:
-    import trio
-
 
 ERROR_OBSERVER: ContextVar[Callable[[Any, str, SomaError], None] | None] = ContextVar(
     "somart_job_errors", default=None
@@ -46,8 +42,6 @@ class Attempt:
     """
 
     def __init__(self, key: str, number: int, seconds: float = math.inf) -> None:
-        import trio
-
         self.key = key
         self.number = number
         self.scope: trio.CancelScope = trio.CancelScope(deadline=trio.current_time() + seconds)
@@ -95,8 +89,6 @@ class Attempt:
 
     def seconds_left(self) -> float:
         """Return the time until the deadline."""
-        import trio
-
         return max(0.0, self.scope.deadline - trio.current_time())
 
     @contextmanager
@@ -105,8 +97,6 @@ class Attempt:
 
         With `idle`, the node may also run another job of the same handler meanwhile.
         """
-        import trio
-
         left = self.seconds_left()
         if self.stop_requested:
             self.scope.cancel()
@@ -122,8 +112,6 @@ class Attempt:
 
     def request_stop(self) -> None:
         """Ask the work to stop. It has a moment to return its result, and is then interrupted."""
-        import trio
-
         if not self.stop_requested:
             self.stop_requested = True
             last = trio.current_time() + limits.CANCEL_GRACE_SECONDS
@@ -136,8 +124,6 @@ class Attempt:
 
         Until then the job keeps its concurrency slot, and its next attempt does not begin.
         """
-        import trio
-
         self._holds.append(trio.Event())
         return self._holds[-1].set
 

@@ -4,8 +4,6 @@ A request continues the trace in its `traceparent` and `tracestate` headers, or 
 The trace propagates to the handler's outgoing requests and to the jobs that it enqueues.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

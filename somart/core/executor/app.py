@@ -6,8 +6,6 @@ retried if what they read has changed (`transaction_loop.py`). So are those that
 (`time_slicer.py`).
 """
 
-from __future__ import annotations
-
 import secrets
 import sys
 from collections.abc import Awaitable, Callable, Container, Iterator, Mapping, Sequence
@@ -15,7 +13,9 @@ from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import replace
 from functools import cached_property, partial
 from inspect import iscoroutinefunction
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import Any, NamedTuple, cast
+
+lazy import trio
 
 from ..backends.placement import has_counters, has_durable_data, placements_of
 from ..backends.sqlite.engine import StandaloneEngine
@@ -77,15 +77,14 @@ from .schema_tables import declare_added_fields, declare_schema_tables
 from .straight_line import preferring_straight_line
 from .timer_tables import create_timer_tables
 from .transaction_loop import Body, Ended, RunControl, TransactionLoop
-
-if TYPE_CHECKING:
-    from ..policies.registry import Policies
-    from ..rules.registry import Rules
-    from ..validation.codecs import Codecs
-    from ..validation.settings import Settings
-    from ..workflows.registry import Workflows
-    from .job_arguments import JobArguments
-    from .time_slicer import TimeSlicer
+lazy from ..base.worker_threads import Work, in_thread
+lazy from ..policies.registry import Policies
+lazy from ..rules.registry import Rules
+lazy from ..validation.codecs import Codecs
+lazy from ..validation.settings import Settings, load_settings
+lazy from ..workflows.registry import Workflows
+lazy from .job_arguments import JobArguments
+lazy from .time_slicer import TimeSlicer
 
 
 def current_app() -> App:
@@ -103,8 +102,6 @@ def configured(
         spec = replace(spec, env_file=variables)
     if not (spec.settings or given):
         return spec
-    from ..validation.settings import load_settings
-
     return replace(spec, setting_values=load_settings(spec, given or {}, testing))
 
 
@@ -211,8 +208,6 @@ class App:
     @cached_property
     def codecs(self) -> Codecs:
         """The codecs of the program's types."""
-        from ..validation.codecs import Codecs
-
         spare = _spare_codecs(self.spec)
         codecs = spare.pop() if spare else Codecs(self.spec.types)
         codecs.attach(self.added_fields)
@@ -225,15 +220,11 @@ class App:
 
     @cached_property
     def settings(self) -> Settings:
-        from ..validation.settings import Settings
-
         return Settings(configured(self.spec))
 
     @cached_property
     def job_arguments(self) -> JobArguments:
         """The conversion of the arguments of jobs."""
-        from .job_arguments import JobArguments
-
         return JobArguments(self.codecs, self.spec.callers)
 
     def _start(self) -> None:
@@ -259,10 +250,8 @@ class App:
         if self.outboxes:
             self.loop.attach(JobSequencer(self))
         if any(cell.soma_workflows for cell in self.top_level):
-            from ..workflows.registry import Workflows
-
             self.workflows = self.loop.attach(Workflows(self))
-        machines = [machine for cell in self.top_level for machine in cell.soma_bound]
+        machines = [*cell.soma_bound for cell in self.top_level]
         if len(machines) == 1:
             self.only_machine = machines
         for cell in self.top_level:
@@ -280,13 +269,11 @@ class App:
             if self.migrations.guarded or self.migrations.rewriting:
                 self.loop.attach(self.migrations)
         if self.spec.state_rules or any(map(self._has_constraints, self.cells.values())):
-            from ..rules.registry import Rules
-
             self.rules = Rules(self)
             if self.rules.at_commit:
                 self.loop.attach(self.rules)
         if self.spec.types.streams_files:
-            slots = [slot for cell in self.spec.all_cells for slot in cell.soma_slots.values()]
+            slots = [*cell.soma_slots.values() for cell in self.spec.all_cells]
             self.files = FileStore(self.spec.types, slots, self.engine, placements_of(self.spec))
             self.loop.attach(self.files)
             tables = {slot.table for slot in slots if self.spec.types.has_file(slot.declared.row)}
@@ -307,8 +294,6 @@ class App:
 
     def _bind(self, cells: Sequence[Cell]) -> None:
         if any(cell.soma_policies for cell in self.spec.all_cells):
-            from ..policies.registry import Policies
-
             self.policies = self.loop.attach(Policies(self, self._every_cell(cells)))
         for cell in cells:
             cell.soma_bind()
@@ -493,8 +478,6 @@ class App:
         ended = None if is_async else self.loop.inline(plan, body, args, None)
         if ended is not None and type(ended[1]) is not Steps:
             return self._end_durably(ended)
-        import trio
-
         owner: Cell = body.__self__  # type: ignore[attr-defined]
         clock = debugging.event_loop_clock()
         if ended is None:
@@ -675,8 +658,6 @@ class App:
 
     async def run_in_thread[T](self, work: Callable[..., T], *args: object) -> T:
         """Hash or check a password in a thread, while other handlers run."""
-        from ..base.worker_threads import Work, in_thread  # lazy: it imports trio
-
         async with self.unlocked():
             return await in_thread(Work.PASSWORDS, work, *args)
 
@@ -695,8 +676,6 @@ class App:
             return  # the tool's own CPU time would restart handlers and pause them
         self._may_slice = True
         if self.slicer is None and (always or any(c.soma_loops for c in self.cells.values())):
-            from .time_slicer import TimeSlicer
-
             self.slicer = self.loop.attach(TimeSlicer(self.cells.values(), self.loop.waiting))
 
     def expect_long_input(self, cell: Cell, handler: str) -> None:

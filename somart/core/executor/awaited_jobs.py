@@ -1,7 +1,5 @@
 """Warns an operator who puts entities into a state that a job is meant to leave."""
 
-from __future__ import annotations
-
 from ..errors import SomaError
 from ..txn.host import Host
 from ..txn.outbox.job_outbox import decode_job

@@ -5,8 +5,6 @@ of CPU time, no call starts until the node has read its sockets. A backlog there
 where it can be rejected, and not in the kernel, where probes would wait behind it.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import AsyncIterator, Callable, Hashable, Iterator
 from contextlib import (
@@ -18,17 +16,14 @@ from contextlib import (
 )
 from contextvars import copy_context
 from time import perf_counter, process_time
-from typing import TYPE_CHECKING
 
 import trio
 
 from ..base.event_loop import let_others_run
 from ..errors import UNAVAILABLE, SomaError
 from .transaction_loop import Withdrawn
-
-if TYPE_CHECKING:
-    from ..storage.interface import Busy, Conflict
-    from .app import App, BoundHandler
+lazy from ..storage.interface import Busy, Conflict
+lazy from .app import App, BoundHandler
 
 FULL, TIMEOUT, DISCONNECTED = "full", "timeout", "disconnected"
 CONNECTIONS = "connections"

@@ -5,22 +5,16 @@ A rerun gets the cell's lock before first runs. It needs the lock again after ea
 others may be queued behind it for its row.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Hashable, Iterator
 from time import perf_counter
-from typing import TYPE_CHECKING
+
+lazy import trio
 
 from ..base import limits
 from ..context.call_context import CAUSE, CallContext
 from ..errors import SomaError
-
-if TYPE_CHECKING:
-    import trio
-
-    from ..txn.cell import Cell
-
+lazy from ..txn.cell import Cell
 
 RowQueues = dict[Hashable, deque["RowTurn"]]
 """The calls that want each row. The first one is running."""
@@ -43,8 +37,6 @@ class CellLock:
     )
 
     def __init__(self) -> None:
-        import trio
-
         self.is_locked = False
         self._first_runs, self._reruns = trio.lowlevel.ParkingLot(), trio.lowlevel.ParkingLot()
         self._overtaken = 0
@@ -116,7 +108,7 @@ class CellLocks:
 
         It does nothing if the task runs exclusively or holds no cell lock.
         """
-        task = _current_task()
+        task = trio.lowlevel.current_task()
         context = None if task is self._lone else self.held.get(task)
         return _Release(context or self.hold(None, alone=False))
 
@@ -144,7 +136,7 @@ class CellLocks:
             self.exclusive = False
             parked.unpark_all()
             raise
-        self._lone = _current_task()
+        self._lone = trio.lowlevel.current_task()
 
     def leave(self, alone: bool) -> None:
         """Release the app-wide lock."""
@@ -157,8 +149,6 @@ class CellLocks:
 
     def _parking(self) -> trio.lowlevel.ParkingLot:
         if self._parked is None:
-            import trio
-
             self._parked = trio.lowlevel.ParkingLot()
         return self._parked
 
@@ -190,11 +180,11 @@ class _LockContext:
         except BaseException:
             lock.release()
             raise
-        self._locks.held[_current_task()] = self
+        self._locks.held[trio.lowlevel.current_task()] = self
 
     async def __aexit__(self, *_: object) -> None:
         if self._lock is not None:
-            self._locks.held.pop(_current_task(), None)
+            self._locks.held.pop(trio.lowlevel.current_task(), None)
             self._locks.leave(self._alone)
             self._lock.release()
 
@@ -215,16 +205,8 @@ class _Release:
         if self._context.is_free:
             await self._context.__aenter__()
             return
-        import trio
-
         with trio.CancelScope(shield=True):  # the enclosing contexts will release them
             await self._context.__aenter__()
-
-
-def _current_task() -> trio.lowlevel.Task:
-    import trio
-
-    return trio.lowlevel.current_task()
 
 
 class RowTurn:
@@ -248,8 +230,6 @@ class RowTurn:
         self._row, queue = row, self._queues.setdefault(row, deque())
         queue.append(self)
         if queue[0] is not self:
-            import trio
-
             self._woken = trio.Event()
             await self._woken.wait()
             if self._error is not None:

@@ -1,7 +1,5 @@
 """Selection of the handler that `run` calls, and parsing of its command-line arguments."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,18 +1,13 @@
 """How the jobs of a cell that may store secrets are kept from the disk and from operators."""
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING
 
 from ..base.secret_text import mask_text
 from ..errors import CONCEALED
 from ..model.slot_properties import SlotRules, rules_of
 from ..txn.outbox.job_failures import LOST_ACCESS
-
-if TYPE_CHECKING:
-    from ..storage.readers import TableHandle
-    from ..txn.cell import Cell
+lazy from ..storage.readers import TableHandle
+lazy from ..txn.cell import Cell
 
 _WITHOUT_VALUES = re.compile(
     r"status(?: code)? \d{3}\b|no answer within [\d.]+ s|^cancelled$|the transaction is too large"

@@ -4,8 +4,6 @@ Such a run keeps its stored position and the names of its jobs until it leaves t
 the other version can still continue it. Generated code sees only the names of its own version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """What the parts of a node tell each other about a deploy. `schema/deploy.py` runs it."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, cast

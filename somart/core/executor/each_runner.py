@@ -4,18 +4,15 @@ Each step runs like an ordinary call. So it is durable before the next begins an
 own after a conflict, and other calls can run in between.
 """
 
-from __future__ import annotations
-
 from inspect import iscoroutinefunction
-from typing import TYPE_CHECKING
+
+lazy import trio
 
 from ..errors import SomaError
 from ..values import Value
 from ..values.each_steps import Steps
-
-if TYPE_CHECKING:
-    from ..txn.cell import Cell
-    from ..txn.host import Host
+lazy from ..txn.cell import Cell
+lazy from ..txn.host import Host
 
 
 async def run_batches(app: Host, owner: Cell, plan: Steps, begun: bool) -> Value:
@@ -24,8 +21,6 @@ async def run_batches(app: Host, owner: Cell, plan: Steps, begun: bool) -> Value
     Raises SomaError with the number of committed items. `begun` says whether the handler wrote
     anything before its `each`.
     """
-    import trio
-
     stored = plan.start
     try:
         for items in plan.parts():

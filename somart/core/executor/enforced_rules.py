@@ -1,7 +1,5 @@
 """What generated code needs for the checks of rules, besides their declarations."""
 
-from __future__ import annotations
-
 from ..errors import FAILURES
 from ..rules.probe import Input, value_of
 from ..storage.value_codec import encode

@@ -1,7 +1,5 @@
 """Decides at a commit whether a written `File` is in its row or in chunks (design/files.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 from hashlib import sha256
 

@@ -1,13 +1,11 @@
 """Writes and reads a streamed file in small transactions of its own (design/files.md)."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from ..base import limits
 from ..context.call_context import CAUSE
@@ -17,10 +15,8 @@ from ..txn.transaction import CURRENT
 from ..values import Value
 from ..values.file_references import FileReference, size_of
 from .transaction_loop import Body, lock_free, memory_only
-
-if TYPE_CHECKING:
-    from ..storage.interface import Store
-    from ..txn.cell import Cell
+lazy from ..storage.interface import Store
+lazy from ..txn.cell import Cell
 
 BATCH_BYTES = limits.FILE_BATCH_CHUNKS * CHUNK_BYTES
 

@@ -1,7 +1,5 @@
 """Keeps `next_id` above imported and backfilled ids, also for a handler of a later version."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Calls the handlers of top-level and interior cells by their paths."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import nullcontext
 
@@ -25,9 +23,7 @@ def call_at(
         return app.call(name, handler, args, caller)
     cells = app.top_level
     for step in above.split("."):
-        cells = tuple(
-            child for cell in cells if cell.soma_name == step for child in cell.soma_interior
-        )
+        cells = tuple(*cell.soma_interior for cell in cells if cell.soma_name == step)
     found = next((cell.soma_find(handler) for cell in cells if cell.soma_name == name), None)
     if found is None:
         raise no_handler(handler, path)

@@ -1,7 +1,5 @@
 """Converts the arguments of jobs to their declared types, and to and from their stored names."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ..context.call_context import CAUSE

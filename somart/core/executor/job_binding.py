@@ -1,22 +1,18 @@
 """Matches a stored job with this version of the program, which may differ from the enqueuer's."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import chain, repeat
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..context.external_effects import OUTCOME_UNKNOWN
 from ..errors import SomaError, no_handler
 from ..migrations.job_conversions import STAMP
 from ..model.job_parameters import bind_arguments
 from ..txn.outbox.job_outbox import CALL, FAILURE, Job
-
-if TYPE_CHECKING:
-    from ..model.program_spec import HandlerInfo
-    from ..txn.cell import Cell, Handler
-    from ..values import Value
-    from .app import App
+lazy from ..model.program_spec import HandlerInfo
+lazy from ..txn.cell import Cell, Handler
+lazy from ..values import Value
+lazy from .app import App
 
 
 def find_handler(app: App, job: Job, name: str) -> Handler | None:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from mmap import mmap
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
+
+lazy import trio
 
 from ..base import limits
-
-if TYPE_CHECKING:
-    from .operator_actions import OperatorActions
+lazy from .operator_actions import OperatorActions
 
 ALL, WEB, JOBS = "all", "web", "jobs"
 ROLES = (ALL, WEB, JOBS)
@@ -69,8 +69,6 @@ class JobSwitch:
 
     async def follow(self, app: JobHost) -> None:
         """Apply the changes that other workers make, until cancelled."""
-        import trio
-
         while True:
             await trio.sleep(limits.JOB_SWITCH_SECONDS)
             self.apply(app)

@@ -4,14 +4,11 @@ Build changes are stored with the data, so that operators can see what ran befor
 held only in this process; the log keeps them for longer.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import deque
 from collections.abc import Iterator
 from hashlib import sha256
-from typing import TYPE_CHECKING
 
 from ..base.build_certificate import CERTIFICATE
 from ..base.log_escaping import printable
@@ -20,10 +17,8 @@ from ..storage.entities import HistoryRecord, parse_history_row
 from ..storage.interface import Reader
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT
-
-if TYPE_CHECKING:
-    from ..txn.host import Host
-    from ..txn.program import ProgramSpec
+lazy from ..txn.host import Host
+lazy from ..txn.program import ProgramSpec
 
 TABLE = "#news"
 _MAX_EVENTS = 50

@@ -4,24 +4,24 @@ Before edition 2028, some constructs had other results and a slot could hold any
 `edition = "2028"` in soma.toml confirms that the program has been upgraded since.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..backends.placement import SCHEMA
 from ..backends.sqlite.engine import StandaloneEngine
 from ..errors import SomaError
 from ..model.stored_types import EDITION
 from .schema_tables import KEY, OWN_SCHEMA, kind_of_table
-
-if TYPE_CHECKING:
-    from ..backends.sqlite.closed_directory import ClosedDirectory
-    from ..protocols.wire.handshake import Hello
-    from ..storage.interface import Store
-    from ..txn.program import ProgramSpec
+lazy from ..backends.sqlite.closed_directory import (
+    ClosedDirectory,
+    DirectoryInUse,
+    closed_directory,
+)
+lazy from ..backends.sqlite.database import DATABASE
+lazy from ..protocols.wire.handshake import Hello
+lazy from ..storage.interface import Store
+lazy from ..txn.program import ProgramSpec
 
 
 class UnconfirmedData(SomaError):
@@ -71,10 +71,6 @@ def check_directory(
 
     Raises UnconfirmedData, or SomaError if the directory is in use. It changes no file.
     """
-    # Lazy: an app in memory needs no SQLite.
-    from ..backends.sqlite.closed_directory import DirectoryInUse, closed_directory
-    from ..backends.sqlite.database import DATABASE
-
     if not (folder / DATABASE).exists():
         return []
     try:

@@ -4,10 +4,8 @@ Actions are stored and replicated with the cell's memory. Each timer and queue h
 entity's, with the states `paused` and `running`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from ..base.log_escaping import printable
 from ..base.timer_ticks import operator_actions_table
@@ -22,10 +20,8 @@ from ..txn.transaction import CURRENT
 from .audit.edit_log import Author
 from .audit.operator_writes import EditedHost, finish_operator_write
 from .awaited_jobs import missing_job_warnings
-
-if TYPE_CHECKING:
-    from ..txn.cell import Cell
-    from ..values import Value
+lazy from ..txn.cell import Cell
+lazy from ..values import Value
 
 PAUSED, RUNNING, AGAIN, DROPPED = "paused", "running", "tried again", "cancelled"
 TIMER, QUEUE, RUN = "timer", "calls", "run"

@@ -1,14 +1,13 @@
 """An app's progress streams: publishing to them and following them (design/jobs.md)."""
 
-from __future__ import annotations
-
 import secrets
 import sys
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING
+
+lazy import trio
 
 from ..base import limits
 from ..context.call_context import LATER, call_scope
@@ -32,11 +31,8 @@ from ..values import Value, text
 from ..values.json_codec import json_bytes
 from .concealment import outbox_rules
 from .transaction_loop import TransactionLoop, memory_only
-
-if TYPE_CHECKING:
-    from ..txn.cell import Cell
-    from ..txn.host import Host
-
+lazy from ..txn.cell import Cell
+lazy from ..txn.host import Host
 
 Stream = tuple["Cell", str]
 Commit = Callable[[Stream, Sequence[str], int], Awaitable[None]]
@@ -47,8 +43,6 @@ class ProgressPublisher:
     """A buffer and the task that empties it. The task ends in `close`."""
 
     def __init__(self, commit: Commit) -> None:
-        import trio
-
         self._commit = commit
         self._pending: dict[Stream, list[str]] = {}
         self._stored: Counter[Stream] = Counter()
@@ -63,8 +57,6 @@ class ProgressPublisher:
 
     async def add(self, stream: Stream, value: str) -> None:
         """Buffer a value, and wait while the buffer is full."""
-        import trio
-
         self._pending.setdefault(stream, []).append(value)
         self._values += 1
         self._size += len(value)
@@ -81,8 +73,6 @@ class ProgressPublisher:
 
     async def close(self) -> None:
         """Store what is buffered, even if the caller is cancelled, or log that it is lost."""
-        import trio
-
         self._closing = True
         self._added.set()
         self._pause.cancel()
@@ -93,8 +83,6 @@ class ProgressPublisher:
             sys.stderr.write(f"[progress] {self._values} events may be lost: {self._error}\n")
 
     async def _run(self) -> None:
-        import trio
-
         try:
             with self._scope:
                 while self._pending or not self._closing:
@@ -111,8 +99,6 @@ class ProgressPublisher:
             self._ended.set()
 
     async def _store(self, stream: Stream, values: list[str]) -> None:
-        import trio
-
         while True:
             try:
                 await self._commit(stream, values, self._stored[stream])

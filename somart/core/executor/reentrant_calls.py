@@ -6,8 +6,6 @@ but its writes do not conflict with its callers, which requested them. A header 
 of callers with unguessable tokens.
 """
 
-from __future__ import annotations
-
 import secrets
 from contextvars import ContextVar
 from typing import Any, cast

@@ -1,22 +1,18 @@
 """Asserts, in tests and in the search, that a `[bounded]` handler reads no more than its bound."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from fractions import Fraction
 from functools import wraps
 from math import ceil, prod
 from types import MethodType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..context.call_context import tenant_of
 from ..model.program_spec import HandlerInfo
 from ..policies.rights import current_caller, is_restricted
 from ..txn.transaction import CURRENT
 from ..values import Value
-
-if TYPE_CHECKING:
-    from .app import App
+lazy from .app import App
 
 
 class BoundExceeded(Exception):

@@ -1,15 +1,9 @@
 """Declares the tables of the stored schema (design/schemas.md)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ..backends.placement import ADDED_FIELDS, SCHEMA, checks_records
 from ..model.slot_properties import SlotRules
-
-if TYPE_CHECKING:
-    from ..storage.interface import TableHandle
-    from ..txn.host import Host
+lazy from ..storage.interface import TableHandle
+lazy from ..txn.host import Host
 
 OWN_SCHEMA = "#own_schema"
 KEY, DIGEST = "schema", "digest"

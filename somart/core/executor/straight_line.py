@@ -1,7 +1,5 @@
 """Starts a call in the straight-line code of its handler, if a statement has fetched its reads."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import wraps
 from types import MethodType

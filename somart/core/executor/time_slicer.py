@@ -9,8 +9,6 @@ A `Step` of such a run is a greenlet in the event loop's thread, so it may use t
 See design/execution.md.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 import threading
@@ -28,7 +26,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import copy_context
 from functools import partial
 from time import monotonic, process_time, thread_time
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import trio
 from greenlet import getcurrent, greenlet  # type: ignore[import-untyped]
@@ -43,15 +41,13 @@ from ..txn import preempt
 from ..txn.loop_extension import Execution, LoopExtension, Stage
 from ..txn.transaction import Preempted, Transaction
 from ..values import Value
-
-if TYPE_CHECKING:
-    from ..txn.cell import Cell
+lazy from ..txn.cell import Cell
 
 _LEAST_SECONDS = 0.001
 """How long a run may compute although the event loop is overdue, so that short ones never queue."""
 _UNTIMED_SLICE_SECONDS = 0.005
 """The CPU time between two pauses of `in_slices`."""
-_NEXT_STEP = object()
+_NEXT_STEP = sentinel("_NEXT_STEP")
 
 
 class Outcome(NamedTuple):

@@ -1,15 +1,9 @@
 """The tables in which timers keep their state. They must exist before the store is opened."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ..base.timer_ticks import RUNS, TICKS, due_table
 from ..model.slot_properties import SlotRules, rules_of
-
-if TYPE_CHECKING:
-    from ..txn.cell import Cell
-    from .operator_actions import OperatedHost
+lazy from ..txn.cell import Cell
+lazy from .operator_actions import OperatedHost
 
 
 def create_timer_tables(app: OperatedHost, cell: Cell) -> None:

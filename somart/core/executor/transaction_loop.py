@@ -7,8 +7,6 @@ A body only buffers its writes and events, so a run can be discarded at any poin
 Rules, migrations and time slicing take part as a `LoopExtension`. See design/execution.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Hashable, Iterator, Sequence
 from contextlib import (
     AbstractAsyncContextManager,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ..errors import SomaError, error_status
 from ..model.retry_policy import FAILED
@@ -16,11 +16,9 @@ from ..txn.outbox.job_outbox import CALL, Job, decode_job, failed_jobs
 from ..txn.transaction import CURRENT
 from ..values import Value, text
 from .job_binding import find_handler, is_outside
-
-if TYPE_CHECKING:
-    from ..storage.rows import Key
-    from ..txn.cell import Cell
-    from .app import App
+lazy from ..storage.rows import Key
+lazy from ..txn.cell import Cell
+lazy from .app import App
 
 
 class RunJob(NamedTuple):

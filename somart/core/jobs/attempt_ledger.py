@@ -10,11 +10,9 @@ A row's key begins with its kind:
 * `p`: the retry state of a job whose own row must not be written, as its memory is merged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from operator import methodcaller
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..base import limits
 from ..storage.hints import hinted, read_changed
@@ -33,9 +31,7 @@ from ..txn.outbox.ledger_records import (
 from ..txn.transaction import CURRENT
 from .outbox_feed import JobRef
 from .rate_window import RateWindow
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
 
 SLOT, RUNNER = "s", "r"
 ACCEPTING, PAUSED, STOPPED = "accepting", "paused", "stopped"

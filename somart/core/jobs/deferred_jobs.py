@@ -3,8 +3,6 @@
 Reading each change at once would make a job cost every node several reads (design/jobs.md).
 """
 
-from __future__ import annotations
-
 from itertools import takewhile
 
 from ..base import limits

@@ -4,20 +4,19 @@ Every node has one. It feeds a queue with the jobs that are due, claims as many 
 begin, and runs each in a task of its own.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Awaitable, Callable, Hashable, Iterator
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING
+
+lazy import trio
 
 from ..base import limits
 from ..errors import SomaError
 from ..executor.operator_actions import NODE
 from ..model.workflow_spec import in_steps
 from ..storage.hints import Pacer, yield_to_requests
-from ..txn.outbox.job_outbox import ATTEMPT, WITHDRAWN
+from ..txn.outbox.job_outbox import ATTEMPT, WITHDRAWN, Job
 from ..txn.outbox.ledger_records import AttemptRecord
 from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger
 from .deferred_jobs import DeferredJobs
@@ -29,14 +28,9 @@ from .outbox_feed import JobRef, OutboxFeed
 from .runner_lease import monotonic
 from .running_job import RunningJob, recover_job
 from .wait_sweep import WaitSweep
-
-if TYPE_CHECKING:
-    import trio
-
-    from ..executor.app import App
-    from ..storage.interface import TableHandle
-    from ..storage.rows import Key
-    from ..txn.outbox.job_outbox import Job
+lazy from ..executor.app import App
+lazy from ..storage.interface import TableHandle
+lazy from ..storage.rows import Key
 
 __all__ = ["JobDispatcher", "JobOwnership"]
 
@@ -240,8 +234,6 @@ class JobDispatcher:
         After `stop`, return when the running jobs have finished or the grace period is over. Those
         that are interrupted run again on another node or at the next start.
         """
-        import trio
-
         self.watch()
         self._deferred = DeferredJobs()
         self._stop_requested = trio.Event()
@@ -269,8 +261,6 @@ class JobDispatcher:
             self._stop_requested.set()
 
     async def _wait_until_idle(self) -> None:
-        import trio
-
         while self._queue.running:
             self._ended = trio.Event()
             await self._ended.wait()
@@ -283,8 +273,6 @@ class JobDispatcher:
                 await self._do(None, maintenance.lease.renew)
 
     async def _dispatch(self, nursery: trio.Nursery, updated: trio.lowlevel.ParkingLot) -> None:
-        import trio
-
         while True:
             self._changed = trio.Event()
             await self._update()
@@ -300,8 +288,6 @@ class JobDispatcher:
 
         With a virtual clock, call `watch` and then this and `run_due_jobs` instead of `run`.
         """
-        import trio
-
         await self._waits.sweep_if_due()
         await self._update()
         while self._has_more_to_read() or any(self._due_duties()):
@@ -312,8 +298,6 @@ class JobDispatcher:
 
     async def run_due_jobs(self) -> None:
         """Run jobs until none is due."""
-        import trio
-
         while (due := await self.next_due()) is not None and due <= self._now():
             async with trio.open_nursery() as nursery:
                 self._start_due(nursery)
@@ -338,8 +322,6 @@ class JobDispatcher:
 
     async def _keep_ledgers(self, nursery: trio.Nursery, updated: trio.lowlevel.ParkingLot) -> None:
         """Start duties regularly. This never waits for the store, which may be out of reach."""
-        import trio
-
         while True:
             self._start_duties(nursery)
             await trio.sleep(limits.JOB_DUTY_SECONDS)
@@ -381,8 +363,6 @@ class JobDispatcher:
             self._duties.discard(name)
 
     async def _recover(self, ref: JobRef, record: AttemptRecord) -> None:
-        import trio
-
         self._recoveries = self._recoveries or trio.Semaphore(limits.JOBS_PER_TURN)
         async with self._recoveries:
             await recover_job(self._app, self._outboxes[ref.table], self._rng, ref, record)
@@ -437,8 +417,6 @@ class JobDispatcher:
             self._queue.postpone(ref, until)
 
     async def _run_job(self, outbox: OutboxSelection, claim: Claim) -> None:
-        import trio
-
         ref, on_idle = claim.ref, partial(self._on_idle, claim.ref)
         assert claim.record.runner == outbox.maintenance.lease.id, "a runner runs its own attempts"
         assert ref not in self._running, "a job has one attempt at a time"
@@ -459,8 +437,6 @@ class JobDispatcher:
 
     async def _end_isolation(self, claim: Claim) -> None:
         """Let the next suspect start once this one has run for long enough without a crash."""
-        import trio
-
         await trio.sleep(limits.ISOLATION_SECONDS * 4 ** min(claim.job.crashes - 1, 10))
         self._queue.move(claim.ref, pool_of(claim.job))
         self._wake()
@@ -485,6 +461,4 @@ class JobDispatcher:
 
 
 async def _backoff() -> None:
-    import trio
-
     await trio.sleep(limits.CALL_RETRY_SECONDS)

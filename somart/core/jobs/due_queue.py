@@ -4,8 +4,6 @@ It counts the limits of its own jobs only. The claim checks them for the whole c
 that it rejects is put back.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable

@@ -1,12 +1,9 @@
 """Deletes the files that no row holds, and renews the leases of uploads (design/files.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -19,9 +16,7 @@ from ..storage.rows import Key
 from ..txn.slots.file_store import FileState, FileStore, chunk_key, files_in
 from ..txn.transaction import CURRENT
 from .transactions import transact
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
 
 
 class FileCollector:

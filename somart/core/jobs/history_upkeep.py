@@ -1,10 +1,7 @@
 """Moves versions of format 1 to their rows, and removes old ones (design/serving.md)."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -16,10 +13,8 @@ from ..storage.rows import TableEntry
 from ..storage.value_codec import encode
 from ..txn.slots.slot_history import Position, SlotHistory, newest, prefix_of, version_key
 from ..txn.transaction import CURRENT
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..txn.cell import Cell
+lazy from ..executor.app import App
+lazy from ..txn.cell import Cell
 
 
 class HistoryUpkeep:

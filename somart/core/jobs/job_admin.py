@@ -1,12 +1,10 @@
 """Lists, retries and drops jobs for an operator."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..base import limits
 from ..base.log_escaping import printable
@@ -40,14 +38,12 @@ from ..values import Value, text
 from ..values.masking import mask
 from .outbox_feed import JobRef
 from .transactions import transact
+lazy from ..executor.app import App
+lazy from ..storage.interface import Reader, TableHandle
+lazy from ..storage.rows import Item, Key
+lazy from ..txn.cell import Cell
 
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..storage.interface import Reader, TableHandle
-    from ..storage.rows import Item, Key
-    from ..txn.cell import Cell
-
-    _Change = Callable[[Job], Job | None]
+type _Change = Callable[[Job], Job | None]
 
 
 async def list_jobs(app: App) -> dict[str, Any]:

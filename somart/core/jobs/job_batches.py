@@ -4,11 +4,8 @@ Each transaction starts from the stored position, so a retry, another node and a
 continue with the first batch that is not committed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ..context.call_context import CAUSE
 from ..errors import FAILURES, SomaError, as_soma_error
@@ -21,11 +18,9 @@ from ..values import Value
 from ..values.each_steps import Steps, continuations_of
 from .resumable_runs import encoded_parts, rebuilt_plan, tolerate_old_values
 from .transactions import commit
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..executor.transaction_loop import Body
-    from ..txn.cell import Cell
+lazy from ..executor.app import App
+lazy from ..executor.transaction_loop import Body
+lazy from ..txn.cell import Cell
 
 
 class JobBatches:

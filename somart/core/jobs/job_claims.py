@@ -4,27 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ..base import limits
 from ..executor.job_binding import is_outside
 from ..storage.fetching import gather
 from ..storage.hints import hinted
 from ..txn.outbox.job_order import PositionReader
-from ..txn.outbox.job_outbox import decode_job
+from ..txn.outbox.job_outbox import Job, decode_job
 from ..txn.outbox.job_ranks import POSITION, order_position
 from ..txn.outbox.ledger_records import AttemptRecord
 from ..txn.transaction import CURRENT, prefetch
 from .outbox_feed import JobRef
 from .transactions import commit
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..storage.interface import Reader, TableHandle
-    from ..storage.rows import TableEntry
-    from ..txn.outbox.job_outbox import Job
-    from .due_queue import JobSchedule
-    from .job_selection import OutboxSelection
+lazy from ..executor.app import App
+lazy from ..storage.interface import Reader, TableHandle
+lazy from ..storage.rows import TableEntry
+lazy from .due_queue import JobSchedule
+lazy from .job_selection import OutboxSelection
 
 
 class ClaimRequest(NamedTuple):
@@ -67,8 +64,8 @@ async def claim_jobs(
     related = {table: box for table, box in outboxes.items() if box.maintenance.ledger is ledger}
     ordered = [request.ref for request in requests if request.schedule.order is not None]
     ahead = await hinted(app.engine, partial(_jobs_ahead, related, ordered)) if ordered else {}
-    rows = [row for request in requests for row in ledger.rows_of_claim(request.ref, request.slot)]
-    rows += [row for ref in ahead.values() for row in ledger.rows_of_claim(ref)]
+    rows = [*ledger.rows_of_claim(request.ref, request.slot) for request in requests]
+    rows += [*ledger.rows_of_claim(ref) for ref in ahead.values()]
 
     def claim_all() -> tuple[list[Verdict], float | None]:
         prefetch(rows)

@@ -1,17 +1,12 @@
 """The node's side of `soma calls`. Programs without jobs take these commands too."""
 
-from __future__ import annotations
-
 import json
-from typing import TYPE_CHECKING
 
 from ..errors import SomaError
 from ..executor.job_switch import WEB
 from ..protocols.wire.messages import Command, Done, Status
 from .job_admin import drop, drop_pending, list_jobs, retry_jobs
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
 
 LIST, RETRY, DROP = "calls", "retry calls", "drop calls"
 PAUSE, RESUME = "pause calls", "resume calls"

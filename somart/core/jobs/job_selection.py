@@ -1,11 +1,9 @@
 """Decides which jobs a node may run, and when."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from ..base import limits
 from ..errors import SomaError
@@ -19,12 +17,10 @@ from ..txn.transaction import CURRENT
 from .attempt_ledger import AttemptLedger
 from .due_queue import JobSchedule
 from .outbox_feed import JobRef
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..storage.interface import Reader, TableHandle
-    from ..txn.cell import Cell
-    from .ledger_keeper import LedgerMaintenance
+lazy from ..executor.app import App
+lazy from ..storage.interface import Reader, TableHandle
+lazy from ..txn.cell import Cell
+lazy from .ledger_keeper import LedgerMaintenance
 
 SUSPECTS = "#suspects"
 """The pool of the jobs that may have crashed a node. They start one at a time."""

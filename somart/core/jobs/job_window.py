@@ -1,7 +1,5 @@
 """Decides which jobs of an outbox the dispatcher holds in memory. It performs no I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -4,16 +4,11 @@ They are multiples of the interval since the Unix epoch, so all leaders agree on
 catches up on those missed in the last `CATCH_UP_MS`, and always on the latest one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from ..base import limits
 from .timers import Tick, TimerDecision
-
-if TYPE_CHECKING:
-    from ..model.program_spec import TimerInfo
+lazy from ..model.program_spec import TimerInfo
 
 CATCH_UP_MS = 60_000
 """How far back a new leader catches up on missed ticks. The latest one is always run."""

@@ -1,11 +1,8 @@
 """A node's duties towards a ledger: to keep its lease, and to recover the jobs of dead runners."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Container, Iterator
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from ..base import limits
 from ..txn.outbox.ledger_records import AttemptRecord
@@ -13,10 +10,8 @@ from ..txn.transaction import CURRENT
 from .attempt_ledger import ACCEPTING, STOPPED, AttemptLedger
 from .runner_lease import RunnerLease, RunnerMonitor
 from .transactions import commit
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from .outbox_feed import JobRef
+lazy from ..executor.app import App
+lazy from .outbox_feed import JobRef
 
 Duty = tuple[object, Callable[[], Awaitable[object]]]
 """A name, and a step that is not begun again while one of that name is running."""

@@ -4,8 +4,6 @@ Jobs are found through the index on their ranks and through change notifications
 in `update`, a bounded number between checkpoints, so a backlog does not stall the node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import NamedTuple, Protocol

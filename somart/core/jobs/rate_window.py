@@ -1,7 +1,5 @@
 """The recent starts of the jobs under one rate limit. It performs no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from ..base import limits

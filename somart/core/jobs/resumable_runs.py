@@ -8,14 +8,14 @@ A run has a small row `run ID`, which each step rewrites, and immutable rows `st
 hold the encoded continuation in parts.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, replace
 from decimal import Decimal
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
+
+lazy import trio
 
 from ..base import limits
 from ..base.timer_ticks import ticking
@@ -25,7 +25,7 @@ from ..executor.each_runner import run_batches
 from ..executor.operator_actions import TIMER
 from ..model.stored_types import TypeName
 from ..storage.hints import hinted
-from ..storage.interface import TRANSIENT, KeyRange
+from ..storage.interface import TRANSIENT, KeyRange, Reader, TableHandle
 from ..storage.rows import TableEntry
 from ..storage.value_codec import decode, encode
 from ..txn.outcomes.caught_failures import result_of
@@ -35,14 +35,9 @@ from ..values import Value, Variant
 from ..values.each_steps import Continuation, Steps, continuations_of, loops_of
 from ..values.response_marker import as_data
 from .transactions import transact, waiting_like
-
-if TYPE_CHECKING:
-    import trio
-
-    from ..executor.app import App
-    from ..executor.transaction_loop import Body
-    from ..storage.interface import Reader, TableHandle
-    from ..txn.cell import Cell
+lazy from ..executor.app import App
+lazy from ..executor.transaction_loop import Body
+lazy from ..txn.cell import Cell
 
 OnError = Callable[[SomaError], None]
 Log = Callable[[str], None]
@@ -108,8 +103,6 @@ class ResumableRuns:
     def __init__(
         self, app: App, cell: Cell, table: TableHandle, owns: Callable[[str], bool], log: Log
     ) -> None:
-        import trio
-
         self._app = app
         self._cell = cell
         self._table = table
@@ -349,9 +342,7 @@ def rebuilt_plan(continuation: Continuation, encoded: str) -> Steps:
 def tolerate_old_values(app: App, cell: Cell, plan: Steps) -> None:
     """Let a loop pass on the rows that it holds, even once no slot has their violations."""
     digest, variables = plan.continuation or ("", ())
-    names = (
-        name for loop in loops_of(cell).values() if loop.digest == digest for name in loop.holds
-    )
+    names = (*loop.holds for loop in loops_of(cell).values() if loop.digest == digest)
     kinds = [app.codecs.of(name) for name in names if app.spec.types.constraints_in(TypeName(name))]
     if (cause := CAUSE.get()) and contains_violation(kinds, [[*variables], plan.items]):
         cause.has_old_arguments = True

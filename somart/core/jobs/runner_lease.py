@@ -5,13 +5,12 @@ advanced by the length of the lease. Part of that time follows a challenge, whic
 store accepts writes, so an outage does not make all runners look dead.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Hashable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING
 from zlib import crc32
+
+lazy import trio
 
 from ..base import limits
 from ..executor.transaction_loop import lock_free
@@ -20,15 +19,11 @@ from ..txn.outbox.ledger_records import RunnerRecord
 from ..txn.transaction import prefetch
 from .attempt_ledger import ACCEPTING, PAUSED, STOPPED, AttemptLedger
 from .transactions import commit
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from .outbox_feed import JobRef
+lazy from ..executor.app import App
+lazy from .outbox_feed import JobRef
 
 
 def monotonic() -> float:
-    import trio
-
     return trio.current_time()
 
 

@@ -5,13 +5,11 @@ that also removes the job. Any other handler removes the job in its own transact
 checks that the attempt is still this runner's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial, wraps
-from typing import TYPE_CHECKING
+lazy from random import Random
 
 from ..base.log_escaping import printable
 from ..base.secret_text import mask_text
@@ -52,19 +50,15 @@ from ..values.masking import secrets_in
 from ..values.string_format import excerpt
 from .job_batches import JobBatches
 from .transactions import commit, resolved
-
-if TYPE_CHECKING:
-    from random import Random
-
-    from ..executor.app import App
-    from ..executor.transaction_loop import Body
-    from ..model.program_spec import HandlerInfo
-    from ..storage.hints import Pacer
-    from ..txn.cell import Cell, Handler
-    from ..txn.outbox.ledger_records import AttemptRecord
-    from .job_claims import Claim
-    from .job_selection import OutboxSelection
-    from .outbox_feed import JobRef
+lazy from ..executor.app import App
+lazy from ..executor.transaction_loop import Body
+lazy from ..model.program_spec import HandlerInfo
+lazy from ..storage.hints import Pacer
+lazy from ..txn.cell import Cell, Handler
+lazy from ..txn.outbox.ledger_records import AttemptRecord
+lazy from .job_claims import Claim
+lazy from .job_selection import OutboxSelection
+lazy from .outbox_feed import JobRef
 
 
 class RunningJob:

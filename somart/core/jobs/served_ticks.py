@@ -8,19 +8,13 @@ run advances that tick where it can, and a mirror row records the value. A tick 
 its mirror was therefore served by a 0.1 node, and counts for the block at that position.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ..base import limits
 from ..base.timer_ticks import Tick
 from ..errors import DEPOSED, SomaError
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..storage.interface import Reader, TableHandle
+lazy from ..executor.app import App
+lazy from ..storage.interface import Reader, TableHandle
 
 
 class ServedTicks:

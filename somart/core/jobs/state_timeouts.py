@@ -5,12 +5,10 @@ row is removed when the entity leaves the state. The node that may run the block
 index on arrival time. A failed run is retried with exponential backoff.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ..base import limits
 from ..context.call_context import timer_scope
@@ -23,18 +21,15 @@ from ..storage.interface import TableHandle
 from ..storage.internal_queries import first_rows
 from ..storage.rows import Key, TableEntry
 from ..txn.machines.arrivals import BY_ARRIVAL, arrival_key, entity_of
-from ..txn.machines.entity_state_machine import timeouts_of
+from ..txn.machines.entity_state_machine import Machine, timeouts_of
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
 from .resumable_runs import UNFINISHED, Block, ResumableRuns
 from .timeout_backfill import Backfill
 from .transactions import resolved, transact
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..model.program_spec import TimerInfo
-    from ..txn.cell import Cell
-    from ..txn.machines.entity_state_machine import Machine
+lazy from ..executor.app import App
+lazy from ..model.program_spec import TimerInfo
+lazy from ..txn.cell import Cell
 
 OnError = Callable[[SomaError], None]
 Run = Callable[[str], Awaitable[None]]

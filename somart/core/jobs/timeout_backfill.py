@@ -1,9 +1,6 @@
 """Starts the timeouts of entities that entered a state under a version without any."""
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ..base import limits
 from ..executor.schema_tables import is_shared
@@ -14,11 +11,9 @@ from ..txn.machines.arrivals import arrival_key, backfill_key, entity_of
 from ..txn.transaction import CURRENT, fetched
 from ..values.slot_keys import unescaped
 from .transactions import transact
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..txn.cell import Cell
-    from ..txn.machines.entity_state_machine import Machine
+lazy from ..executor.app import App
+lazy from ..txn.cell import Cell
+lazy from ..txn.machines.entity_state_machine import Machine
 
 
 class Backfill:

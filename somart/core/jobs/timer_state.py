@@ -10,21 +10,18 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from ..base import limits
 from ..errors import DEPOSED, SomaError
 from ..storage.hints import hinted
-from ..storage.interface import TRANSIENT
+from ..storage.interface import TRANSIENT, Reader, TableHandle
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT
 from .transactions import transact
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..model.program_spec import TimerInfo
-    from ..storage.interface import Reader, TableHandle
-    from ..txn.cell import Cell
+lazy from ..executor.app import App
+lazy from ..model.program_spec import TimerInfo
+lazy from ..txn.cell import Cell
 
 
 class TimerBlock(Protocol):

@@ -7,7 +7,9 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
+
+lazy import trio
 
 from ..base import limits
 from ..base.timer_ticks import TICK as TICK
@@ -20,7 +22,7 @@ from ..executor.timer_tables import runs_table, timer_tables
 from ..model.error_location import Location, locate, trace_lines
 from ..model.program_spec import TimerInfo
 from ..storage.hints import hinted
-from ..storage.interface import TRANSIENT
+from ..storage.interface import TRANSIENT, Reader, TableHandle
 from ..txn.outcomes.caught_failures import result_of
 from ..txn.outcomes.failure_reports import report_failure
 from ..txn.transaction import fetched
@@ -32,12 +34,9 @@ from .served_ticks import ServedTicks
 from .state_timeouts import StateTimeout
 from .timer_state import TimerDueTimes
 from .transactions import transact
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..storage.interface import Reader, TableHandle
-    from ..storage.rows import Key
-    from ..txn.cell import Cell
+lazy from ..executor.app import App
+lazy from ..storage.rows import Key
+lazy from ..txn.cell import Cell
 
 Log = Callable[[str], None]
 
@@ -250,8 +249,6 @@ async def run_timers(
 
     Failures go to `log`. The list of timers and warnings go to `plan`, if given.
     """
-    import trio
-
     schedule = schedule_of(app, log, gate)
     for timer in schedule.timers:
         (plan or log)(f"scheduler: {timer.info.title} [{timer.cell.soma_name}]")

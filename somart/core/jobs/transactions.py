@@ -1,9 +1,8 @@
 """Helpers for the transactions that background work runs."""
 
-from __future__ import annotations
-
 from inspect import isawaitable, iscoroutinefunction
-from typing import TYPE_CHECKING
+
+lazy import trio
 
 from ..base import limits
 from ..errors import CONFLICT, STORAGE, SomaError
@@ -16,10 +15,8 @@ from ..executor.transaction_loop import (
 )
 from ..storage.interface import TRANSIENT
 from ..values import Value
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..txn.cell import Cell
+lazy from ..executor.app import App
+lazy from ..txn.cell import Cell
 
 _JOB_LOOP = "the job dispatcher"
 
@@ -58,8 +55,6 @@ async def commit(app: App, owner: Cell, body: Body, calls: Body | None = None) -
     therefore waited for, and reported. If a working store keeps rejecting what the program's code
     writes, the error is raised, and the job's retry policy applies.
     """
-    import trio
-
     rejections = 0
     while True:
         try:

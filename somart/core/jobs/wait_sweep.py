@@ -3,10 +3,9 @@
 Another version may have written a row that it does not await, or may have had another condition.
 """
 
-from __future__ import annotations
-
 from functools import partial
-from typing import TYPE_CHECKING
+
+lazy import trio
 
 from ..base import limits
 from ..errors import SomaError
@@ -15,10 +14,8 @@ from ..storage.fetching import gather
 from ..storage.hints import pages
 from ..txn.transaction import fetched, repeatable
 from .transactions import commit
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..workflows.workflow import Workflow
+lazy from ..executor.app import App
+lazy from ..workflows.workflow import Workflow
 
 _LOOP = "the evaluation of waiting runs"
 
@@ -35,8 +32,6 @@ class WaitSweep:
 
     async def run(self) -> None:
         """Sweep whenever that is due, until cancelled."""
-        import trio
-
         while self._flows:
             try:
                 await self.sweep_if_due()

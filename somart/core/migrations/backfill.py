@@ -4,8 +4,6 @@ All earlier migrations of its slots are done and no later one has begun (`backfi
 their stored rows have the types that its file declares, apart from compatible changes.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Sequence

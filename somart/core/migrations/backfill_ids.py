@@ -1,7 +1,5 @@
 """The ids that one batch of a backfill draws, and the keys that it takes without drawing them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 

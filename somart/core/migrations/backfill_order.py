@@ -1,7 +1,5 @@
 """The order between the migrations of several cells, which only backfills create. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from ..model.migration_spec import MigrationSpec

@@ -5,8 +5,6 @@ write differs from a handler's: it keeps the row's expiry time and the fields th
 not know, and it may change an `immutable` row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ The fence is one row with three migration numbers (see `history.Fence`). Transac
 they use the cell's tables, so a version that lacks a started migration cannot commit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
@@ -111,13 +109,13 @@ class CellMigrations:
         self.slots = _migratable_slots(cell)
         self._bind_dropped_slots()
         self.dropped = {
-            number: [table for drop in migration.drops for table in self._tables_of(drop)]
+            number: [*self._tables_of(drop) for drop in migration.drops]
             for number, migration in self.migrations.items()
         }
         for group in self.dropped.values():  # Soma 0.6 has stored its progress without histories
             group.sort(key=lambda table: is_history(table.name))
         tables = [table for slot in self.slots.values() for table in (slot.table, slot.log)]
-        self.tables = [*tables, *(table for group in self.dropped.values() for table in group)]
+        self.tables = [*tables, *(*group for group in self.dropped.values())]
         # The progress row stores errors, which may quote a row of an encrypted slot.
         is_encrypted = any(table.rules.encrypted for table in self.tables)
         rules = SlotRules(persistent=True, encrypted=is_encrypted and bool(self.migrations))
@@ -158,7 +156,7 @@ class CellMigrations:
             for migration in self.migrations.values()
             for step in migration.conversions + migration.rewrites
         ]
-        for drop in (drop for migration in self.migrations.values() for drop in migration.drops):
+        for drop in (*migration.drops for migration in self.migrations.values()):
             is_converted = any(drop.stored in (step.source, step.target) for step in steps)
             if is_converted or drop.stored in self._backfilled:
                 table = self._tables_of(drop)[0].name

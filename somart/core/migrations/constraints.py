@@ -1,12 +1,10 @@
 """Checks the invariants and `unique` properties of slots on the rows that a migration converts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from hashlib import blake2b
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import Any, NamedTuple, cast
 
 from ..errors import REQUIRE_FAILED, SomaError
 from ..model.query import Columns
@@ -23,9 +21,7 @@ from ..values.slot_keys import unescaped
 from ..values.string_format import excerpt
 from .cell_migrations import CellMigrations
 from .coordinator import Migrations
-
-if TYPE_CHECKING:
-    from ..rules.condition import Condition
+lazy from ..rules.condition import Condition
 
 
 class Problem(NamedTuple):

@@ -5,8 +5,6 @@ exist only as part of a stored row of `users`. Such a slot is *derived*: reading
 all the slots of the family.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from itertools import islice

@@ -8,8 +8,6 @@ Each stored row has a version: the number in its stamp or, without one, the fenc
 to a row stamped 2.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
@@ -70,10 +68,7 @@ class Converter:
         """Return how the migrations after number `done` affect each slot that they convert."""
         if done not in self._pending:
             steps = [
-                step
-                for migration in self._migrations
-                if migration.number > done
-                for step in migration.conversions
+                *migration.conversions for migration in self._migrations if migration.number > done
             ]
             families: dict[str, set[str]] = {}
             for step in steps:

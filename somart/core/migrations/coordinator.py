@@ -6,8 +6,6 @@ that has no such form starts the pending migrations in the same commit, or is re
 not start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 

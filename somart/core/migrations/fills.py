@@ -7,8 +7,6 @@ Two entries in a cell's stored history make that safe (design/schemas.md):
     undone  the `EarlierRun` of each one that was set back, by its digest
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -35,7 +33,7 @@ class EarlierRun(NamedTuple):
 
     is_complete: bool = False
     cursor: Sequence[Any] = ()
-    known_fields: Mapping[str, Sequence[str]] = {}
+    known_fields: Mapping[str, Sequence[str]] = frozendict()
 
     def has_passed(self, index: int, key: Key) -> bool:
         """Return whether the backfill at `index` had gone past a key."""

@@ -8,8 +8,6 @@ The fence `(done, floor, started)` advances as follows during migration 2:
     (2, 2, 2)  the migration is done
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from itertools import dropwhile
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A job has the form of the last finished migration, unless its stamp names a late
 listed among its callbacks, because every release leaves alone a job whose callback it lacks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import partial
@@ -93,9 +91,9 @@ class JobConversion:
     def _without_later_arguments(self, job: Job) -> tuple[Job, dict[str, Value]]:
         """Take out the arguments for parameters that another branch has added."""
         handlers, own = self.cell.cell.soma_handlers, self._step
-        steps = (x for migration in self.cell.migrations.values() for x in migration.rewrites)
+        steps = (*migration.rewrites for migration in self.cell.migrations.values())
         forms = [own.source, *(x.old for x in steps if (x.kind, x.source) == ("jobs", own.source))]
-        names = {name for form in forms for name in handlers[form].params}
+        names = {*handlers[form].params for form in forms}
         names -= {*handlers[own.old].params, *handlers[own.new].params}
         known = dict(zip(job.params or (), job.args, strict=False))
         later = {name: known.pop(name) for name in job.params or () if name in names}

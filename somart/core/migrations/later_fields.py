@@ -6,8 +6,6 @@ so that field bypasses it, in both directions. So does a field of a nested recor
 leaves that record under the same field, key or index.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 

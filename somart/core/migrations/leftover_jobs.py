@@ -1,7 +1,5 @@
 """Deletes the jobs that the finished runs of a dropped workflow have left, as for `keep`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

@@ -6,8 +6,6 @@ old form comes from a `revert`, or from copying back the fields that the convers
 Invariant: an old form is used only if converting it gives exactly the new rows again.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from ..errors import SomaError

@@ -1,7 +1,5 @@
 """The stored progress of a cell's running migration. `steps.py` describes its phases."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from ..storage.rows import Key

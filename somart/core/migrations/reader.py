@@ -4,8 +4,6 @@ Each read of a guarded table first reads its cell's fence. That puts the fence i
 transaction's read set, so the transaction cannot commit once a migration has changed it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Any
 

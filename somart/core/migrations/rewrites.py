@@ -5,8 +5,6 @@ until all rows have left, because a new key may be another row's old one, as whe
 becomes 3. Stores number the records of a List at their commit, so those move in the same way.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from functools import cached_property, partial

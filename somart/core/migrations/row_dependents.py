@@ -4,8 +4,6 @@ A state machine or workflow with `rows(slot)` names its entities by the slot's k
 histories, timeouts and runs therefore pass through the staging table together with the row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

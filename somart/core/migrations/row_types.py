@@ -1,7 +1,5 @@
 """The old and new types of converted rows and keys."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cached_property
 

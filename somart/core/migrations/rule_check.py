@@ -1,10 +1,8 @@
 """Validates the rules whose data a migration changes, on the rows as the program sees them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import Any, NamedTuple, cast
 
 from ..base import limits
 from ..model.rule_spec import INVARIANT, RuleRead
@@ -13,11 +11,9 @@ from ..storage.interface import Reader
 from ..txn.host import Host
 from ..txn.transaction import CURRENT
 from .cell_migrations import CellMigrations
-
-if TYPE_CHECKING:
-    from ..rules.constraint import Constraint
-    from ..rules.registry import Rules
-    from ..rules.status import Status
+lazy from ..rules.constraint import Constraint
+lazy from ..rules.registry import Rules
+lazy from ..rules.status import Status, advance, violations_text
 
 
 def affected_rules(cell: CellMigrations, done: int) -> list[Constraint]:
@@ -114,7 +110,6 @@ class RuleCheck:
 
     async def _violators(self, rule: Constraint) -> str:
         """Validate a rule in batches. Describe the violating rows, or return "" if none exist."""
-        from ..rules.status import Status, advance, violations_text
 
         async def step(status: Status) -> Status:
             CURRENT.get().unchecked = True  # an offline migration lets no other reader in

@@ -8,8 +8,6 @@ A step's size adapts so that its computing time follows the latency of its commi
 requests, the runner pauses as long as it has worked.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager, nullcontext

@@ -9,8 +9,6 @@ For migration 2, with `S` for `Variant(STAMP, "2")`:
     17             is stored as  S with the payload 17
 """
 
-from __future__ import annotations
-
 from ..model.migration_spec import STAMP
 from ..values import Value, Variant
 

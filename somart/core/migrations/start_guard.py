@@ -5,8 +5,6 @@ first runs on the stored data under this guard, and only if that interrupts it i
 migrated copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 
 from ..storage.interface import ALL, KeyRange, TableHandle, TransactionReader
@@ -44,9 +42,7 @@ class StartGuard(LoopExtension):
         self._excludes_previous = excludes_previous
         self._migrations = migrations
         self._hook = hook
-        self._blocked = {
-            table for cell, fence in fences.items() for table in _unmigrated(cell, fence.done)
-        }
+        self._blocked = {*_unmigrated(cell, fence.done) for cell, fence in fences.items()}
 
     def _applies(self, transaction: Transaction) -> bool:
         """Return whether a transaction is a call of the start hook."""
@@ -85,12 +81,7 @@ def _unmigrated(cell: CellMigrations, done: int) -> Iterator[TableHandle]:
     if done >= cell.offline:
         return
     yield from cell.backfill_tables(done)
-    steps = [
-        step
-        for number, migration in cell.migrations.items()
-        if number > done
-        for step in migration.rewrites
-    ]
+    steps = [*migration.rewrites for number, migration in cell.migrations.items() if number > done]
     followed = {machine.decl.followed_slot for machine in cell.cell.soma_bound}
     if any(step.kind not in ("keys", "records") or step.source in followed for step in steps):
         yield from cell.tables  # the index of any slot may contain states

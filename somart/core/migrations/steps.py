@@ -14,8 +14,6 @@ A migration goes through these phases. A step processes one page of one table, o
 `Fence.done` is set after the last phase.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ..storage.interface import KeyRange, TableHandle

@@ -1,7 +1,5 @@
 """Applies a migration to the previous values of `versioned` slots."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from ..errors import FAILURES

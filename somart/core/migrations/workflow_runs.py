@@ -5,8 +5,6 @@ step. If the target makes the same call, the run keeps its pending jobs under ne
 Otherwise they are deleted, and a job that enters the target is enqueued.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial

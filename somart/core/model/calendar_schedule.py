@@ -1,7 +1,5 @@
 """Calendar schedules of `every` blocks, such as `every monday at 08:30 in "Asia/Tokyo"`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import date, datetime, time, timedelta, tzinfo
 from functools import cached_property

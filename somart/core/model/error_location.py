@@ -1,7 +1,5 @@
 """Mapping of run-time errors to locations in `.cell` files, and their display."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from types import CodeType, FrameType, TracebackType

@@ -1,7 +1,5 @@
 """Which response headers a program may set. The compiler and the server both use this."""
 
-from __future__ import annotations
-
 import re
 
 FRAMING = frozenset(

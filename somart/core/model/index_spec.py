@@ -20,8 +20,6 @@ A column applies steps to a row. The text is stored, so the meaning of a step mu
 See design/storage.md.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

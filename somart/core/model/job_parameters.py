@@ -1,7 +1,5 @@
 """Binds the stored arguments of a job to the parameters that its handler has now."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ..errors import SomaError

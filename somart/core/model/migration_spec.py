@@ -1,7 +1,5 @@
 """The numbered migrations that a cell declares (design/schemas.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ These are an Int for a Decimal or Float, a String for a variant, and a record wi
 without its optional fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from decimal import Decimal
 from operator import is_

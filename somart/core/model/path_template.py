@@ -1,7 +1,5 @@
 """The segments of a route's path: `notes`, `{id}`, `{name}.json` and `{...path}`."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

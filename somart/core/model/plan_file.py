@@ -4,8 +4,6 @@ A record is an object with the fields that differ from their defaults. Packages 
 runtime outlive their compiler, so fields may be added but never renamed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache, partial

@@ -1,7 +1,5 @@
 """The row policies of a cell, as generated code declares them."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 READ, INSERT, UPDATE, DELETE = "read", "insert", "update", "delete"

@@ -1,7 +1,5 @@
 """Gives Python code objects for the values that Soma or JSON represent as strings."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 

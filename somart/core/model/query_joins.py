@@ -3,8 +3,6 @@
 The *partners* of a query are the keys of the other slot whose rows may pass its filter.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection
 from functools import cache

@@ -4,8 +4,6 @@ The compiler calls it to derive indexes and cost verdicts, and puts its choices 
 (design/storage.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property, lru_cache
 from itertools import takewhile
@@ -313,7 +311,7 @@ class Plan:
             return [one.index for one in (self.groups, self.group_starts) if one and one.index]
         if self.fold is not None and self.fold.access.index:
             return [self.fold.access.index]
-        return [index for one in self.routes[: 1 + self.routes[0].races] for index in one.indexes]
+        return [*one.indexes for one in self.routes[: 1 + self.routes[0].races]]
 
     @property
     def is_direct(self) -> bool:

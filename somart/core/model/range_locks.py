@@ -3,8 +3,6 @@
 The store takes its locks by this rule, and `soma explain` reports by it.
 """
 
-from __future__ import annotations
-
 from itertools import takewhile
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Declared rate limits, and which of them a `reset_rate_limit` means (design/serving.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ plan only says what to fetch. It may fetch too much, and if it fetches too littl
 again without it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 

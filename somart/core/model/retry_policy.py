@@ -1,7 +1,5 @@
 """Retry, concurrency and callback settings of jobs, shared by the compiler and the runtime."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 DONE, FAILED = "_done", "_failed"

@@ -11,8 +11,6 @@ A tree is a List that starts with one of these words:
 * `pack, …`: the inputs of a fold, each `cell, function, type, value`. Its keys come first.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any

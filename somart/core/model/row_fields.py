@@ -5,8 +5,6 @@ and `""` are blank: aggregates skip them, as SQL skips NULL. A non-numeric value
 required is an error that names its row, counted from 1.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from operator import itemgetter
 from typing import Any

@@ -1,7 +1,5 @@
 """The rules, invariants and foreign keys of a cell, as generated code declares them."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 RULE, INVARIANT, FOREIGN_KEY = "rule", "invariant", "foreign key"

@@ -1,7 +1,5 @@
 """The properties of a slot, as the rules that the runtime enforces."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Any

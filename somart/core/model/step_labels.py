@@ -1,7 +1,5 @@
 """The names under which operators see the generated handlers of a workflow."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

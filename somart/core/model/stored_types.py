@@ -267,7 +267,7 @@ class StoredTypes(Frozen):
     def constraints_in(self, declared: TypeName) -> list[str]:
         """Return a type and its fields with their constraints, or nothing if it has none."""
         inside = list(self.reachable(declared))
-        parts = (part for one in inside for part in self.parts(one.name))
+        parts = (*self.parts(one.name) for one in inside)
         fields = (
             f"{x.stored}.{one.stored}: {one.declared.text}" for x in parts for one in x.fields
         )
@@ -297,7 +297,7 @@ class StoredTypes(Frozen):
         """Return whether a type involves a former name or, for `reads`, a default."""
         for one in self.reachable(declared):
             parts = self.parts(one.name)
-            fields = [member for part in parts for member in part.fields]
+            fields = [*part.fields for part in parts]
             if (
                 (one.name in self.sums and self.sums[one.name].stored != one.name)
                 or any(part.stored != part.name for part in parts)

@@ -1,10 +1,9 @@
 """Time zone lookup, and conversion between local times and instants."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from difflib import get_close_matches
 from functools import cache
+lazy from zoneinfo import ZoneInfo, available_timezones
 
 from ..base.lazy_pattern import lazy_pattern
 from ..base.log_escaping import printable
@@ -32,8 +31,6 @@ def zone_of(name: str) -> tzinfo:
         span = timedelta(hours=int(hours), minutes=int(minutes))
         return timezone(-span if sign == "-" else span)
     if _NAME.fullmatch(name):
-        from zoneinfo import ZoneInfo  # slow to import and rarely needed
-
         try:
             return ZoneInfo(name)
         except KeyError, OSError, ValueError:  # OSError: the name is only a region
@@ -44,8 +41,6 @@ def zone_of(name: str) -> tzinfo:
 @cache
 def _zone_names() -> list[str]:
     """Return the IANA names. Listing them reads the whole database from disk."""
-    from zoneinfo import available_timezones
-
     return sorted(available_timezones())
 
 

@@ -1,7 +1,5 @@
 """Recognizes the timeouts of a state across edits, although they have no names. No I/O."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Decides, without I/O, which names belong to an identity provider (design/access-control.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

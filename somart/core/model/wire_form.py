@@ -9,8 +9,6 @@ compiler passes a *layout* that says where the records are. A layout is one of:
 * `(EITHER, layout, …)` for a value that has one of several types.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -27,7 +25,7 @@ BODY_LAYOUT = "_layout"
 """The key under which a response has the layout of its body."""
 
 _NESTED = frozenset({list, dict, Variant})
-_CONTENT = object()
+_CONTENT = sentinel("_CONTENT")
 """Stands for the wire name of a reference, so that other variants need no further test."""
 
 

@@ -1,7 +1,5 @@
 """The steps of a workflow, and the names that the compiler generates for them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from hashlib import sha256
@@ -139,7 +137,7 @@ class WorkflowSpec(NamedTuple):
     @property
     def continuations(self) -> list[str]:
         """The jobs and callbacks that run the workflow's code, with the rights of a run."""
-        return [self.handlers["wake"], *(x for step in self.steps for x in step.handlers.values())]
+        return [self.handlers["wake"], *(*step.handlers.values() for step in self.steps)]
 
 
 class _DescribedStep(Protocol):

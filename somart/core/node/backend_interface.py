@@ -6,7 +6,7 @@ import socket
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager
-from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol
+from typing import Literal, NamedTuple, Protocol
 
 import trio
 
@@ -14,18 +14,16 @@ from ..http.servers.application import NodeStatusSource
 from ..protocols.wire.cluster_options import join_address
 from .shutdown_signals import ShutdownController
 from .startup_banner import display_host
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..http.access.idempotency import IdempotencyStore
-    from ..http.auth.credentials import Credentials
-    from ..jobs.dispatcher import JobOwnership
-    from ..jobs.timers import TimerGate
-    from ..operations.access_log import ServerLog
-    from ..operations.site import Site
-    from ..storage.interface import AnyStore
-    from ..txn.program import ProgramSpec
-    from .options import ServeOptions
+lazy from ..executor.app import App
+lazy from ..http.access.idempotency import IdempotencyStore
+lazy from ..http.auth.credentials import Credentials
+lazy from ..jobs.dispatcher import JobOwnership
+lazy from ..jobs.timers import TimerGate
+lazy from ..operations.access_log import ServerLog
+lazy from ..operations.site import Site
+lazy from ..storage.interface import AnyStore
+lazy from ..txn.program import ProgramSpec
+lazy from .options import ServeOptions
 
 Listeners = list[trio.SocketListener]
 ServerListeners = Sequence[trio.abc.Listener[trio.abc.Stream]]

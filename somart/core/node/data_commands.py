@@ -1,16 +1,11 @@
 """Runs the operator commands that can change data: `eval`, `import` and `cluster complete`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from .. import parts
 from ..errors import SomaError
 from ..protocols.wire.messages import BULK, COMPLETE, EVAL, FORCE, Command, Done, Status
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
 
 
 async def run_data_command(app: App, command: Command, log: Callable[[str], None]) -> Done | Status:

@@ -38,7 +38,7 @@ class DatabaseUrl:
     def of(cls, given: str | Sequence[str]) -> DatabaseUrl:
         """Return the first of some URLs. In a string, spaces or commas separate them."""
         strings = [given] if isinstance(given, str) else list(given) or [""]
-        first, *further = (one for string in strings for one in _SEPARATOR.split(string.strip()))
+        first, *further = (*_SEPARATOR.split(string.strip()) for string in strings)
         return cls(first, tuple(map(cls, further)))
 
     @property

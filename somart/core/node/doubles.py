@@ -1,13 +1,11 @@
 """The test doubles of one app: supplied results, recorded calls, and the guard against sending."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from difflib import get_close_matches
 from functools import wraps
 from types import MethodType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .. import parts
 from ..context.external_effects import begin_effect, end_call
@@ -19,15 +17,13 @@ from ..validation.mismatch import TypeMismatch
 from ..validation.results import is_response
 from ..values import Value
 from ..values.from_python import from_python, to_python
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..model.program_spec import HandlerInfo
-    from ..txn.cell import Cell
+lazy from ..executor.app import App
+lazy from ..model.program_spec import HandlerInfo
+lazy from ..txn.cell import Cell
 
 CONNECTIONS = ("link", "subscribe", "ws_connect", "ws_send")
 _REQUEST = re.compile(r"([A-Z]+|\*) (https?://|\*)\S*")
-_REAL: Any = object()
+_REAL: Any = sentinel("_REAL")
 
 
 class StubbedFailure(SomaError):

@@ -4,8 +4,6 @@ A caller waits only for its own result. A call that could never finish raises an
 from the loop's own thread, after shutdown, or in a forked process.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import threading
@@ -14,6 +12,7 @@ from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, suppress
 from contextvars import Context, copy_context
 from typing import Any
+lazy import asyncio
 
 import trio
 
@@ -211,8 +210,6 @@ def _uncancelled() -> Future[Any]:
 async def await_future[T](future: Future[T]) -> T:
     """Await another thread's future from an asyncio or trio task."""
     if not trio.lowlevel.in_trio_run():
-        import asyncio  # already loaded by the caller
-
         return await asyncio.wrap_future(future)
     done, token = trio.Event(), trio.lowlevel.current_trio_token()
 

@@ -1,7 +1,5 @@
 """`--fresh`: starts a program in development without its stored data, which is set aside."""
 
-from __future__ import annotations
-
 import shutil
 from itertools import count
 from pathlib import Path

@@ -3,8 +3,6 @@
 Without the option a node never uses them, because they may belong to another program.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from argparse import ArgumentParser, Namespace

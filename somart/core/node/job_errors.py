@@ -1,10 +1,8 @@
 """The errors that jobs and their callbacks raise in a test, where a retry would hide them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ..errors import SomaError
 from ..model.error_location import trace_lines
@@ -15,9 +13,7 @@ from ..txn.outcomes.call_metrics import is_rejection
 from ..txn.transaction import CURRENT
 from ..values import Value
 from .doubles import StubbedFailure
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
 
 
 class JobError(NamedTuple):

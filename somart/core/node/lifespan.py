@@ -1,14 +1,12 @@
 """Startup and shutdown of a program that is embedded in another application."""
 
-from __future__ import annotations
-
 import logging
 import os
 import socket
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy from types import EllipsisType
 
 import trio
 
@@ -23,12 +21,9 @@ from ..schema.start import check_schema_once
 from ..schema.start_hook import StartHook
 from .startup import BackgroundWork, check_certificate, create_app
 from .store_choice import StoreChoice, choose_store
-
-if TYPE_CHECKING:
-    from types import EllipsisType
-
-    from ..txn.program import ProgramSpec
-    from .backend_interface import DatabaseStorage
+lazy from ..txn.program import ProgramSpec
+lazy from .backend_interface import DatabaseStorage
+lazy from .options import limits_of
 
 LOG = logging.getLogger("soma")
 """Receives the messages that a node would write to stderr; the host application routes them."""
@@ -86,8 +81,6 @@ async def app_lifespan(
     policy = None if isinstance(storage, StandaloneEngine) else storage.policy
     async with loaded_app(spec, storage, timers, may_call_hook=True) as (app, work):
         if timers:
-            from .options import limits_of
-
             await work.start(limits_of(spec.manifest.serve).grace_seconds, policy, LOG.error)
         else:
             await work.start_passive()

@@ -1,21 +1,16 @@
 """The listening sockets of a node's ports. Opening them needs no event loop."""
 
-from __future__ import annotations
-
 import errno
 import os
 import socket
 from contextlib import ExitStack
-from typing import TYPE_CHECKING
 
 from ..base.system import IS_UNIX
 from ..executor.job_switch import JOBS
 from ..http.servers.listener_drain import admit_new_connections
 from .backend_interface import StartupError
-
-if TYPE_CHECKING:
-    from ..txn.cell import Cell
-    from .options import ServeOptions
+lazy from ..txn.cell import Cell
+lazy from .options import ServeOptions
 
 BACKLOG = 1024
 

@@ -7,7 +7,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
+
+lazy import trio
 
 from ..context.call_context import UNDER_TEST
 from ..context.job_context import ERROR_OBSERVER
@@ -17,15 +19,14 @@ from ..std.times.clock import ClockOverride
 from ..txn.outbox.job_failures import LOST_ACCESS
 from .doubles import Doubles
 from .job_errors import JobErrors
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..jobs.dispatcher import JobDispatcher
-    from ..jobs.timers import TimerSchedule
-    from ..txn.program import ProgramSpec
-    from .event_loop_thread import LoopPortal
-    from .startup import BackgroundWork
-
+lazy from ..backends.sqlite.engine import StandaloneEngine
+lazy from ..executor.app import App
+lazy from ..jobs.dispatcher import JobDispatcher
+lazy from ..jobs.timers import TimerSchedule, apply_decision, begin, decide_timer, schedule_of
+lazy from ..txn.program import ProgramSpec
+lazy from .event_loop_thread import LoopPortal
+lazy from .lifespan import LOG, loaded_app
+lazy from .startup import BackgroundWork
 
 _WARNING = "[later] warning: "
 _RETRIED = _WARNING, "  "
@@ -118,11 +119,6 @@ class TestClock:
     @asynccontextmanager
     async def running(self, spec: ProgramSpec, data: str | Path | None) -> AsyncIterator[App]:
         """Run the program with this clock for the duration of the context."""
-        import trio
-
-        from ..backends.sqlite.engine import StandaloneEngine
-        from .lifespan import loaded_app
-
         UNDER_TEST.set(not self._has_secrets)  # the event loop has a context of its own
         engine = StandaloneEngine(data, clock=self._wall)
         self.job_errors = JobErrors(spec.source_map)
@@ -152,21 +148,15 @@ class TestClock:
                 raise AssertionError(failure) from None
 
     async def _start(self, app: App) -> None:
-        from .lifespan import LOG
-
         work, self._work = self._work, None
         if work is None:
             return
         await work.start_passive()
         if app.has_timers:
-            from ..jobs.timers import begin, schedule_of
-
             self._schedule = schedule_of(app, LOG.error)
             self._schedule.stop_polling()
             await begin(app, self._schedule, self._seconds, LOG.error)
         if app.outboxes:
-            from ..jobs.dispatcher import JobDispatcher
-
             self._calls = JobDispatcher(app, self._complaints.append)
             self._calls.watch()
 
@@ -182,8 +172,6 @@ class TestClock:
         The schedule uses floating-point seconds, so its times are rounded to the nearest
         millisecond.
         """
-        from .lifespan import LOG
-
         calls, doubles = self._calls, self._app.portal.value.doubles
         ERROR_OBSERVER.set(self.job_errors.record)
         self._wake_timeouts()
@@ -216,8 +204,6 @@ class TestClock:
                 timer.due = soon if timer.due is None else min(timer.due, soon)
 
     async def _run_timers(self, schedule: TimerSchedule, errors: list[str]) -> None:
-        from ..jobs.timers import apply_decision, decide_timer
-
         app = self._app.portal.value
         for timer in schedule.take_due((self._milliseconds + 0.5) / 1000):
             then = await apply_decision(app, timer, decide_timer(app, None, timer), errors.append)

@@ -1,13 +1,10 @@
 """Server options, shared by `soma serve` and generated packages."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import re
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..base import limits, system
 from ..base.byte_sizes import EXAMPLE, bytes_of
@@ -25,10 +22,7 @@ from ..protocols.wire.cluster_options import (
 from .database_url import CONNECTIONS_VARIABLE, VARIABLE, DatabaseUrl, connections_of
 from .hosting_platform import add_platform_argument, apply_platform, ignored_port_warning
 from .store_choice import DATA_VARIABLE, DEFAULT_DATA, KEY_FILE_VARIABLE, StoreChoice, choose_store
-
-if TYPE_CHECKING:
-    from ..txn.program import ProgramSpec
-
+lazy from ..txn.program import ProgramSpec
 
 DEFAULT_PORT = 8080
 DEFAULT_HOST = "127.0.0.1"

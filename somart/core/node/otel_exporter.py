@@ -4,25 +4,45 @@ It is enabled when the standard environment variables name a collector. The metr
 `/__soma/metrics`; nothing is counted separately.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import re
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import trio
+lazy from opentelemetry import trace
+lazy from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExporter
+lazy from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
+lazy from opentelemetry.sdk.metrics import export
+lazy from opentelemetry.sdk.metrics.export import (
+    HistogramDataPoint,
+    MetricsData,
+    ResourceMetrics,
+    ScopeMetrics,
+)
+lazy from opentelemetry.sdk.resources import OTELResourceDetector, Resource
+lazy from opentelemetry.sdk.trace import TracerProvider
+lazy from opentelemetry.sdk.trace.export import BatchSpanProcessor
+lazy from opentelemetry.sdk.util.instrumentation import InstrumentationScope
+lazy from opentelemetry.trace import (
+    INVALID_SPAN_CONTEXT,
+    SpanContext,
+    Status,
+    StatusCode,
+    TraceFlags,
+    TraceState,
+)
+lazy from opentelemetry.trace import Span as SdkSpan
 
 from ..base.log_escaping import printable
 from ..base.metrics import COUNTER, GAUGE, MetricFamily, MetricSample
 from ..context import trace_context
 from ..context.trace_context import SpanRecorder, TraceContext, TraceSpan
 from ..txn.outcomes.call_metrics import BOUNDS
-
-if TYPE_CHECKING:
-    from opentelemetry.trace import Span as SdkSpan
-
-    from ..txn.program import ProgramSpec
+lazy from ..base.worker_threads import Work, in_thread
+lazy from ..txn.program import ProgramSpec
 
 _INTERVAL_MS = 60_000
 _LAST_SECONDS = 5.0
@@ -84,12 +104,6 @@ class Telemetry(SpanRecorder):
     """Exports a node's traces and metrics to a collector. Raises ImportError without the SDK."""
 
     def __init__(self, service: str, version: str, node: str, log: Callable[[str], None]) -> None:
-        from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExporter
-        from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
-        from opentelemetry.sdk.resources import OTELResourceDetector, Resource
-        from opentelemetry.sdk.trace import TracerProvider
-        from opentelemetry.sdk.trace.export import BatchSpanProcessor
-
         self._log = log
         own = {"service.name": service, "service.version": version, "service.instance.id": node}
         self._resource = Resource.create(own).merge(OTELResourceDetector().detect())
@@ -101,8 +115,6 @@ class Telemetry(SpanRecorder):
 
     def begin(self, kind: str, parent: TraceContext | None) -> TraceSpan:
         """Start a span."""
-        from opentelemetry import trace
-
         context = trace.set_span_in_context(trace.NonRecordingSpan(_context(parent)))
         span = self._tracer.start_span(kind, context, trace.SpanKind[kind.upper()])
         return _RecordedSpan(span, parent.state if parent else "")
@@ -112,8 +124,6 @@ class Telemetry(SpanRecorder):
 
         The interval is one minute unless the environment overrides it.
         """
-        import trio
-
         trace_context.recorder = self if _is_exported("TRACES") else None
         seconds = int(os.environ.get("OTEL_METRIC_EXPORT_INTERVAL", _INTERVAL_MS)) / 1000
         try:
@@ -127,8 +137,6 @@ class Telemetry(SpanRecorder):
 
     async def _send(self, take: Callable[[Any], object], families: Iterable[MetricFamily]) -> None:
         """Export in a worker thread. Errors are only logged, so that they cannot stop the node."""
-        from ..base.worker_threads import Work, in_thread
-
         try:
             data = self._data(families)
             await in_thread(Work.TELEMETRY, take, data, abandon_on_cancel=True)
@@ -142,9 +150,6 @@ class Telemetry(SpanRecorder):
         self._metrics.shutdown()
 
     def _data(self, families: Iterable[MetricFamily]) -> Any:
-        from opentelemetry.sdk.metrics.export import MetricsData, ResourceMetrics, ScopeMetrics
-        from opentelemetry.sdk.util.instrumentation import InstrumentationScope
-
         now = time.time_ns()
         found = [_metric(family, self._began, now) for family in families]
         scope = ScopeMetrics(InstrumentationScope(_SCOPE), found, "")
@@ -163,8 +168,6 @@ class _RecordedSpan(TraceSpan):
         self._span.add_event("exception", {f"exception.{k}": v for k, v in attributes.items()})
 
     def end(self, name: str, attributes: Mapping[str, Any], error: str | None = None) -> None:
-        from opentelemetry.trace import Status, StatusCode
-
         self._span.update_name(name)
         for name, value in attributes.items():
             if value is not None:
@@ -175,8 +178,6 @@ class _RecordedSpan(TraceSpan):
 
 
 def _context(parent: TraceContext | None) -> Any:
-    from opentelemetry.trace import INVALID_SPAN_CONTEXT, SpanContext, TraceFlags, TraceState
-
     if parent is None:
         return INVALID_SPAN_CONTEXT
     flags = TraceFlags(TraceFlags.SAMPLED if parent.sampled else TraceFlags.DEFAULT)
@@ -185,8 +186,6 @@ def _context(parent: TraceContext | None) -> Any:
 
 
 def _metric(family: MetricFamily, began: int, now: int) -> Any:
-    from opentelemetry.sdk.metrics import export
-
     unit = _UNITS.get(family.name.rpartition("_")[2], "")
     if family.kind in (COUNTER, GAUGE):
         points = [
@@ -215,8 +214,6 @@ def _groups(samples: Iterable[MetricSample]) -> Iterable[list[MetricSample]]:
 
 
 def _histogram(samples: list[MetricSample], began: int, now: int) -> Any:
-    from opentelemetry.sdk.metrics.export import HistogramDataPoint
-
     below = [int(one.value) for one in samples if one.ending == "_bucket"]
     counts = [after - before for before, after in zip([0, *below], below, strict=False)]
     labels = dict(samples[-1].labels)

@@ -1,7 +1,5 @@
 """The server process that `soma serve` and generated packages start."""
 
-from __future__ import annotations
-
 import socket
 import sys
 from collections.abc import Callable, Sequence
@@ -9,7 +7,7 @@ from contextlib import redirect_stdout
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import trio
 
@@ -57,11 +55,9 @@ from .shutdown_signals import ShutdownController, SignalHandlers, run_on_deep_st
 from .single_node import in_cluster, require_scale
 from .startup import BackgroundWork, check_certificate, create_app
 from .startup_banner import banner, display_host
-
-if TYPE_CHECKING:
-    from ..txn.cell import Cell
-    from ..txn.program import ProgramSpec
-
+lazy from ..http.servers.websocket import SocketServer
+lazy from ..txn.cell import Cell
+lazy from ..txn.program import ProgramSpec
 
 ROOM_SECONDS = 1.0
 """Interval between checks for free space on a full disk."""
@@ -504,8 +500,6 @@ class ServerNode:
         """Start the WebSocket server, if any, and return a function to stop it."""
         if not listeners:
             return _noop_stop
-        from ..http.servers.websocket import SocketServer
-
         server = SocketServer(site, self._options.limits)
         nursery.start_soon(server.serve, listeners)
         host = display_host(self._options.host)

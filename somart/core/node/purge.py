@@ -1,10 +1,8 @@
 """The node's side of `soma purge` (design/schemas.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, cast
+from typing import Any, NamedTuple, Protocol, cast
 
 from ..backends.maintenance import Maintained, sweep_all
 from ..backends.placement import EDITS, LOCAL_EDITS, PAST_RECORDS
@@ -24,10 +22,8 @@ from ..txn.outbox.progress_log import purged_event
 from ..txn.slots.file_store import FILES
 from ..txn.slots.slot_history import SlotHistory, Version
 from ..txn.transaction import CURRENT, fetched
-
-if TYPE_CHECKING:
-    from ..backends.sqlite.engine import StandaloneEngine
-    from ..executor.app import App
+lazy from ..backends.sqlite.engine import StandaloneEngine
+lazy from ..executor.app import App
 
 Blank = Callable[[Any], Any]
 """Returns a row's value without the program's data, or None if the row is to be deleted."""

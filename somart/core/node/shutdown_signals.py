@@ -1,7 +1,5 @@
 """Signal handling and graceful shutdown, and the thread that runs the event loop."""
 
-from __future__ import annotations
-
 import signal
 import socket
 import sys

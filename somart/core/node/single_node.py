@@ -1,17 +1,12 @@
 """Decides whether a node is standalone, and reports such a node as a cluster of one."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable
+from typing import NamedTuple
 
 from ..errors import SomaError
 from ..protocols.cluster_phase import SINGLE
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from ..txn.program import ProgramSpec
-    from .options import ServeOptions
+lazy from ..txn.program import ProgramSpec
+lazy from .options import ServeOptions
 
 ID_FILE = "node.id"
 """The file that stores a cluster member's id."""

@@ -1,17 +1,12 @@
 """Finds out whether a project has changed since the package under test was built from it."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..base.build_certificate import CERTIFICATE
 from ..base.source_digests import digest_of
-
-if TYPE_CHECKING:
-    from ..txn.program import ProgramSpec
+lazy from ..txn.program import ProgramSpec
 
 
 def stale_build_error(spec: ProgramSpec, test_file: Path) -> str | None:

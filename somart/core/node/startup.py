@@ -3,11 +3,8 @@
 Each kind of background work is imported only if the program has it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -17,12 +14,12 @@ from ..executor.app import App
 from ..jobs.maintenance import sweep
 from ..schema.deploy import Deploy
 from ..schema.start_hook import StartHook
-
-if TYPE_CHECKING:
-    from ..jobs.dispatcher import JobDispatcher, JobOwnership
-    from ..jobs.timers import TimerGate
-    from ..storage.interface import AnyStore
-    from ..txn.program import ProgramSpec
+lazy from ..jobs.dispatcher import JobDispatcher, JobOwnership
+lazy from ..jobs.timers import TimerGate, run_timers
+lazy from ..migrations.runner import run_migrations
+lazy from ..schema.validation import Validation
+lazy from ..storage.interface import AnyStore
+lazy from ..txn.program import ProgramSpec
 
 Log = Callable[[str], None]
 
@@ -80,8 +77,6 @@ class BackgroundWork:
         tasks: trio.Nursery = await self._nursery.start(self._run_until_stopped)
         await self.deploy.build_indexes()
         if app.migrations is not None:
-            from ..migrations.runner import run_migrations
-
             await tasks.start(run_migrations, app, log, on_fenced, self.hook.succeeded.wait)
         with suppress(SomaError):  # skip the startup event if the disk is full
             for cell in app.top_level[:1]:
@@ -92,8 +87,6 @@ class BackgroundWork:
             with suppress(SomaError):  # the next heartbeat repeats it
                 await app.deploy.announce_work()
         if app.outboxes:
-            from ..jobs.dispatcher import JobDispatcher
-
             self._jobs = JobDispatcher(
                 app,
                 self._log_failure,
@@ -103,8 +96,6 @@ class BackgroundWork:
             )
             self._nursery.start_soon(self._jobs.run)
         if app.has_timers:
-            from ..jobs.timers import run_timers
-
             tasks.start_soon(run_timers, app, self._log_failure, gate, log)
         else:
             tasks.start_soon(sweep, app)
@@ -136,8 +127,6 @@ class BackgroundWork:
         """Run the start hook, and then validate the constraints, which may need its writes."""
         validation = None
         if self._app.rules is not None:
-            from ..schema.validation import Validation
-
             validation = Validation(self._app, self._log)
         await self.hook.settle()
         await tasks.start(self.deploy.watch)  # a version that cannot start must not complete

@@ -1,10 +1,7 @@
 """The banner that a node logs at startup."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ..base.dashboard_token import dashboard_token
 from ..base.version import VERSION
@@ -12,12 +9,10 @@ from ..executor.job_switch import ALL, WEB
 from ..model.workflow_spec import is_generated
 from ..operations.log_format import INFO, WARNING
 from ..validation.dispatcher import HOW_TO_SERVE, Dispatcher
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..operations.access_log import ServerLog
-    from ..txn.cell import Cell
-    from .options import ServeOptions
+lazy from ..executor.app import App
+lazy from ..operations.access_log import ServerLog
+lazy from ..txn.cell import Cell
+lazy from .options import ServeOptions
 
 SHORTEST_SECRET = 16
 _GENERATED_HANDLER = re.compile(r"_(policy|migrate)_[0-9]+_")

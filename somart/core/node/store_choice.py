@@ -4,22 +4,20 @@ Options, the environment and `.env` can each name a store. If they contradict ea
 command exits, since a wrong guess would write to live data or serve an empty store.
 """
 
-from __future__ import annotations
-
 import os
 from collections import ChainMap
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from .. import parts
 from ..backends.placement import SCHEMA, has_durable_data
 from ..errors import SomaError
 from ..validation.env_file import read_env_file
 from .database_url import SCHEMES, VARIABLE, DatabaseUrl
-
-if TYPE_CHECKING:
-    from ..txn.program import ProgramSpec
+lazy from ..backends.sqlite.closed_directory import closed_directory
+lazy from ..backends.sqlite.database import DATABASE
+lazy from ..txn.program import ProgramSpec
 
 DEFAULT_DATA = ".soma_data"
 DATA_VARIABLE = "SOMA_DATA"
@@ -203,10 +201,6 @@ def _reject_second_store(
 
 def _filled_tables(folder: Path) -> set[str] | None:
     """Return the tables of a directory that have rows, or None if it is in use or unreadable."""
-    # Lazy: most commands find no directory to look into.
-    from ..backends.sqlite.closed_directory import closed_directory
-    from ..backends.sqlite.database import DATABASE
-
     if not os.path.exists(folder / DATABASE):
         return set()
     try:

@@ -1,7 +1,5 @@
 """The server log: one line per request, plus error locations, on stderr or in a rotatable file."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

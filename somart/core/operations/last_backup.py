@@ -3,13 +3,9 @@
 It is not a row, because a node without a quorum can be backed up, and a restore must not copy it.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
 
 _FILE = "soma.last-backup"
 

@@ -1,7 +1,5 @@
 """The text and JSON log formats. Each line has a time, level, node and message."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -5,8 +5,6 @@ also shares no connection limit with the main port, which keeps it reachable und
 The same server answers the probes of a node that is still waiting for its database.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -4,13 +4,11 @@ The number of series is bounded by the program's handlers and states, because no
 caller. The call counts come from `txn/outcomes/call_metrics.py`.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..base import system
 from ..base.byte_budget import ByteBudget
@@ -28,11 +26,9 @@ from .status.node_overview import (
     read_briefly,
 )
 from .waiting_metrics import call_age_metrics, job_handlers, job_metrics, timer_metrics
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..executor.call_queue import CallQueue
-    from ..storage.interface import Reader
+lazy from ..executor.app import App
+lazy from ..executor.call_queue import CallQueue
+lazy from ..storage.interface import Reader
 
 TEXT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 OPEN_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8"
@@ -129,11 +125,7 @@ def _calls(tallies: Mapping[HandlerName, HandlerMetrics]) -> Iterator[MetricFami
         "soma_call_duration_seconds",
         HISTOGRAM,
         "Time from the call to its durable commit.",
-        [
-            sample
-            for labels, tally in named
-            for sample in _histogram(labels, tally.buckets, tally.seconds)
-        ],
+        [*_histogram(labels, tally.buckets, tally.seconds) for labels, tally in named],
     )
     rows = [MetricSample(tally.rows_read, labels, "_total") for labels, tally in named]
     yield MetricFamily("soma_rows_read", COUNTER, "Rows, keys and counts read by calls.", rows)

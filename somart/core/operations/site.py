@@ -1,9 +1,5 @@
 """The site that a node serves: the program's routes, and the pages for its operators."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ..base.metrics import MetricFamily
 from ..http.auth.credentials import needs_sessions
 from ..http.messages.message import Request, Response
@@ -12,12 +8,10 @@ from ..txn.sessions import issues_credentials
 from .dashboard.routes import Dashboard
 from .prometheus import metrics, queue_metrics
 from .system_pages import SystemPages
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..http.access.idempotency import IdempotencyStore
-    from ..txn.cell import Cell
-    from .access_log import ServerLog
+lazy from ..executor.app import App
+lazy from ..http.access.idempotency import IdempotencyStore
+lazy from ..txn.cell import Cell
+lazy from .access_log import ServerLog
 
 
 class Site(ProgramSite):

@@ -1,10 +1,7 @@
 """The endpoints for operators and their tools: probes, metrics and the dashboard."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING
 
 from ..base.metrics import MetricFamily
 from ..errors import without_database
@@ -16,9 +13,7 @@ from .dashboard.routes import Dashboard
 from .dashboard.signed_commands import NO_BUS_HEADER
 from .prometheus import metrics_response
 from .status.error_stats import failing_work
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
 
 HEALTH, READY, METRICS, CLUSTER = "health", "ready", "metrics", "cluster"
 ALIVE = b'{"status": "ok"}'

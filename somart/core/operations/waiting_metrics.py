@@ -1,10 +1,7 @@
 """The metrics of work that waits: jobs, runs, calls and timers. Each series starts at zero."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
 
 from ..base.metrics import GAUGE, MetricFamily, MetricSample
 from ..executor.workflow_jobs import run_of
@@ -18,10 +15,8 @@ from .status.waiting_work import (
     due_jobs_by_handler,
     running_calls,
 )
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..storage.interface import Reader
+lazy from ..executor.app import App
+lazy from ..storage.interface import Reader
 
 
 def job_handlers(app: App) -> list[HandlerName]:

@@ -4,8 +4,6 @@ A payload of whole records carries those rows. Any other may be computed from al
 transaction has used. What the policies need of the rows travels with the event.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 

@@ -5,8 +5,6 @@ digests. Only the claims that two records both name are compared, so a record st
 a deploy changes what the policies read. Those of version 0.4 name none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from ..base.key_digest import key_digest
@@ -28,7 +26,7 @@ class ClaimDigests:
     """The claims that the `policies` of a program read."""
 
     def __init__(self, callers: StoredCallers, policies: Iterable[PolicySpec]) -> None:
-        paths = {path for policy in policies for path in policy.of_caller}
+        paths = {*policy.of_caller for policy in policies}
         names = {path.removeprefix("claims.") for path in paths if path.startswith("claims.")}
         self._reads_all = "claims" in paths and callers.claim_names is None
         if "claims" in paths:

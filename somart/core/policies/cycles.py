@@ -1,7 +1,5 @@
 """Ends the conditions that follow a cycle in stored data, such as teams that contain each other."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextvars import ContextVar
 from dataclasses import dataclass, field

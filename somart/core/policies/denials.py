@@ -1,7 +1,5 @@
 """Explains hidden rows and rejected writes to the log and to `soma test`, never to a client."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections import Counter, deque

@@ -4,8 +4,6 @@
 a key and what the read policies use of the row. It may end with a stamp: the row's key and digest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
@@ -62,7 +60,7 @@ class EventAudiences:
             if not (first.table and _continues_call()):
                 return first.kind
             audiences = (first._replace(kind=VALUE),)
-        return self._joined({row for audience in audiences for row in self._references(audience)})
+        return self._joined({*self._references(audience) for audience in audiences})
 
     def _references(self, audience: AudienceSpec) -> Iterator[str]:
         if audience.kind == CALLER:

@@ -1,7 +1,5 @@
 """Keeps a caller from pointing a foreign key at a row that it may not read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ..model.rule_spec import RuleSpec

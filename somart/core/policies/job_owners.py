@@ -1,7 +1,5 @@
 """Decides to whom a job belongs, and who may see or cancel it (design/serving.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ..context.call_context import CallerIdentity, JobAudience, tenant_of

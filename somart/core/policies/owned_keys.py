@@ -6,8 +6,6 @@ the program's key: `@u…` follows for a job that only one user sees, and `@s…
 If a namesake with other claims has that row, a digest of the claims is appended to its name.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

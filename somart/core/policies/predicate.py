@@ -1,7 +1,5 @@
 """Evaluates the condition of one policy."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 from functools import partial
 from types import NoneType

@@ -1,7 +1,5 @@
 """All policies of an app, and their part in its transactions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -59,21 +57,21 @@ class Policies(LoopExtension):
             for info in cell.soma_handlers.values()
             if not info.changes
         }
-        specs = [spec for cell in self._cells for spec in cell.soma_policies]
+        specs = [*cell.soma_policies for cell in self._cells]
         self.claims = ClaimDigests(self._callers, specs)
         self.owners = JobOwners(self.slots, self.claims, self.log)
         self._keys = OwnedKeys(app, self.owners)
         self._events = EventAudiences(self.slots, self._all_slots, self.owners, self.log)
         self.may_cancel, self.count_step = self.owners.may_cancel, count_step
         self.listeners, self.followers = self._events.listeners, self._events.followers
-        recursive = {helper for spec in specs for helper in spec.recursive}
+        recursive = {*spec.recursive for spec in specs}
         self._bypassing: set[tuple[str, str]] = set()
         for cell in self._cells:
             handlers = [one for one in cell.soma_handlers.values() if one.runs_as == "system"]
             self._bypassing.update((cell.soma_path, one.name) for one in handlers)
-            _grant(cell, SYSTEM, (name for one in handlers for name in _methods_of(cell, one)))
-            parts = [part for rule in cell.soma_rules for part in rule.parts]
-            _grant(cell, CHECKER, (method for part in parts for method in part.methods))
+            _grant(cell, SYSTEM, (*_methods_of(cell, one) for one in handlers))
+            parts = [*rule.parts for rule in cell.soma_rules]
+            _grant(cell, CHECKER, (*part.methods for part in parts))
             _grant(cell, CHECKER, cell.soma_invariants)
             for name in (name for path, name in recursive if path == cell.soma_path):
                 setattr(cell, name, MethodType(without_cycles(getattr(cell, name).__func__), cell))
@@ -92,10 +90,10 @@ class Policies(LoopExtension):
                 if followed and (policy := self.slots.get(cell.soma_table(followed))):
                     machine.policy = policy
                     policy.lifetime.machines.append(machine)
-        for spec in (spec for policy in self.slots.values() for spec in policy.read_specs):
+        for spec in (*policy.read_specs for policy in self.slots.values()):
             for table in self._all_slots.keys() & spec.tables:
                 self._all_slots[table].has_deleted_rows_read = True
-        rules = (rule for cell in self._cells for rule in cell.soma_rules)
+        rules = (*cell.soma_rules for cell in self._cells)
         for rule in (rule for rule in rules if rule.kind == FOREIGN_KEY):
             reads = rule.parts[0].reads
             slot, parent = self._all_slots[reads[0].table], self.slots.get(reads[-1].table)

@@ -1,7 +1,5 @@
 """The rights with which code runs: those of the call's caller, or of the system."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Generator
 from functools import wraps
 from inspect import iscoroutinefunction

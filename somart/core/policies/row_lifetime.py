@@ -1,7 +1,5 @@
 """What ends with a row: the states of its entity, and the rights of the jobs that name it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 

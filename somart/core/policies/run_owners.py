@@ -1,7 +1,5 @@
 """Decides who may start, continue or cancel the run of a workflow, and which rights it keeps."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple, cast
 

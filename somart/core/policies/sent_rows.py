@@ -4,20 +4,15 @@ Later pages would silently lack the rest of such rows. One witness stands for al
 policies cannot tell apart, such as those of a team. Beyond a limit, the witnesses are a sample.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ..base import limits
 from ..storage.fetching import gather
 from ..storage.rows import Item, TableEntry
 from ..txn.transaction import CURRENT
 from .rights import current_caller
-
-if TYPE_CHECKING:
-    from .slot_policy import SlotPolicy
+lazy from .slot_policy import SlotPolicy
 
 _Witness = tuple["SlotPolicy", Item]
 

@@ -1,7 +1,5 @@
 """Enforces the policies of one slot, and of the state machines that follow it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import compress

@@ -1,7 +1,5 @@
 """Stands in for the policies of a tenant's slot, in a job that runs within one tenant."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ..context.call_context import CallerIdentity, tenant_of

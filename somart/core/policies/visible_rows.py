@@ -1,7 +1,5 @@
 """Readers that omit hidden rows. Every read can be repeated after `NotFetched`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from itertools import chain, islice
 from typing import Any

@@ -4,8 +4,6 @@ A capability is delivered when the runtime enforces it on every node of a cluste
 demonstrates that. The verifier reports any other capability as not enforced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -7,8 +7,6 @@ model. A member is *reachable* if the node has heard from it recently, directly 
 indirect probe. The node counts itself as reachable.
 """
 
-from __future__ import annotations
-
 SINGLE = "single"  # the only member
 DISTRIBUTED = "distributed"  # enough members are reachable, and the node is up to date
 PARTITIONED = "partitioned"  # too few members are reachable, whether cut off or down

@@ -8,8 +8,6 @@
 The verifier uses these same functions when it explores state machines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Mapping
 from typing import NamedTuple, Protocol
 

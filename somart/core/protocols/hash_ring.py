@@ -6,8 +6,6 @@ have the same owners, and a member that joins or leaves moves only about its own
 segments.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable
 from functools import lru_cache
@@ -84,9 +82,7 @@ class HashRing:
 
     def _build_owner_table(self, copies: int) -> _Table:
         """Compute all owners. Segments that start between the same two points share a tuple."""
-        points = sorted(
-            point for member in self.ids for point in _points(member, self.virtual_nodes)
-        )
+        points = sorted(*_points(member, self.virtual_nodes) for member in self.ids)
         positions = [position for position, _ in points]
         members = [member for _, member in points]
         table: list[tuple[str, ...]] = []

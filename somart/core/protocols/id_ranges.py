@@ -1,7 +1,5 @@
 """The ranges of `next_id` in a cluster and after a restore (design/replicas.md)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from random import Random

@@ -9,8 +9,6 @@ increments are thus all preserved, and a later write replaces the value along wi
 These functions do not depend on clocks, storage or tables.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from sys import intern
@@ -23,7 +21,7 @@ Additions = Mapping[str, tuple[int, int]]
 increments, so it wins.
 """
 
-ABSENT: Final = object()
+ABSENT: Final = sentinel("ABSENT")
 """The value of a key that was deleted or never written."""
 
 

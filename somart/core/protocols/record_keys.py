@@ -1,7 +1,5 @@
 """The keys of replicated log records, which sort by the time of their write."""
 
-from __future__ import annotations
-
 from .conflict_resolution import HlcTimestamp, tick
 
 _LOGICAL_MOST = 0xFFFFFF

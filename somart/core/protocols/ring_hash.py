@@ -6,8 +6,6 @@ Appleby, 2011) is a bijection in which each input bit flips each output bit half
 applied to both keys and ring points.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 SEGMENTS = 4_096

@@ -1,7 +1,5 @@
 """Aggregates of rows that arrive in pages, so that a scan does not keep the rows."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Hashable, Sequence
 from decimal import Decimal

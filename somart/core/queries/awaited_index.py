@@ -3,8 +3,6 @@
 Scans would otherwise take most of the time from the build, and each would read the whole slot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sized
 
 from ..base import limits

@@ -4,8 +4,6 @@ Under `t.owner == user || t.assignee == user`, a query for the tickets of a proj
 project's range. If the user has fewer tickets than it has had to skip, it reads theirs instead.
 """
 
-from __future__ import annotations
-
 from ..base import limits
 from ..model import query as q
 from ..storage.index_ranges import IndexUnusable

@@ -3,8 +3,6 @@
 The nodes are those of `model/query.py`. An operand that may fail or wait is a function.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 from types import CoroutineType, FunctionType

@@ -1,7 +1,5 @@
 """Runs a prepared query, and the stages that its ranges leave to do (design/storage.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence, Sized
 from contextlib import suppress
 from functools import lru_cache, partial
@@ -79,7 +77,7 @@ async def execution_of(
     template = normal_form(*conditions)
     own: Clauses = []
     readable, is_decided = _ALL_ROWS, False
-    joins = [join for stage in filters for join in stage.joins]
+    joins = [*stage.joins for stage in filters]
     if policies or joins:
         own = [bound(clause, operands) for clause in template]
     if policies:

@@ -4,8 +4,6 @@ Synchronous code that lacks a chunk restarts its handler, but a download has out
 stages have no effects, so only the call for one item is repeated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from inspect import isawaitable

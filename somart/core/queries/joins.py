@@ -1,7 +1,5 @@
 """Lets a query read only the rows that have a partner in a join (design/storage.md)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Gives a `for` loop the items of a query, a page at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 
 from ..base import limits

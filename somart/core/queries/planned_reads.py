@@ -4,8 +4,6 @@ The lambdas are created only if they are needed after all: under a read policy, 
 unusable, or for an operand of an unexpected type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The policies still test every row that is read. But if the ranges have only read
 may count them and add them up.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from types import FunctionType
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 Every read may raise `IndexUnusable`, and can be repeated after `NotFetched`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial

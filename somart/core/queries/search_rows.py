@@ -1,7 +1,5 @@
 """Loads the rows for the keys of a search, each at most once (design/storage.md)."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Iterable, Sequence
 
@@ -16,7 +14,7 @@ from .search_keys import Candidates, KeyOrder
 from .stages import FilterStage, SortStage, Stage, TakeStage, through
 from .streams import Items, Mapped, Stream, Window
 
-_HIDDEN = object()
+_HIDDEN = sentinel("_HIDDEN")
 """Stands for a row that a policy hides."""
 
 

@@ -5,8 +5,6 @@ NaN last, Strings by code point, variants as declared, and tuples by component. 
 declared type have the order of `model/row_fields.py` instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
 from functools import cached_property
@@ -37,8 +35,8 @@ _NAN, _VARIANT, _LIST = 3, 6, 7
 class Order(NamedTuple):
     """The declared types of a row's `fields`, and the variants of `enums` in their order."""
 
-    fields: Mapping[str, str] = {}
-    enums: Mapping[str, Sequence[str]] = {}
+    fields: Mapping[str, str] = frozendict()
+    enums: Mapping[str, Sequence[str]] = frozendict()
 
     def is_typed(self, key: Value) -> bool:
         """Return whether a key, which is a field's name or a lambda, has this order."""

@@ -3,8 +3,6 @@
 Each stage has the `step` that the planner sees, and the lambdas or values that carry it out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Turns the totals that a store has folded into the result of a report (design/storage.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Hashable
 from operator import itemgetter
 from typing import Any, NamedTuple

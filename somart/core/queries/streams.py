@@ -1,7 +1,5 @@
 """The operators of a running query. Each pulls from its source only the items that it needs."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from inspect import iscoroutinefunction
 

@@ -1,7 +1,5 @@
 """Finds the substrings that a query's filters require, so that a database can skip other rows."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ..model import query as q

@@ -1,7 +1,5 @@
 """The stages with which a query evaluates `text_search` (design/storage.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from inspect import isawaitable, iscoroutinefunction

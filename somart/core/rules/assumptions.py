@@ -4,8 +4,6 @@
 prover, as nested lists.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Evaluates one part of a rule or an invariant for an id."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from inspect import isawaitable
 from typing import Any

@@ -7,8 +7,6 @@
 is `0 <= stock[_id].count`.
 """
 
-from __future__ import annotations
-
 import operator
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -30,7 +28,7 @@ Formula = Any
 
 _EPOCH = datetime.fromtimestamp(0, UTC)
 _ITEM = "[]"
-MISSING: Any = object()
+MISSING: Any = sentinel("MISSING")
 _TYPES = {type(None): "Unit", bool: "Bool", int: "Int", Decimal: "Decimal", float: "Float"}
 _TYPES |= {str: "String", list: "List", dict: "Map", Variant: "Variant"}
 FUNCTIONS: dict[str, Callable[..., Any]] = {
@@ -178,7 +176,7 @@ def values_at(row: Value, path: Sequence[str]) -> list[Value]:
     values = [row]
     for step in path:
         if step == _ITEM:
-            values = [item for items in values if type(items) is list for item in items]
+            values = [*items for items in values if type(items) is list]
         else:
             owners = (x for x in values if type(x) is dict or step[1:] in getattr(x, "payload", ()))
             values = [_members(owner).get(step[1:]) for owner in owners]

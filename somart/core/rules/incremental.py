@@ -3,8 +3,6 @@
 It reads through the transaction, so its reads are validated at commit like the handler's own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
@@ -292,7 +290,7 @@ class IncrementalCheck:
         todo: list[tuple[Value, Any]] = [(target, None) for target in targets]
         while todo:  # in growing pages, as the first row usually decides
             pages = await fetched(gather, [partial(referrers.page, *one, size) for one in todo])
-            await self._follow(parent, source, [row for rows, _ in pages for row in rows], test)
+            await self._follow(parent, source, [*rows for rows, _ in pages], test)
             todo = [(one[0], rest) for one, (_, rest) in zip(todo, pages, strict=True) if rest]
             size = min(8 * size, limits.ROWS_PER_PAGE)
 

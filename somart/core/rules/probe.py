@@ -1,11 +1,8 @@
 """Observes the evaluation of a condition, and gives its sums only the rows that have changed."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from decimal import Decimal
-from itertools import chain
 
 from .. import ops
 from ..storage.value_codec import encode
@@ -39,7 +36,7 @@ class WrittenRows:
     def matching(self, selector: Value) -> list[Value]:
         """Return the rows that may have a value, or with None, all rows."""
         if (group := _group(selector)) is None:
-            return list(chain.from_iterable(self._groups.values()))
+            return [*group for group in self._groups.values()]
         return [*self._groups.get(group, ()), *self._groups.get(None, ())]
 
 

@@ -1,7 +1,5 @@
 """Finds the rows that refer to a row, and cascades deletions to them."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -231,7 +229,7 @@ class Cascades:
                 return _Page(self._rows_at(child, keys), is_exact=True)
         referring = partial(self._referring, child, parent)
         pages = gather(partial(referring, key, rows[key]) for key in paced(rows))
-        merged = {key: entry for page in pages for key, entry in page.rows.items()}
+        merged = {**page.rows for page in pages}
         return _Page(merged, all(page.is_exact for page in pages))
 
     def _referring(

@@ -1,11 +1,9 @@
 """All constraints of an app, and their part in its transactions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from ..errors import BrokenRule
 from ..model.rule_spec import (
@@ -38,9 +36,8 @@ from .state_rules import StateCheck
 from .status import Status, summaries
 from .type_check import JobCheck, TypeCheck
 from .unique_check import UniqueCheck
-
-if TYPE_CHECKING:
-    from ..validation.codecs import Codecs
+lazy from ..validation.codecs import Codecs
+lazy from .assumptions import certified_assumptions, checks_of
 
 
 class RuleHost(Host, Protocol):
@@ -59,7 +56,7 @@ class Rules(LoopExtension):
 
     def __init__(self, app: RuleHost) -> None:
         self._app = app
-        self.sources = dict(one for cell in app.cells.values() for one in _sources(cell))
+        self.sources = dict(*_sources(cell) for cell in app.cells.values())
         self.constraints: list[Constraint] = []
         self.status: dict[Constraint, Status] = {}
         self.at_commit: list[tuple[Constraint, Condition]] = []
@@ -88,8 +85,6 @@ class Rules(LoopExtension):
         self._postpone_workflow_types()
         self._state_checks = dict(self._add_state_rule(StateRule(*x)) for x in app.spec.state_rules)
         if any(rule.kind == RULE for cell in app.cells.values() for rule in cell.soma_rules):
-            from .assumptions import certified_assumptions
-
             self.add_assumptions(certified_assumptions(app.spec))
 
     # --- declarations -----------------------------------------------------------------------------
@@ -128,7 +123,7 @@ class Rules(LoopExtension):
             if not rule.enforced:
                 self._unenforced += own
         if rule.kind == RULE and rule.checked:
-            for sources in (own for part in parts for own in part.tables):
+            for sources in (*part.tables for part in parts):
                 if sources[0].slot is not None:
                     sources[0].slot.has_deleted_rows_read = True
         if rule.shard_field:
@@ -139,7 +134,7 @@ class Rules(LoopExtension):
             self._cascades.add(child[0], parent[0], rule)
 
     def _add_state_rule(self, rule: StateRule) -> tuple[str, StateCheck]:
-        machines = [machine for cell in self._app.cells.values() for machine in cell.soma_bound]
+        machines = [*cell.soma_bound for cell in self._app.cells.values()]
         check = StateCheck(rule, machines)
         reads = tuple(RuleRead(source.table.name) for source in check.sources)
         spec = RuleSpec(RULE, rule.name, "", (RulePart("", reads),), enforced=False, checked=False)
@@ -171,7 +166,7 @@ class Rules(LoopExtension):
         for constraint, decl in self.types.items():
             if is_generated(decl.name):
                 sharing = (users for users in self._by_type.values() if constraint in users)
-                others = dict.fromkeys(other for users in sharing for other in users)
+                others = dict.fromkeys(*users for users in sharing)
                 constraint.needs = [x for x in others if not is_generated(self.types[x].name)]
                 self.constraints.append(self.constraints.pop(self.constraints.index(constraint)))
 
@@ -192,17 +187,15 @@ class Rules(LoopExtension):
 
     def add_assumptions(self, proofs: Mapping[str, Any]) -> None:
         """Add what the proofs of rules assume about stored data, by the names of the rules."""
-        from .assumptions import checks_of
-
         for name, assumed in proofs.items():
-            used = {x for other in (*assumed["rules"], name) for x in self._named.get(other, ())}
+            used = {*self._named.get(other, ()) for other in (*assumed["rules"], name)}
             rules = [constraint for constraint in self.constraints if constraint in used]
             own = [x for x in self._named.get(name, ()) if self.declared[x].kind == RULE]
             if own:
                 # The rules come last: a row that breaks a lemma can break them until it is gone.
                 checks = checks_of(self._app, self.sources, assumed)
-                checks += [check for one in rules for check in one.checks]
-                read = [source for check in checks for source in check.sources]
+                checks += [*one.checks for one in rules]
+                read = [*check.sources for check in checks]
                 read += [Source("", table) for one in rules for table in one.tables]
                 # A proof takes every violation of a field constraint to be rejected. That is so
                 # only once no row or job has an old one, which a handler could pass on.

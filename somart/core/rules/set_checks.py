@@ -4,8 +4,6 @@ Keys, `unique` and foreign keys are one SQL statement each. Other constraints ru
 checks on the staged rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import lru_cache
@@ -127,7 +125,7 @@ class SetChecks:
                         self._add_reference(check)
                     elif not isinstance(check, UniqueCheck | TypeCheck):
                         self._others.append((constraint.title, check, constraint.tables))
-        queried = {table for *_, read in self._others for table in read}
+        queried = {*read for *_, read in self._others}
         for table in self.encoders.keys() - queried:
             self.encoders[table].indexes = []
         self.layouts = {
@@ -147,7 +145,7 @@ class SetChecks:
     def tables_read(self, table: TableHandle) -> list[TableHandle]:
         """Return the tables that the checks of a table's new rows read."""
         parents = [parent for _, parent, _ in self.encoders[table].references]
-        return parents + [other for *_, read in self._others if table in read for other in read]
+        return parents + [*read for *_, read in self._others if table in read]
 
     @contextmanager
     def reading(self, staged: Any) -> Iterator[None]:

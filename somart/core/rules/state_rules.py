@@ -1,7 +1,5 @@
 """Evaluates `together`, `at_most_one` and `once` of soma.toml on stored entities."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

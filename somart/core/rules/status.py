@@ -1,7 +1,5 @@
 """How far the validation of a constraint has come, and the step that takes it further."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Tests stored rows and jobs against their declared types, which each write enforces itself."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finds the duplicates that were stored before a `unique` was declared."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 

@@ -1,18 +1,13 @@
 """Who may use the rows of a version, and how two versions differ in that. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field
-from typing import TYPE_CHECKING
 
 from ..base.lazy_dataclass import Frozen
 from ..model.policy_spec import DELETE, INSERT, READ, UPDATE, Clause
 from ..model.workflow_spec import is_generated
-
-if TYPE_CHECKING:
-    from ..txn.cell import Cell
-    from ..txn.program import ProgramSpec
+lazy from ..txn.cell import Cell
+lazy from ..txn.program import ProgramSpec
 
 WRITES = (INSERT, UPDATE, DELETE)
 
@@ -62,7 +57,7 @@ class Access(Frozen):
 def access_of(spec: ProgramSpec, cells: Sequence[type[Cell]]) -> Access:
     """Return the access rules of a program's cells."""
     policies: dict[str, tuple[StoredPolicy, ...]] = {}
-    for table, policy in (pair for cell in cells for pair in _policies(cell)):
+    for table, policy in (*_policies(cell) for cell in cells):
         policies[table] = (*policies.get(table, ()), policy)
     bypasses = (
         info.was or f"{cell.soma_path}.{info.name}"

@@ -4,19 +4,12 @@ Such an `init` can fail after it has committed. On shared data, the open deploy 
 storing what the previous version cannot read, but a single node completes its deploy at once.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ..storage.rows import TableEntry
-from ..txn.program import served_cell
+from ..txn.program import ProgramSpec, served_cell
 from ..txn.transaction import CURRENT
 from ..validation.handler_signature import start_hook
 from .model import Schema, SchemaRecord, decode_record, to_json
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..txn.program import ProgramSpec
+lazy from ..executor.app import App
 
 _KEY = "before init"
 

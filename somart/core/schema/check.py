@@ -1,12 +1,10 @@
 """Compares the stored schema with a program at its start, and records the program's schema."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ..base import limits
 from ..errors import SomaError
@@ -26,15 +24,19 @@ from .before_init import BeforeInit
 from .deploy_record import DEPLOY, DeployRecord, DeployTable, version_id
 from .lifetimes import PENDING, Lifetimes
 from .model import DIGEST, KEY, Schema, SchemaRecord, decode_record, digest_of, schema_of, to_json
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from .judge import Verdict
-    from .migrated import PendingMigrations
-    from .other_versions import OtherVersions
-    from .run_reader import RunReader
-    from .start_hook import StartHook
-    from .survey import Finding
+lazy from ..backends.sqlite.database import DATABASE
+lazy from ..executor.app import App
+lazy from ..migrations.runner import run_offline
+lazy from .judge import Judge, Verdict
+lazy from .migrated import PendingMigrations
+lazy from .other_versions import OtherVersions
+lazy from .rehearsal import rehearse
+lazy from .row_copies import RowCopies
+lazy from .run_reader import RunReader
+lazy from .start_hook import StartHook
+lazy from .step_change import step_changes
+lazy from .survey import Finding, abandoned_rows
+lazy from .unchecked_data import UncheckedData
 
 Log = Callable[[str], None]
 
@@ -125,8 +127,6 @@ class SchemaCheck:
     @cached_property
     def versions(self) -> OtherVersions:
         """The part of the app that deals with the program's other versions."""
-        from .other_versions import OtherVersions
-
         return self._app.loop.attached(OtherVersions) or OtherVersions(self._app, self.schema)
 
     def watch_other_versions(self) -> None:
@@ -150,15 +150,13 @@ class SchemaCheck:
     def _admit_runs(self, records: list[str | None], running: Collection[Schema]) -> None:
         if not self._workflows:
             return
-        from .step_change import step_changes
-
         runs = self._app.continued_runs
-        schemas = [*running, *(x for text in records if text for x in decode_record(text).schemas)]
+        schemas = [*running, *(*decode_record(text).schemas for text in records if text)]
         if retyped := [old for old in schemas if to_json(old.types) != to_json(self.schema.types)]:
             for reader in self._run_readers:
                 reader.learn(retyped)
         for table in self._workflows:
-            changes = [x for old in schemas for x in step_changes(old, self.schema, table)]
+            changes = [*step_changes(old, self.schema, table) for old in schemas]
             targets = [(change.was.position, change.continues_at) for change in changes]
             # Versions that differ only below a step share its position, and all must fit.
             unfit = {position for position, target in targets if not target}
@@ -173,9 +171,6 @@ class SchemaCheck:
     @cached_property
     def _run_readers(self) -> list[RunReader]:
         """Have the app read runs and their jobs through readers, which cost time at each step."""
-        from .row_copies import RowCopies
-        from .run_reader import RunReader
-
         app, readers = self._app, []
         copies = RowCopies(app, self.schema)
         app.job_arguments.convert_copies = copies.current
@@ -194,8 +189,6 @@ class SchemaCheck:
         app = self._app
         if app.migrations is None:
             return None
-        from .migrated import PendingMigrations  # lazy: it loads the comparison of schemas
-
         found = (await self.transact(app.migrations.read_fences)).items()
         fences = {one.cell.soma_path: fence for one, (fence, _) in found}
         unrecorded = [one.cell.soma_path for one, (_, lacks_digests) in found if lacks_digests]
@@ -249,12 +242,8 @@ class SchemaCheck:
         folder = getattr(self._app.engine, "data_dir", None)
         if self._tables or folder is None:
             return
-        from ..backends.sqlite.database import DATABASE  # lazy: an app in memory needs no SQLite
-
         if not (folder / DATABASE).exists():
             return
-        from .survey import abandoned_rows
-
         if findings := abandoned_rows(folder, self.schema):
             raise SchemaMismatch(findings)
 
@@ -279,9 +268,6 @@ class SchemaCheck:
         """
         app = self._app
         if self.must_migrate:
-            from ..migrations.runner import run_offline
-            from .rehearsal import rehearse
-
             with app.startup.busy("a migration is in progress", limits.START_HOLD_SECONDS):
                 await rehearse(app, self._log)
                 await run_offline(app, self._log, gate=hook.before_migration if hook else None)
@@ -463,9 +449,6 @@ class SchemaCheck:
         accepted: Sequence[str] = (),
     ) -> Verdicts:
         """Judge each record, the shared one as if only the `accepted` programs had started."""
-        from .judge import Judge
-        from .unchecked_data import UncheckedData
-
         data = UncheckedData(self._app, self.schema)
         judge = Judge(self._app, self.schema, await self.pending(), has_other_writers)
         verdicts = []
@@ -478,6 +461,6 @@ class SchemaCheck:
             )
             completed = stored.completed if is_shared(table) else None
             verdicts.append((record, await judge.verdict(judged, self._digest, scope, completed)))
-        if fatal := [finding for _, verdict in verdicts for finding in verdict.fatal]:
+        if fatal := [*verdict.fatal for _, verdict in verdicts]:
             raise SchemaMismatch(fatal, has_schema=any(stored.records))
         return verdicts

@@ -4,8 +4,6 @@ Jobs and workflow runs store the claims of their caller under the stored names o
 Sessions and tokens have them as JSON, under the wire names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial

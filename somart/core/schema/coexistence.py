@@ -3,8 +3,6 @@
 The verdict of `soma migrate`, the write fence and the check of a rollback all follow from this.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ..backends.placement import STRONG

@@ -1,7 +1,5 @@
 """Compares two schemas, for the start of a program and for `soma migrate`. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Iterator
 from dataclasses import replace

@@ -1,13 +1,12 @@
 """A node's part in a deploy: prepare, serve side by side, complete (design/schemas.md)."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Sequence
 from contextlib import nullcontext, suppress
 from itertools import takewhile
-from typing import TYPE_CHECKING
+
+lazy import trio
 
 from ..base import limits
 from ..errors import SomaError
@@ -19,12 +18,9 @@ from .check import Log, SchemaCheck, SchemaMismatch
 from .deploy_record import DeployRecord
 from .grace_period import GracePeriod
 from .model import Schema
-
-if TYPE_CHECKING:
-    import trio
-
-    from ..executor.app import App
-    from .start_hook import StartHook
+lazy from ..executor.app import App
+lazy from .coexistence import needs_downtime
+lazy from .start_hook import StartHook
 
 PREPARING, SIDE_BY_SIDE, COMPLETING = "preparing", "side by side", "completing"
 COMPLETE, FENCED = "complete", "fenced"
@@ -63,8 +59,6 @@ class Deploy:
 
     async def prepare(self, hook: StartHook | None = None) -> None:
         """Return once the stored data lets the app serve. Raises SchemaMismatch."""
-        import trio
-
         await self.check.join()
         while self.check.is_shared:
             await self._observe()
@@ -90,8 +84,6 @@ class Deploy:
 
     async def watch(self, task_status: trio.TaskStatus[None]) -> None:
         """Follow the deploys until cancelled, and complete this version's when it is due."""
-        import trio
-
         if self._record.versions or not self.check.is_shared:  # else there may be no quorum yet
             await self.poll()
         task_status.started()
@@ -229,8 +221,6 @@ class Deploy:
 
     async def _step(self, migration: str = "") -> None:
         """Complete the deploy if it is due. With a blocking `migration`, the app is waiting."""
-        import trio
-
         if self._version not in self._record.versions:
             return self._show(FENCED if self._record.versions else PREPARING)
         if not self._record.is_open:
@@ -261,8 +251,6 @@ class Deploy:
 
     def _needs_downtime(self, other: str) -> bool:
         """Compare this version with another once, because that takes longer than a poll."""
-        from .coexistence import needs_downtime
-
         if other not in self._downtimes:
             self._downtimes[other] = needs_downtime(self._schemas[other], self.check.schema)
         return self._downtimes[other]

@@ -1,7 +1,5 @@
 """The stored list of the versions that may write shared data (design/schemas.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from hashlib import sha256
 from typing import NamedTuple

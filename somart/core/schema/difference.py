@@ -1,7 +1,5 @@
 """One way in which a program does not fit stored data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import field
 from typing import Final, Literal

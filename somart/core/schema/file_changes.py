@@ -1,7 +1,5 @@
 """Finds the rows whose streamed files a new version could not keep (design/files.md). No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
@@ -88,7 +86,7 @@ def _part_types(schema: Schema, name: str) -> list[str]:
 
 
 def _parameter_types(schema: Schema, handlers: Iterable[str]) -> list[str]:
-    return [kind for x in handlers if x in schema.handlers for kind in schema.handlers[x].types]
+    return [*schema.handlers[x].types for x in handlers if x in schema.handlers]
 
 
 def _may_hold_files(schema: Schema, declared: Iterable[str]) -> bool:
@@ -99,7 +97,7 @@ def _may_hold_files(schema: Schema, declared: Iterable[str]) -> bool:
 def _has_content(types: StoredTypes, declared: TypeName) -> bool:
     """Return whether a type has a `File`, or a record that may have replaced one in a deploy."""
     records = (types.records[x.name] for x in types.reachable(declared) if x.name in types.records)
-    fields = (field for record in records for field in record.fields)
+    fields = (*record.fields for record in records)
     return any(field.stored == "content" and field.declared.name == "Bytes" for field in fields)
 
 

@@ -1,7 +1,5 @@
 """Decides when a deploy completes without a command. No I/O."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

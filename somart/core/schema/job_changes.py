@@ -1,7 +1,5 @@
 """Finds the waiting jobs that a program would not run as they were meant. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial

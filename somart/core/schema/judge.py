@@ -1,10 +1,8 @@
 """Decides which differences between the stored schema and a program prevent its start."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ..executor.schema_tables import is_shared
 from .coexistence import allows_rollback
@@ -16,10 +14,8 @@ from .row_copies import if_conversion_fails
 from .survey import Finding, Survey
 from .type_changes import ORPHANS, WIDENS
 from .withdrawn import Leftovers, as_leftover
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from .migrated import PendingMigrations
+lazy from ..executor.app import App
+lazy from .migrated import PendingMigrations
 
 _KEPT = "if this is a rollback, do nothing, as the data is kept for the newer version"
 _STOPPED = "after a rollback, they do not go on until their version is back"

@@ -1,9 +1,7 @@
 """Applies a changed `ttl` to stored rows, since every reader goes by a row's own expiry time."""
 
-from __future__ import annotations
-
 import json
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import Any, Protocol, cast
 
 from ..base import limits
 from ..executor.schema_tables import is_shared
@@ -12,9 +10,7 @@ from ..storage.lifetime import Lifetime
 from ..storage.rows import Item, TableEntry
 from ..txn.transaction import CURRENT
 from .model import Schema
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
 
 PENDING = "lifetimes"
 """The key of the row with the tables that remain to be rewritten, and the position in each."""

@@ -1,7 +1,5 @@
 """Which differences between two schemas the pending migrations of a program account for."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import replace
 
@@ -64,7 +62,7 @@ class PendingMigrations:
         done = {path: fence.done for path, fence in self._fences.items()}
         used = []
         for at, old in enumerate(schemas):
-            earlier = {name for schema in schemas[at + 1 :] for name in schema.tables}
+            earlier = {*schema.tables for schema in schemas[at + 1 :]}
             unused = schemas[0].migrated(old.migrations, done) | (old.migrated(started) & earlier)
             others = schemas[:at] or schemas[1:]
             tables = {

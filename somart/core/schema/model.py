@@ -1,12 +1,12 @@
 """A program's schema: what it stores, under which names, and in which shape. No I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import field, fields, replace
 from hashlib import sha256
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+lazy import msgspec
 
 from ..backends.placement import outboxes_beside
 from ..base import limits
@@ -23,10 +23,8 @@ from ..model.stored_types import EDITION, IN_VALUES, StoredTypes, without_constr
 from ..model.workflow_spec import WorkflowSpec, in_steps, is_generated, step_at
 from ..txn.machines.entity_state_machine import timed_states, timeouts_of
 from .access import Access, access_of
-
-if TYPE_CHECKING:
-    from ..txn.cell import Cell
-    from ..txn.program import ProgramSpec
+lazy from ..txn.cell import Cell
+lazy from ..txn.program import ProgramSpec
 
 _OMITTED = {"constrained", "partial", "wire", "formats", "strict", "unchecked_sums"}
 _OMITTED |= {"ttl", "expires_existing", "constraints", "rules", "declarations", "workflow"}
@@ -254,7 +252,7 @@ class Schema(Frozen):
         found = set()
         for path, own in self.steps.items():
             last = (self.migrations if until is None else until).get(path, 0)
-            steps = (step for at in own if after.get(path, 0) < at <= last for step in own[at])
+            steps = (*own[at] for at in own if after.get(path, 0) < at <= last)
             for verb, source, *rest in map(str.split, steps):
                 if not rest or rest[-1] == source:
                     found.add(f"{path}.{source}" if verb == "drop" else source)
@@ -273,16 +271,14 @@ class Schema(Frozen):
 def schema_of(spec: ProgramSpec) -> Schema:
     """Return the schema of a compiled program."""
     cells = [cell for cell in spec.all_cells if cell.soma_kind not in ("test", "type")]
-    tables = dict(table for cell in cells for table in _tables(spec, cell))
-    for name, constraint in dict.fromkeys(
-        one for cell in cells for one in _constraints(spec, cell)
-    ):
+    tables = dict(*_tables(spec, cell) for cell in cells)
+    for name, constraint in dict.fromkeys(*_constraints(spec, cell) for cell in cells):
         if name in tables:
             tables[name] = replace(
                 tables[name], constraints=(*tables[name].constraints, constraint)
             )
     has_jobs = any(cell.soma_stores for cell in cells)
-    handlers = dict(one for cell in cells if has_jobs for one in _signatures(cell))
+    handlers = dict(*_signatures(cell) for cell in cells if has_jobs)
     paths = tuple(cell.soma_path for cell in cells)
     steps = {cell.soma_path: _steps(spec, cell) for cell in cells if cell.soma_migrations}
     last, scales = {path: max(own) for path, own in steps.items()}, dict(_scales(cells))
@@ -296,10 +292,10 @@ def schema_of(spec: ProgramSpec) -> Schema:
         last,
         steps,
         (),
-        dict(pair for cell in cells for pair in _declarations(cell)),
+        dict(*_declarations(cell) for cell in cells),
         access_of(spec, cells),
         dict(_converted_records(spec, cells)),
-        dict(pair for cell in cells for pair in _rekeyed_runs(cell)),
+        dict(*_rekeyed_runs(cell) for cell in cells),
     )
 
 
@@ -366,7 +362,7 @@ def _constraints(spec: ProgramSpec, cell: type[Cell]) -> Iterator[tuple[str, tup
 def _steps(spec: ProgramSpec, cell: type[Cell]) -> dict[int, tuple[str, ...]]:
     found = {}
     for one in cell.soma_migrations or ():
-        tables = (name for step in one.rewrites for name in converted_tables(spec, cell, step))
+        tables = (*converted_tables(spec, cell, step) for step in one.rewrites)
         found[one.number] = (*one.steps(cell.soma_table), *(f"rewrite {name}" for name in tables))
     return found
 
@@ -492,8 +488,6 @@ def _inheriting(new: Schema, old: Schema) -> Schema:
 
 def decode_record(stored: str) -> SchemaRecord:
     """Decode a record, ignoring what a later version has added. Raises SomaError."""
-    import msgspec
-
     try:
         return msgspec.json.decode(stored, type=SchemaRecord)
     except msgspec.DecodeError as error:

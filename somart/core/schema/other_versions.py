@@ -1,10 +1,7 @@
 """Keeps a node from writing what another version would misread (design/schemas.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ..errors import UNAVAILABLE, SomaError
 from ..executor.schema_tables import is_shared
@@ -18,10 +15,15 @@ from .deploy_record import DeployTable
 from .model import SLOT, Schema, SchemaRecord, decode_record, to_json
 from .type_changes import CONSTRAINS, ORPHANS
 from .unknown_fields import UnknownFields
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from .difference import Difference
+lazy from ..executor.app import App
+lazy from .coexistence import (
+    between_versions,
+    delayed_writes,
+    misread_rows,
+    outdated_access,
+    unreadable_old_forms,
+)
+lazy from .difference import Difference
 
 _ANNOUNCEMENT = "announcement"
 """The key of the last completed version's schema in the table of the stored schema."""
@@ -107,8 +109,6 @@ class OtherVersions(LoopExtension):
 
     def load(self, reader: Reader) -> None:
         """Learn of the other versions, unless the reader is older than what is known."""
-        from .coexistence import misread_rows
-
         version, table = self._app.deploy.version, self._app.schema_tables[0]
         entry, deploy = reader.get(table, _ANNOUNCEMENT), self._deploys.record(reader)
         others = self._deploys.schemas(
@@ -129,24 +129,20 @@ class OtherVersions(LoopExtension):
         self._rejects_calls = not self._hidden <= {table.name for table in self._guarded}
         obstacle = "another version forbids its writes" if self._closed else ""
         self._app.loops.obstacles[self] = obstacle
-        misread = [row for other in others.values() for row in misread_rows(other, self._schema)]
+        misread = [*misread_rows(other, self._schema) for other in others.values()]
         self._announced, self._serial = announced, deploy.serial  # last, so a failure is retried
         self._mark_unreadable(misread)
 
     def _hold_back(self, readers: Sequence[Schema]) -> None:
         """Write nothing that the earlier versions of an open deploy could not read."""
-        from .coexistence import delayed_writes, unreadable_old_forms
-
         own, spec = self._schema, self._app.spec
-        self._forbidden = [write for old in readers for write in delayed_writes(own, old)]
+        self._forbidden = [*delayed_writes(own, old) for old in readers]
         old_forms = (unreadable_old_forms(spec, own, old) for old in readers)
-        self._old_forms.forbidden = [write for writes in old_forms for write in writes]
+        self._old_forms.forbidden = [*writes for writes in old_forms]
         self._closed, self._hidden = {}, set()
 
     def _obey(self, other: Schema, is_rollback: bool) -> None:
         """Do nothing that the version which has completed its deploy forbids."""
-        from .coexistence import between_versions, outdated_access
-
         own = self._schema
         differing = (change for change in between_versions(own, other) if not change.suffix)
         self._forbidden = [x for x in differing if not (is_rollback and x.harm == ORPHANS)]

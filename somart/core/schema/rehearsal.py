@@ -1,7 +1,5 @@
 """Tries migrations on a copy first, for rules and start hooks that need the rewritten rows."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial

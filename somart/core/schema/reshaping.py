@@ -7,8 +7,6 @@ read as `[{ sku, units }]`. A shape lists fields but no type names, so a record 
 fields in both versions. A literal or a spread follows the fields that it shares with a record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import NamedTuple, Protocol

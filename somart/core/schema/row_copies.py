@@ -4,10 +4,6 @@ After `let order = orders[id]`, a run has an `Order` in its variables, and perha
 of its call. If that no longer fits the type, it is read through the conversions of `orders`.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ..errors import SomaError
 from ..executor.job_binding import find_handler
 from ..migrations.later_fields import narrowed
@@ -19,11 +15,9 @@ from ..txn.outbox.job_outbox import decode_job
 from ..values import Value, Variant
 from .difference import Difference
 from .type_changes import MISREADS, TypeChange, TypeChanges
-
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..migrations.cell_migrations import CellMigrations
-    from .model import Schema, SlotMigration
+lazy from ..executor.app import App
+lazy from ..migrations.cell_migrations import CellMigrations
+lazy from .model import Schema, SlotMigration
 
 
 def if_conversion_fails(app: App, converted: Difference) -> Difference:

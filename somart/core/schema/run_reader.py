@@ -1,9 +1,6 @@
 """Reads the variables of the runs that other versions of the program have stored."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from ..model import workflow_spec as w
 from ..model.stored_types import StoredRecord, TypeName, parse_type
@@ -12,10 +9,8 @@ from ..values import Value
 from .reshaping import Reshaping
 from .row_copies import RowCopies
 from .step_change import step_changes
-
-if TYPE_CHECKING:
-    from ..validation.codecs import Codecs
-    from .model import Schema
+lazy from ..validation.codecs import Codecs
+lazy from .model import Schema
 
 
 class RunReader:

@@ -4,8 +4,6 @@ Only the embedded cluster stores rows differently for each consistency level, so
 change do harm.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple

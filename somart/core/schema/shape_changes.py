@@ -1,7 +1,5 @@
 """Compares the parts of a run's variable that its stored type does not describe. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

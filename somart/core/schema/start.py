@@ -1,9 +1,8 @@
 """The ways to bring a starting app and its stored schema together."""
 
-from __future__ import annotations
-
 from contextlib import suppress
-from typing import TYPE_CHECKING
+
+lazy import trio
 
 from ..base import limits
 from ..errors import SomaError
@@ -11,19 +10,14 @@ from ..executor.old_data import UnconfirmedData
 from ..model.migration_spec import StartHookFailed, WrongVersion
 from .check import Log, SchemaMismatch
 from .deploy import Deploy
-
-if TYPE_CHECKING:
-    import trio
-
-    from ..executor.app import App
-    from .start_hook import StartHook
+lazy from ..executor.app import App
+lazy from .start_hook import StartHook
+lazy from .validation import Validation, suspect_stored_rows
 
 
 def _begin(app: App, log: Log) -> Deploy:
     deploy = Deploy(app, log)
     if app.rules is not None:
-        from .validation import suspect_stored_rows
-
         suspect_stored_rows(app)
     deploy.check.report_abandoned_data()
     deploy.check.watch_other_versions()
@@ -40,8 +34,6 @@ async def check_schema(
     A failed check is repeated, as a cluster may have no quorum yet. Only a changed program waits
     for that. SchemaMismatch and UnconfirmedData are raised in the nursery.
     """
-    import trio
-
     deploy = _begin(app, log)
     check = deploy.check
     if check.is_settled:
@@ -79,8 +71,6 @@ def check_schema_blocking(app: App, log: Log) -> None:
     _compare_blocking(app, log)
     _report_backfills(app, log)
     if app.rules is not None:
-        from .validation import Validation
-
         Validation(app, log).run_briefly()
 
 
@@ -103,10 +93,6 @@ def _compare_blocking(app: App, log: Log) -> None:
     with suppress(SomaError):  # reading needs no room on the disk
         if check.adopt():
             return
-    import trio
-
-    from .start_hook import StartHook
-
     trio.run(_run_once, deploy, app, StartHook(app, log, is_called=False))
 
 
@@ -120,8 +106,6 @@ async def check_schema_once(app: App, log: Log, hook: StartHook | None = None) -
 
 
 async def _run_once(deploy: Deploy, app: App, hook: StartHook | None) -> None:
-    import trio
-
     check = deploy.check
     is_known = check.ran_last and not check.is_shared
     with trio.move_on_after(limits.SCHEMA_RECHECK_SECONDS if is_known else float("inf")):

@@ -1,12 +1,10 @@
 """Runs `on init()`, which must succeed before anything is converted (design/schemas.md)."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import trio
 
@@ -25,9 +23,11 @@ from ..validation.handler_signature import start_hook
 from ..values import Value
 from .before_init import BeforeInit, has_batched_hook
 from .model import schema_of
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
+lazy from .coexistence import delayed_writes
+lazy from .other_versions import first_violation
+lazy from .rehearsal import read_fences, try_on_migrated_copy
+lazy from .type_changes import CONSTRAINS
 
 RETRY_SECONDS = 1.0
 _OUTAGES = frozenset({CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN})
@@ -84,10 +84,6 @@ class StartHook:
 
     async def _excludes_previous(self) -> Callable[[Transaction], bool]:
         """Return the test of whether the previous version could not read a transaction's writes."""
-        from .coexistence import delayed_writes
-        from .other_versions import first_violation
-        from .type_changes import CONSTRAINS
-
         previous = await self._transact(BeforeInit(self._app).schema)
         writes = delayed_writes(schema_of(self._app.spec), previous) if previous else []
         unreadable = [write for write in writes if write.harm != CONSTRAINS]
@@ -95,8 +91,6 @@ class StartHook:
 
     async def _without_migration(self, call: Callable[[], Awaitable[object]]) -> bool:
         """Call the hook until it needs a migration to start, and return whether it got through."""
-        from .rehearsal import read_fences
-
         app = self._app
         assert app.migrations is not None
         assert self._cell is not None
@@ -112,8 +106,6 @@ class StartHook:
         return True
 
     async def _try_on_copy(self) -> None:
-        from .rehearsal import try_on_migrated_copy
-
         async def call(copy: App) -> None:
             copy.doubles = _Connections(_pretend)  # they would outlive the copy
             try:

@@ -1,7 +1,5 @@
 """Decides whether the runs at a step can continue in another version of a workflow. No I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from copy import copy

@@ -1,13 +1,11 @@
 """Counts the stored rows that the differences between two schemas affect."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ..backends.placement import SCHEMA
 from ..backends.sqlite.closed_directory import closed_directory
@@ -20,9 +18,7 @@ from .comparison import CHANGES_STATES, differences
 from .difference import Difference
 from .lifetimes import replica_of
 from .model import KEY, Schema, decode_record
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
 
 
 class Finding(NamedTuple):

@@ -3,8 +3,6 @@
 One walk answers this for all values of the old type, and for a single stored value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -32,7 +30,7 @@ from ..values import Value, Variant, equal
 from ..values.scalars import PRIMITIVES
 from .difference import Harm
 
-EVERY_VALUE: Any = object()
+EVERY_VALUE: Any = sentinel("EVERY_VALUE")
 ORPHANS: Final = "orphans"
 MISREADS: Final = "misreads"
 MISNAMES: Final = "misnames"

@@ -3,11 +3,8 @@
 Soma 0.1.0 and the preview stored no schema. Their slots could hold values of any type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from ..executor.old_data import UnconfirmedData
 from ..executor.schema_tables import JOBS, MACHINE, SLOT, is_shared, kind_of_table
@@ -16,9 +13,7 @@ from ..storage.hints import pages, scan_page
 from ..storage.interface import TableHandle
 from .model import Schema, SchemaRecord, Table, decode_record
 from .survey import Survey
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
 
 
 class UncheckedData:

@@ -1,9 +1,6 @@
 """Keeps the fields of a newer version when an older one replaces a record."""
 
-from __future__ import annotations
-
 from functools import cached_property, partial
-from typing import TYPE_CHECKING
 
 from ..errors import SomaError
 from ..model.stored_types import NEWEST_FIELDS, StoredRecord, TypeName, parse_type
@@ -13,9 +10,7 @@ from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value, Variant, debug
 from .model import SLOT, Schema, SchemaRecord
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
 
 
 class UnknownFields:
@@ -51,7 +46,7 @@ class UnknownFields:
         for name in sorted(self._known - previous.stored_fields()):
             transaction.write(table, name, TableEntry(True))
         if not has_run or transaction.get(table, NEWEST_FIELDS) is None:
-            others = {name for schema in before.schemas for name in schema.stored_fields()}
+            others = {*schema.stored_fields() for schema in before.schemas}
             if not has_run:
                 entry = transaction.get(table, NEWEST_FIELDS)
                 others &= {*(entry.value if entry else ())} - completed.stored_fields()

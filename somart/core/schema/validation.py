@@ -1,13 +1,13 @@
 """Validates new constraints against the stored rows, in steps that survive a restart."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from functools import partial
 from itertools import compress
 from time import monotonic
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import trio
 
 from ..base import limits
 from ..errors import SomaError
@@ -20,9 +20,7 @@ from ..storage.hints import hinted, yield_to_requests
 from ..storage.interface import TRANSIENT, Reader
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT, drive, fetched
-
-if TYPE_CHECKING:
-    from ..executor.app import App
+lazy from ..executor.app import App
 
 
 class Validation:
@@ -37,8 +35,6 @@ class Validation:
 
     async def run(self) -> None:
         """Validate, and then watch for repairs and for what other nodes reset, until cancelled."""
-        import trio
-
         while True:
             began = trio.current_time()
             has_more = await self.step()

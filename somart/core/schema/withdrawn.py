@@ -4,8 +4,6 @@ A rollback leaves such data in place. It must not keep the next version from sta
 has compared it with the version in production.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cached_property
 

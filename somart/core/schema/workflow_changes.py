@@ -1,7 +1,5 @@
 """Finds what a changed workflow means for its stored runs. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Drafts the migration for the runs at a step that cannot continue. No I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator
 
@@ -67,7 +65,7 @@ def _is_exact(change: StepChange, target: StoredStep) -> bool:
         return is_in_place and not repeated and was.branch.startswith(target.branch)
     if was.is_call and not change.keeps_jobs(target):  # its call may have taken effect
         return False
-    bypassed = Counter(x for name in repeated for x in change.new_steps[name].trailing)
+    bypassed = Counter(*change.new_steps[name].trailing for name in repeated)
     is_unknown = repeated and not was.is_described
     moved = Counter(map(w.effect_of, target.ahead)) if is_unknown else moved_ahead(was, target)
     return moved == bypassed and not (change.skipped(target) or moved_ahead(target, was))

@@ -18,8 +18,6 @@ Reading order, from the lowest layer up:
 # mypy: implicit-reexport=True
 # ruff: noqa: F401
 
-from __future__ import annotations
-
 from ..context.access_checks import end_access_check
 from ..model.plan_file import PlanFile
 from ..model.query import SEARCH_WORDS, Alternatives

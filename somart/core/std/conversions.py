@@ -1,7 +1,5 @@
 """Builtins for printing, type conversion and type inspection."""
 
-from __future__ import annotations
-
 import math
 import re
 import sys

@@ -1,7 +1,5 @@
 """The `env` builtin, which reads environment variables."""
 
-from __future__ import annotations
-
 import os
 
 from ..errors import type_error

@@ -4,8 +4,6 @@ Operating system errors are returned as values: a Map with the key `error`. A pa
 leaves its folder is a rejection.
 """
 
-from __future__ import annotations
-
 import re
 from contextvars import ContextVar
 from pathlib import Path
@@ -22,6 +20,10 @@ from ..values.string_format import excerpt
 from ..values.value_types import Value
 from .csv.csv_format import csv_options
 from .csv.csv_records import CSVError
+lazy from .csv.csv_reader import decode_csv, read_rows
+lazy from .csv.csv_sheet import BinaryData
+lazy from .csv.csv_typed_rows import read_typed_rows
+lazy from .csv.csv_writer import Dialect, write_rows
 
 Row = dict[str, Value]
 
@@ -125,9 +127,6 @@ def write_file(*args: Value) -> Value:
 
 def read_csv(*args: Value) -> Value:
     """Return the rows of a file: `read_csv(path, options)`. Malformed CSV raises SomaError."""
-    from .csv.csv_reader import decode_csv, read_rows
-    from .csv.csv_sheet import BinaryData
-
     path = confined(args[0] if args else None, "read_csv(path)")
     options = csv_options("read_csv", args[1:])
     try:
@@ -144,9 +143,6 @@ def read_csv(*args: Value) -> Value:
 
 def typed_read_csv(path: Value, row: str, *rest: Value) -> list[Value]:
     """Evaluate `read_csv(path, Row, options)`. A missing file raises SomaError too."""
-    from .csv.csv_reader import decode_csv
-    from .csv.csv_typed_rows import read_typed_rows
-
     options, row_type = csv_options("read_csv", rest), current_codecs().with_decimals.of(row)
     file = confined(path, "read_csv(path, Row)")
     try:
@@ -160,8 +156,6 @@ def typed_read_csv(path: Value, row: str, *rest: Value) -> list[Value]:
 
 def write_csv(*args: Value) -> Value:
     """Write rows under a header of all their columns. No rows give an empty file."""
-    from .csv.csv_writer import Dialect, write_rows
-
     has_rows = len(args) > 1 and type(args[1]) is list
     path = confined(args[0] if has_rows else None, "write_csv(path, list_of_maps)")
     check_final("write_csv")

@@ -1,7 +1,5 @@
 """The `call_key` builtin, which identifies the running job (design/jobs.md)."""
 
-from __future__ import annotations
-
 from ..context.job_context import ATTEMPT
 from ..values.value_types import Value
 

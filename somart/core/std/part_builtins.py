@@ -1,7 +1,5 @@
 """The builtins that need a library of their own. Each loads its part on first use."""
 
-from __future__ import annotations
-
 from .. import parts
 from ..values import Value
 

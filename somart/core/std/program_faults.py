@@ -1,7 +1,5 @@
 """Keeps a mistake in a program's text from being reported as a client's."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from ..errors import SomaError

@@ -4,8 +4,6 @@ Generated code has a method call for each builtin. The compiler runs a query bef
 change its result, and no program ever sees one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from inspect import iscoroutinefunction
@@ -77,7 +75,7 @@ class SortBy(NamedTuple):
     by: Value
     direction: Value
     columns: q.Columns = ()
-    choices: Mapping[str, q.Columns] = {}
+    choices: Mapping[str, q.Columns] = frozendict()
 
 
 def slot_query(source: Value, part: str, policies: Sequence[PolicyFilter] = ()) -> Value:

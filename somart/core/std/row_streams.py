@@ -1,11 +1,9 @@
 """The builtins `stream_csv` and `stream_jsonl` (design/bulk.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ..base import limits
 from ..context.call_context import CallerIdentity, call_scope
@@ -27,9 +25,7 @@ from ..values.row_source import Convert, RowSource
 from ..values.value_types import Lambda, Value
 from .csv.csv_format import csv_dialect
 from .streamed_files import attachment
-
-if TYPE_CHECKING:
-    from .csv.csv_writer import Dialect
+lazy from .csv.csv_writer import Dialect, write_rows
 
 OpenStream = Callable[[Pause], Awaitable[Stream]]
 
@@ -212,8 +208,6 @@ class _RowReader:
         """Encode rows. If CSV has no header yet and the rows give none, it gets the `columns`."""
         if self._dialect is None:
             return b"".join([json_bytes(row) + b"\n" for row in current_codecs().to_wire(page)])
-        from .csv.csv_writer import write_rows
-
         lines = write_rows(self._name, page, self._dialect, self._columns, columns)
         return lines.encode("utf-8", "replace")
 

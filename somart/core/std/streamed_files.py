@@ -1,7 +1,5 @@
 """The builtins for a `File`, and reads of a `content` that may be in chunks (design/files.md)."""
 
-from __future__ import annotations
-
 import re
 from urllib.parse import quote
 

@@ -1,7 +1,5 @@
 """Template builtins, which replace `{key}` placeholders."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The builtin `from_json(text, T)`."""
 
-from __future__ import annotations
-
 from ..base.text_decoding import TextDecodingError, decode_text
 from ..errors import invalid_value
 from ..validation.codecs import current_codecs

@@ -1,7 +1,5 @@
 """The builtin `hand_over`, which gives the run of a workflow to another user."""
 
-from __future__ import annotations
-
 from ..context.call_context import Identity
 from ..errors import type_error
 from ..executor.app import current_app

@@ -1,7 +1,5 @@
 """The encoding of defaults. It is that of stored values, except that a response stays one."""
 
-from __future__ import annotations
-
 from sys import intern
 
 from ..model.wire_form import BODY_LAYOUT

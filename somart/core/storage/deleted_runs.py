@@ -4,8 +4,6 @@ The rows of one parent or tenant are adjacent in each index that begins with tha
 *run* is found from any one of its entries. Each row must have exactly one entry in the index.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 from .indexes import key_of

@@ -1,7 +1,5 @@
 """The part of the storage interface that keeps the histories and statistics of state machines."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Protocol
 

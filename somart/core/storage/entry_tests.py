@@ -3,8 +3,6 @@
 Unlike the conditions of `narrowing.py`, they are part of a range, so every store must apply them.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections.abc import Callable, Iterable

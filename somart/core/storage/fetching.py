@@ -1,10 +1,10 @@
 """Waits for the data of several reads at once."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from typing import Any
+
+lazy import trio
 
 from ..base import limits
 from ..errors import SomaError
@@ -85,8 +85,6 @@ def _by_source(missing: Sequence[NotFetched]) -> list[NotFetched]:
 
 async def fetch_all(missing: Sequence[NotFetched]) -> None:
     """Run the fetches concurrently, and then raise the first failure, if any."""
-    import trio
-
     missing = _by_source(missing)
     if len(missing) == 1:
         await missing[0].fetch()

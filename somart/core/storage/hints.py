@@ -1,21 +1,17 @@
 """Reads outside transactions. Their results are hints, which a transaction must check."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
+
+lazy import trio
 
 from ..base import limits
 from ..errors import SomaError
 from .fetching import gather
 from .interface import HintSource, KeyRange, NotFetched, Reader, TableHandle
 from .rows import Item, Key, TableEntry
-
-if TYPE_CHECKING:
-    import trio
 
 
 async def hinted[T](store: HintSource, read: Callable[[Reader], T]) -> T:
@@ -103,8 +99,6 @@ class _Pages:
 
 async def checkpoint() -> None:
     """Let other tasks run."""
-    import trio
-
     await trio.lowlevel.checkpoint()
 
 
@@ -122,8 +116,6 @@ class Pacer:
 
     async def wait(self) -> None:
         """Return to `JOBS_PER_TURN` callers at a time."""
-        import trio
-
         self._permits = self._permits or trio.Semaphore(limits.JOBS_PER_TURN)
         async with self._permits:
             await yield_to_requests()

@@ -1,7 +1,5 @@
 """Generates the functions that encode the index key of a row, and the prefix of a range."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Index entries in memory: those of a whole table, and those of rows that hide stored ones."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from functools import partial, reduce

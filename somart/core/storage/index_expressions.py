@@ -1,13 +1,12 @@
 """Compiles the steps and expressions of an index column to functions of a row."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from functools import cache, partial
 from typing import Any
 from zlib import crc32
+lazy from zoneinfo import ZoneInfo
 
 from .. import ops
 from ..errors import FAILURES
@@ -103,8 +102,6 @@ def revision_of(tree: Tree) -> str:
 @cache
 def _zone_rules(name: str) -> str:
     """Return a checksum of a time zone's offsets, or "" if there is no such zone."""
-    from zoneinfo import ZoneInfo
-
     try:
         start = datetime(1970, 1, 1, 12, tzinfo=ZoneInfo(name))
     except KeyError, OSError, ValueError:

@@ -7,8 +7,6 @@ they do. An empty cell is `()`.
 The total of a group has the same form as one row, so totals of disjoint rows can be folded again.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence

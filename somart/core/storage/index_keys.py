@@ -4,8 +4,6 @@ An encoding is a tag, a body without zero bytes, and a zero byte. `()` comes fir
 types share one exact decimal form, with NaN last. Strings are ordered as in `string_order.py`.
 """
 
-from __future__ import annotations
-
 from decimal import Decimal
 from math import inf, isfinite
 

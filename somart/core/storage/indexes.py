@@ -8,8 +8,6 @@ A row that has values outside the declared types also has a *marker*, an entry t
 type flags. From the markers a query knows whether the index would hide an error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from decimal import Decimal
 from hashlib import blake2b
@@ -70,7 +68,7 @@ _TYPES: dict[str, int] = {
     PACKED: TEXT,
     UNCHECKED: keys.ANY_VALUE,
 }
-_ABSENT: Any = object()
+_ABSENT: Any = sentinel("_ABSENT")
 _ANY_ROW = TableEntry(None)
 _ROW_STEPS = (EXPRESSION, ITEMS, STATE, "key", "written")
 
@@ -180,7 +178,7 @@ class Index:
             self.columns[-1].room = max(self.room, limits.INDEX_KEY_BYTES - others)
         encoders = [(column.spec, column.encode) for column in self.columns]
         self._encode = None if spec.checked else key_encoder(encoders, self.room)
-        starts = [step for column in every for step in _first_steps(column)]
+        starts = [*_first_steps(column) for column in every]
         self.fields: list[str] | None = None
         if all(step[0] in (FIELD, OPTIONAL_FIELD, "key") for step in starts):
             self.fields = [step[1] for step in starts if step[0] != "key"]

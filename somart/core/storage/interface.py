@@ -12,11 +12,9 @@ A backend inherits `StoreOf` with its own table and reader classes. Other code u
 the end of this module, in which a table is only a `TableHandle`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN
 from ..model.slot_properties import SlotRules
@@ -30,10 +28,8 @@ from .readers import TransactionReader as TransactionReader
 from .readers import TransactionReaderOf as TransactionReaderOf
 from .rows import Event, Key
 from .table_writes import TableWrites
-
-if TYPE_CHECKING:
-    from .entities import Entities, MachineLayout
-    from .indexes import Index
+lazy from .entities import Entities, MachineLayout
+lazy from .indexes import Index
 
 # `T` is a `TableHandle`. mypy rejects the table classes if that protocol is declared as a bound.
 

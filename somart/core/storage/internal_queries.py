@@ -1,7 +1,5 @@
 """Reads of the runtime's own indexes, such as those of jobs and state timeouts."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from heapq import nsmallest
 

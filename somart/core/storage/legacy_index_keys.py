@@ -4,8 +4,6 @@ Raft proposals describe their ranges by them, and PostgreSQL rows carry them whi
 Equal values have equal keys, and a greater value never has a lower key. *Sorts* are type flags.
 """
 
-from __future__ import annotations
-
 from decimal import Decimal
 
 from ..base.lazy_pattern import lazy_pattern

@@ -1,7 +1,5 @@
 """The expiry time that a stored row gets when the `ttl` of its slot has changed."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from .rows import TableEntry

@@ -1,7 +1,5 @@
 """A cursor for a read that outlasts its transaction, such as a download (design/bulk.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -3,8 +3,6 @@
 They only save reads. A store may ignore them, so the query tests every row that it gets.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -4,25 +4,20 @@ A transaction sees its own writes this way. Backends use it for the writes of tr
 still committing, and for the earlier values that a snapshot keeps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from functools import partial
 from heapq import merge
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .fetching import gather
 from .readers import ALL, KeyRange, TransactionReaderOf
 from .rows import Item, Key, TableEntry, is_reserved_key
 from .table_writes import Changed, TableWrites
+lazy from .index_entries import ChangedEntries
+lazy from .index_ranges import IndexPage, IndexRange, IndexUnusable, Match
 
-if TYPE_CHECKING:
-    from .index_entries import ChangedEntries
-    from .index_ranges import IndexPage, IndexRange, Match
-
-
-_MISSING: Any = object()
+_MISSING: Any = sentinel("_MISSING")
 _RECOUNTED = 64
 """The changed rows for which a count is corrected. With more, the keys of the range are read."""
 
@@ -99,8 +94,6 @@ class Overlay[T]:
         if not (self.writes and (self._changed(table) or self._changed(wanted.machine))):
             return self.base.read_index(table, wanted)
         if wanted.matching is not None:  # `base` would test the words of the old rows
-            from .index_ranges import IndexUnusable
-
             raise IndexUnusable
         if wanted.intersects_links:  # `base` would skip the entries that a new link completes
             wanted = wanted._replace(intersection=None)
@@ -127,8 +120,6 @@ class Overlay[T]:
         """Return the entries of the rows whose value or state differs from that in `base`."""
         if wanted.machine is None:
             return self.writes[table].entries(wanted.index)
-        from .index_entries import ChangedEntries
-
         own = ChangedEntries([*self._changed(table), *self._changed(wanted.machine)])
         own.update(partial(_entries, self._row, table, wanted))
         return own

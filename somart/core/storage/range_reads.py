@@ -9,8 +9,6 @@ few.
 proposal type (design/consensus.md).
 """
 
-from __future__ import annotations
-
 from decimal import Decimal
 from typing import NamedTuple
 

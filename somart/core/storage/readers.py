@@ -1,17 +1,13 @@
 """The part of the storage interface through which the rows of tables are read."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from ..model.slot_properties import SlotRules
 from .narrowing import Substrings
 from .rows import Item, Key, TableEntry
 from .table_writes import TableWrites
-
-if TYPE_CHECKING:
-    from .index_ranges import IndexPage, IndexRange
+lazy from .index_ranges import IndexPage, IndexRange
 
 # `T` is a `TableHandle`. mypy rejects the table classes if that protocol is declared as a bound.
 

@@ -1,7 +1,5 @@
 """Rows as transactions and backends exchange them. A row is never mutated once it is committed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, Protocol
 

@@ -4,18 +4,13 @@ A summary is created when it is first asked for. From then on it examines only t
 written since its last use, so a loop that writes and asks takes linear time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Hashable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from .fetching import gather
 from .rows import Key, TableEntry, is_reserved_key
-
-if TYPE_CHECKING:
-    from .index_entries import ChangedEntries
-    from .indexes import Index
+lazy from .index_entries import ChangedEntries
+lazy from .indexes import Index
 
 Changed = dict[Key, TableEntry | None]
 """Entries by key. None stands for a deletion."""
@@ -82,8 +77,6 @@ class TableWrites:
         summaries, data = self._summaries or {}, self.data
         self._summaries, found = summaries, summaries.get(index)
         if found is None or isinstance(found, _Growth):
-            from .index_entries import ChangedEntries
-
             found = summaries[index] = ChangedEntries(data)
         found.update(lambda key: index.entries(key, data[key]) if key in data else None)
         return found

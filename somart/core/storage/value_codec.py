@@ -5,8 +5,6 @@ tag `int`, Maps keep their order, and NaN and infinities keep their value inside
 Map with a key that the encoding itself uses is wrapped as `{"__map__": [[key, value], …]}`.
 """
 
-from __future__ import annotations
-
 import json
 from binascii import a2b_base64
 from collections.abc import Callable, Iterable, Sequence
@@ -16,6 +14,8 @@ from itertools import repeat
 from operator import contains, is_
 from sys import intern
 from typing import Any, cast
+
+lazy import msgspec
 
 from ..base import limits
 from ..base.generated_modules import generated_function
@@ -174,8 +174,6 @@ def _add_row_encoder(types: tuple[type, ...]) -> _RowEncoder | None:
 @cache
 def fast_encoder() -> Callable[[Value], bytes]:
     """Return the fast JSON encoder. Like the decoder, it is imported on first use."""
-    import msgspec
-
     return msgspec.json.Encoder(enc_hook=_plain_variant).encode
 
 
@@ -183,7 +181,7 @@ def _deeper_than(value: Value, limit: int) -> bool:
     """Return whether a value is nested deeper than `limit`, without recursing."""
     level = [value]
     for _ in range(limit + 1):
-        level = [inner for outer in level for inner in _children(outer)]
+        level = [*_children(outer) for outer in level]
         if not level:
             return False
     return True
@@ -318,8 +316,6 @@ def _fast_decoder() -> tuple[Callable[[str], Any], type[Exception]]:
     It shares field name strings between rows. It is imported on first use, since many programs
     never need it.
     """
-    import msgspec
-
     return msgspec.json.Decoder().decode, msgspec.DecodeError
 
 

@@ -77,8 +77,8 @@ BACKFILL: ContextVar[Any] = ContextVar("somart_backfill")
 Handler = tuple[HandlerInfo, Callable[..., Any]]
 
 _DECLARATION = "_soma_declaration"
-_NOT_UNIQUE: Any = object()
-_NO_TENANT = object()
+_NOT_UNIQUE: Any = sentinel("_NOT_UNIQUE")
+_NO_TENANT = sentinel("_NO_TENANT")
 _UNNAMED = AudienceSpec(PROTECTED)
 _UNUSED_ID = 2**53 - 1
 """What `next_id` gives a rehearsal. Like a new id, it is unlikely to have rows."""
@@ -334,7 +334,7 @@ class Cell:
     def soma_members(cls) -> dict[str, Any]:
         """Return the generated attributes: those of a cell's class and of its private base."""
         generated = reversed(cls.__mro__[: cls.__mro__.index(Cell)])
-        return {name: member for base in generated for name, member in vars(base).items()}
+        return {**vars(base) for base in generated}
 
     def __init__(self, app: CellHost, parent: Cell | None = None) -> None:
         self.app = app

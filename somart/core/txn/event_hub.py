@@ -3,8 +3,6 @@
 Events reach subscribers only after the transaction that emitted them is durable.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import secrets
@@ -13,17 +11,15 @@ from collections import Counter, defaultdict, deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
+
+lazy import trio
 
 from ..base import limits
 from ..base.byte_budget import ByteBudget
 from ..errors import invalid_value, type_error
 from ..values.memory_size import memory_size
 from ..values.string_format import excerpt
-
-if TYPE_CHECKING:
-    import trio
-
 
 EVERYONE, NOBODY = "[]", "too many"
 """Two values of `Event.rows`. The second is also for an event with too many rows."""
@@ -215,8 +211,6 @@ class Subscription:
     """An async iterator of events. It ends when closed, or when `dropped` for being slow."""
 
     def __init__(self, queue: int, queued: QueuedEvents, gaps: bool = False) -> None:
-        import trio
-
         self.gaps = gaps
         self.channels: Channels = frozenset()
         """Only `EventHub.choose` changes them."""
@@ -236,8 +230,6 @@ class Subscription:
         Only the backlog of earlier transactions counts: the subscriber has had no chance to read
         these.
         """
-        import trio
-
         if self._is_too_slow():
             self.dropped = True
             return False

@@ -1,7 +1,5 @@
 """Chooses the entries that a transaction evicts from a full slot."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable
 

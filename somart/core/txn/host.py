@@ -1,7 +1,5 @@
 """The app, as its own parts see it. `executor/app.py` creates them, so they cannot import it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Protocol
 

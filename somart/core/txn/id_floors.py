@@ -4,8 +4,6 @@ Nodes hold blocks of ids, so raising a counter is not enough. An import stores t
 with its rows, and a transaction that draws an id reads it.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from ..errors import SomaError

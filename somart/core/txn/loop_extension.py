@@ -1,7 +1,5 @@
 """The interface through which optional features take part in every transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Coroutine, Hashable, Sequence
 from enum import IntEnum
 from typing import Any

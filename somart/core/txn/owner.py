@@ -1,7 +1,5 @@
 """What slots, state machines and job tables know of the cell and the app that own them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, ClassVar, Protocol
 

@@ -1,7 +1,5 @@
 """What cells need of an app's row policies, which `somart/core/policies` implements."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from ..model.policy_spec import AudienceSpec

@@ -6,8 +6,6 @@ It stays false in a process without a `TimeSlicer`, such as the simulator's. Cod
 reaches the same test through `base/pacing.py`.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from _thread import start_new_thread

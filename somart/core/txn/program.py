@@ -7,7 +7,7 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from ..model.program_spec import (
     PYTHON_FOLDER,
@@ -27,9 +27,7 @@ from ..model.stored_types import (
 from ..model.wire_form import WireForm
 from .slots.file_store import loaded
 from .stored_callers import StoredCallers
-
-if TYPE_CHECKING:
-    from .cell import Cell
+lazy from .cell import Cell
 
 
 class DeferredCells(Sequence["type[Cell]"]):
@@ -196,7 +194,7 @@ class ProgramSpec:
         *above, name = path.split(".")
         cells = (*self.cells, *self.loaded_tests)
         for step in above:
-            cells = tuple(one for c in cells if c.soma_name == step for one in c.soma_children)
+            cells = tuple(*c.soma_children for c in cells if c.soma_name == step)
         return next(cell for cell in cells if cell.soma_name == name)
 
     def cell(self, name: str) -> type[Cell] | None:

@@ -4,22 +4,17 @@ A limit has a fixed number of rows, and a row has a fixed number of windows. No 
 before its end. The keys that find their row full share one window.
 """
 
-from __future__ import annotations
-
 import hashlib
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ..base import limits
 from ..model.rate_limits import RESET_BUILTIN, RateLimit
 from ..model.slot_properties import SlotRules
-from ..storage.interface import TableHandle
+from ..storage.interface import Store, TableHandle
 from ..storage.rows import TableEntry
 from .sessions import calls_builtin
-
-if TYPE_CHECKING:
-    from ..storage.interface import Store
-    from .program import ProgramSpec
-    from .transaction import Transaction
+lazy from .program import ProgramSpec
+lazy from .transaction import Transaction
 
 RATE_COUNTERS = "#rate_counters"
 _SHARED = 0
@@ -49,8 +44,8 @@ _Windows = dict[int, tuple[int, int]]
 
 
 def declared_limits(spec: ProgramSpec) -> list[RateLimit]:
-    handlers = (info for cell in spec.live for info in cell.soma_handlers.values())
-    return [limit for info in handlers for limit in info.rate_limits]
+    handlers = (*cell.soma_handlers.values() for cell in spec.live)
+    return [*info.rate_limits for info in handlers]
 
 
 def resets_rate_limits(spec: ProgramSpec) -> bool:

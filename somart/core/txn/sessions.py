@@ -4,29 +4,22 @@ A session is a signed cookie or a bearer token, so only revocations are stored. 
 is replicated like the program's memory, and each row expires with the last session it can affect.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import ContextVar
 from functools import lru_cache
 from types import CodeType
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ..base import limits
-from ..context.call_context import KEY_OPERATOR_ROLE, OPERATOR_ROLE
+from ..context.call_context import KEY_OPERATOR_ROLE, OPERATOR_ROLE, CallContext
 from ..errors import type_error
 from ..model.slot_properties import SlotRules
-from ..storage.interface import NotFetched, TableHandle
+from ..storage.interface import NotFetched, Store, TableHandle
 from ..storage.rows import TableEntry
-from .program import per_spec
+from .program import ProgramSpec, per_spec
 from .transaction import ReadOnlyTransaction, Transaction
-
-if TYPE_CHECKING:
-    from ..context.call_context import CallContext
-    from ..storage.interface import Store
-    from .program import ProgramSpec
 
 REVOCATIONS = "#revocations"
 
@@ -111,7 +104,7 @@ def calls_builtin(spec: ProgramSpec, *builtins: str) -> bool:
 
 @per_spec
 def _names_in_code(spec: ProgramSpec) -> set[str]:
-    methods = (member for cell in spec.all_cells for member in cell.soma_members().values())
+    methods = (*cell.soma_members().values() for cell in spec.all_cells)
     pending = [method.__code__ for method in methods if hasattr(method, "__code__")]
     names: set[str] = set()
     for code in pending:  # grows during iteration

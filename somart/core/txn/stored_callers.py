@@ -1,7 +1,5 @@
 """Translates the claims that jobs and runs store, as `translation.py` does for rows."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ..model.stored_types import StoredTypes, parse_type

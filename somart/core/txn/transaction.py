@@ -4,8 +4,6 @@ Each external call is one transaction, which includes the handlers that it calls
 transaction's own writes, and the store applies the writes atomically after the handler returns.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Collection, Generator, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import ContextVar
@@ -14,7 +12,7 @@ from functools import partial
 from itertools import islice
 from time import thread_time
 from types import CoroutineType, coroutine
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from ..base import limits
 from ..context.call_context import CAUSE, CallContext
@@ -25,15 +23,13 @@ from ..storage.overlay import Overlay
 from ..storage.readers import header_of
 from ..storage.rows import Item, Key, TableEntry, distinct_rows
 from ..storage.table_writes import TableWrites
-
-if TYPE_CHECKING:
-    from ..storage.index_ranges import IndexPage, IndexRange
-    from .event_hub import Event
-    from .eviction_cursor import EvictionCursor
+lazy from ..storage.index_ranges import IndexPage, IndexRange
+lazy from .event_hub import Event
+lazy from .eviction_cursor import EvictionCursor
 
 CURRENT: ContextVar[Transaction] = ContextVar("somart_transaction")
 
-_MISSING: Any = object()
+_MISSING: Any = sentinel("_MISSING")
 SESSION: Key = "session"
 _NO_WRITES = (
     "an [outside] handler writes nothing: return what is to be stored, and store it in the handler"
@@ -399,7 +395,7 @@ class Transaction(Overlay[TableHandle]):
         """Return the fetches of the expected rows, if the reader has the optional `lacking`."""
         expected, self.expected = self.expected, {}
         lacking = getattr(self.base, "lacking", None) if expected else None
-        rows = (row for source in expected for row in source())
+        rows = (*source() for source in expected)
         return lacking(distinct_rows(islice(rows, limits.READ_AHEAD_ROWS))) if lacking else []
 
     def assume_absent(self, table: TableHandle, where: Key | IndexRange) -> None:

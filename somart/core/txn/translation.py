@@ -4,8 +4,6 @@ Rows keep their stored names, so indexes, backups and older nodes are unaffected
 See design/schemas.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, cast
 
@@ -180,7 +178,7 @@ class RowTranslation:
             return []
         names = {string: one.name for string, one in found.by_string.items()}
         names |= {one.stored: one.name for one in found.variants}
-        pairs = [name for pair in sorted(names.items()) if pair[0] != pair[1] for name in pair]
+        pairs = [*pair for pair in sorted(names.items()) if pair[0] != pair[1]]
         return [("rename", *pairs)] if pairs else []
 
     def entry(self, entry: TableEntry) -> TableEntry:

@@ -1,7 +1,5 @@
 """The interface between the transaction loop and a store that uses handlers' read plans."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Protocol, runtime_checkable
 

@@ -3,8 +3,6 @@
 Without a source, those builtins behave as usual.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ A rejection knows names in the program, such as `lines[2].qty` or the `sku` of a
 last name selects the input, and the names before it decide between several.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Sequence
 from itertools import takewhile
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Translates what the controls of a web page send (WHATWG HTML, 4.10) for the codecs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from datetime import datetime

@@ -1,9 +1,6 @@
 """The value of `req.claims`, and the callers that tests, Python and `soma run` state. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from ..base.pacing import walked
 from ..errors import SomaError, type_error
@@ -13,11 +10,9 @@ from .declared_types import ListType, RecordType, Type
 from .dispatcher import USER, Principal, denial
 from .mismatch import TypeMismatch
 from .request_type import COMMAND_LINE, request_value
-
-if TYPE_CHECKING:
-    from ..model.program_spec import HandlerInfo
-    from ..txn.program import ProgramSpec
-    from .codecs import Codecs
+lazy from ..model.program_spec import HandlerInfo
+lazy from ..txn.program import ProgramSpec
+lazy from .codecs import Codecs
 
 
 def claims_codec(spec: ProgramSpec, codecs: Codecs) -> Type:

@@ -1,13 +1,11 @@
 """The codecs of one program, each built once, and the checks that generated code calls."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import replace
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..base.pacing import walked
 from ..context.call_context import CAUSE
@@ -34,9 +32,8 @@ from .results import checked_result
 from .sum_types import SumType
 from .tagged_unions import TaggedUnion
 from .violations import Tolerance, Violation, admitted, is_suspect, unchanged_from
-
-if TYPE_CHECKING:
-    from ..txn.slots.slot import Slot
+lazy from ..model.python_objects import PythonObjects
+lazy from ..txn.slots.slot import Slot
 
 IS_CONVERTING: ContextVar[bool] = ContextVar("somart_is_converting", default=False)
 """Whether a migration's function is running, whose input may violate any constraint."""
@@ -162,8 +159,6 @@ class Codecs:
     @cached_property
     def python_objects(self) -> Callable[[Value, str], Value]:
         """Gives a value of a type the `UUID`, `date` and `datetime` objects of Python."""
-        from ..model.python_objects import PythonObjects
-
         sums = self.types.sums.items()
         variants = {f"{name}.{one.name}": one for name, each in sums for one in each.variants}
         parts = {**variants, **self.types.records}.items()

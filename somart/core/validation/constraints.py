@@ -1,7 +1,5 @@
 """The codec of a type with constraints, such as `String [max_length(80)]`."""
 
-from __future__ import annotations
-
 import json
 import operator
 import re
@@ -19,6 +17,7 @@ from ..values.markup import plain
 from .declared_types import OUT, RESULT, WITHIN, Direction, Schema, Type
 from .mismatch import Problem, Reason, TypeMismatch, preview_value
 from .work_budget import spend
+lazy from .patterns import pattern_test
 
 _BOUNDS = {
     "ge": (operator.le, ">=", "minimum"),
@@ -128,8 +127,6 @@ def _rule(type_name: str, name: str, argument: str) -> _Rule:
         return _Rule(is_email, "an e-mail address", {"format": "email"})
     given = json.loads(argument)
     if name == "pattern":
-        from .patterns import pattern_test
-
         return _Rule(pattern_test(given), f"String that matches {given}", {"pattern": given})
     if name == "max_size":
         most = size_limit(argument)

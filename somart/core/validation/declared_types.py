@@ -4,8 +4,6 @@ A codec converts a value to its type (`convert`), parses one from a string (`rea
 what it accepts (`schema`). It raises `TypeMismatch` with every problem that it finds.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Callable, Container, Iterable, Sequence

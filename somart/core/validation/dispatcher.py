@@ -4,8 +4,6 @@ HTTP, WebSocket, the bus and `subscribe` differ only in how they identify the ca
 arguments. No I/O. See design/serving.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 

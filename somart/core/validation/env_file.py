@@ -1,19 +1,18 @@
 """Finds and parses `.env`, whose variables count wherever the environment has none."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping
 from io import StringIO
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+lazy from dotenv.parser import parse_stream
+lazy from dotenv.variables import parse_variables
 
 from ..base.text_decoding import TextDecodingError, decode_text
 from ..errors import SomaError
-
-if TYPE_CHECKING:
-    from ..txn.program import ProgramSpec
+lazy from ..txn.program import ProgramSpec
 
 FILE_VARIABLE, FILE, TEST_FILE = "SOMA_ENV_FILE", ".env", ".env.test"
 FILE_BYTES = 1 << 20
@@ -64,9 +63,6 @@ def _enclosing_project() -> str:
 
 def _parse(path: Path, environment: Mapping[str, str]) -> dict[str, str]:
     """Parse a file. Unlike `dotenv_values`, reject malformed lines and respect single quotes."""
-    from dotenv.parser import parse_stream
-    from dotenv.variables import parse_variables
-
     found: dict[str, str] = {}
     for name, value, (written, line), is_malformed in parse_stream(StringIO(read_small_file(path))):
         if is_malformed:

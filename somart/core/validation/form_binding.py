@@ -1,7 +1,5 @@
 """Decides which stored values an edit form keeps (design/web-pages.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 from datetime import UTC, tzinfo
 from functools import cached_property
@@ -20,7 +18,7 @@ from .sum_types import SumType
 
 REMOVE_FIELD = "_remove"
 """Each of its values names a control whose stored value is to be dropped."""
-UNBOUND = object()
+UNBOUND = sentinel("UNBOUND")
 """Stands for the stored value of a control that has none."""
 
 

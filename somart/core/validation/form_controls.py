@@ -1,7 +1,5 @@
 """The controls of a record in a form: their names, and which of them show their values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The members of a `FormField` that follow from its declaration, such as `label` and `kind`."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 
 from ..values import Value

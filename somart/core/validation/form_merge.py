@@ -9,8 +9,6 @@ and a variant.
     changed      changed      a conflict, unless both values are equal
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import tzinfo

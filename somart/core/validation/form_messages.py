@@ -3,8 +3,6 @@
 None quotes what was entered. Each has at most one variable part, so that a page can translate it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import NamedTuple

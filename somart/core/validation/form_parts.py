@@ -5,8 +5,6 @@ List<List<Int>>        →   { _entries: List<{ value: List<Int> }> }
 Dog | Other { name }   →   { _variant: (Dog | Other)?, Other: { name }? }
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 
@@ -54,7 +52,7 @@ def _members(base: Type) -> Iterable[Type]:
     if isinstance(base, ListType | MapType):
         return [base.item]
     records = base.payloads.values() if isinstance(base, SumType) else [base]
-    return [kind for x in records if isinstance(x, RecordType) for kind in x.fields.values()]
+    return [*x.fields.values() for x in records if isinstance(x, RecordType)]
 
 
 def _parts_of(base: Type, types: StoredTypes) -> RecordType:

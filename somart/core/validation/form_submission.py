@@ -1,7 +1,5 @@
 """Reads a submitted form into a `Form<T>`: its value if it is valid, and each field's outcome."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from decimal import Decimal
@@ -55,7 +53,7 @@ from .work_budget import spend
 _FIELD_WORK = 3
 _MOST_STORED_ROWS = 10**9
 _SHOWN_AS_JSON = (bool, int, float, Decimal, list, dict)
-_OMITTED = object()
+_OMITTED = sentinel("_OMITTED")
 """Stands for a field that gets its default, or stays absent from a patch."""
 
 _Reading = tuple[Value, FormError | None]

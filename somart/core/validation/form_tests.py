@@ -4,8 +4,6 @@ Such a value is neither converted nor copied. A test may fail for a valid value,
 the general conversion.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 See design/web-pages.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, tzinfo

@@ -1,7 +1,5 @@
 """Reads forms and query strings by their declared types, including names such as `a[0][b]`."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable
 
 from ..base.lazy_pattern import lazy_pattern
@@ -205,7 +203,7 @@ def listed_items(fields: Form) -> list[tuple[int, list[Value]]]:
             raise mismatch("a number or nothing between the brackets", key)
     items = [(int(key.partition("~")[0]), values) for key, values in fields.items() if key]
     items.sort(key=lambda item: item[0])
-    appended = (part for value in fields.get("", ()) for part in _appended(value))
+    appended = (*_appended(value) for value in fields.get("", ()))
     items += enumerate(([part] for part in appended), len(items))
     return items
 

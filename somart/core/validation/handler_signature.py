@@ -5,15 +5,13 @@ command line are positional. Each is validated against its declared type, and a 
 field, the value received and the type expected.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from difflib import get_close_matches
 from functools import cached_property
 from itertools import islice
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from ..errors import wrong_arity
 from ..model.parameter_sources import BODY, FIELD, UPLOAD
@@ -60,10 +58,8 @@ from .mismatch import (
 )
 from .sum_types import SumType
 from .tagged_unions import TaggedUnion
-
-if TYPE_CHECKING:
-    from ..model.program_spec import HandlerInfo
-    from ..txn.program import ProgramSpec
+lazy from ..model.program_spec import HandlerInfo
+lazy from ..txn.program import ProgramSpec
 
 _DECIMAL = re.compile(r"[+-]?[0-9]{1,30}")
 MAX_UNKNOWN_FIELDS = 20
@@ -154,7 +150,7 @@ class HandlerContract:
         self.typed_params = list(zip(self.params, self.types, strict=True))
         self.strict = bool(declared)
         """Whether input is validated. A JSON body must then have the shape in OpenAPI."""
-        parts = (one for text in declared for one in codecs.types.reachable(parse_type(text)))
+        parts = (*codecs.types.reachable(parse_type(text)) for text in declared)
         self.has_decimals = any(isinstance(codecs.of(x.text).base, DecimalType) for x in parts)
         self.reading: Callable[[], AbstractContextManager[None]] = (
             keeping_digits if self.has_decimals else nullcontext
@@ -188,7 +184,7 @@ class HandlerContract:
     def record_fields(self) -> frozenset[str]:
         """The names of the fields of its records, except those that a parameter has too."""
         records = (kind.base for kind in self.types if isinstance(kind.base, RecordType))
-        fields = {name for record in records for name in record.by_wire_name}
+        fields = {*record.by_wire_name for record in records}
         return frozenset(fields.difference(self.params))
 
     def waits_for(self, name: str) -> bool:

@@ -5,8 +5,6 @@ A page finds these by their positions, so each position also has the List's vers
     lines[0][label]   →   lines[0~1f0c9a2e][label]
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """The error for a value that does not have its declared type, with the path of each problem."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import takewhile
 from typing import NamedTuple

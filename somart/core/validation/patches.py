@@ -1,7 +1,5 @@
 """Applies a patch whose fields are patches too, so that it changes only what it has."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The constraint `pattern`. It uses RE2, so no input makes a match exponential."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import re2  # type: ignore[import-untyped]

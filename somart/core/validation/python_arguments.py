@@ -1,7 +1,5 @@
 """Binding of positional and keyword arguments from Python to a handler's parameters."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from ..errors import SomaError, stack_overflow, type_error, wrong_arity

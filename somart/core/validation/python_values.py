@@ -1,7 +1,5 @@
 """Gives Python's objects, named tuples and enums the meaning that a declared type has for them."""
 
-from __future__ import annotations
-
 from ..values import Value, Variant
 from ..values.from_python import MEMBER, NAMED_TUPLE, OBJECT
 from .declared_types import ANYTHING, IN, ListType, MapType, RecordType, Type

@@ -3,15 +3,9 @@
 Only an optional field gets this far, since any other prevents the start (design/schemas.md).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ..model.stored_types import RECORD_MARK, StoredRecord, TypeName
 from ..values import Value, Variant
-
-if TYPE_CHECKING:
-    from .codecs import Codecs
+lazy from .codecs import Codecs
 
 
 def without_removed_fields(codecs: Codecs, declared: TypeName, stored: Value) -> Value:

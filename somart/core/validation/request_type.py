@@ -4,8 +4,6 @@ Only the node fills such parameters. An external caller supplies the other argum
 request is inserted among them at its position.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from ..errors import wrong_arity

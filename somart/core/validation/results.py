@@ -1,7 +1,5 @@
 """Restricts a handler's result to what its declared type contains."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

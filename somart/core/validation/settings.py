@@ -1,7 +1,5 @@
 """Reads a program's settings from the environment and from files, through their codecs."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 The digest protects users from their own outdated tabs, so it needs no secret.
 """
 
-from __future__ import annotations
-
 import re
 from hashlib import sha256
 

@@ -1,7 +1,5 @@
 """The codec of sum types. It reads what `model/wire_form.py` writes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 

@@ -1,7 +1,5 @@
 """The codec of a sum type with `tag("type")`: an object in which one field names the variant."""
 
-from __future__ import annotations
-
 from ..model.stored_types import StoredRecord
 from ..values import Value
 from .declared_types import Direction, RecordType, Schema, Type

@@ -3,8 +3,6 @@
 Stored rows may predate a constraint (design/schemas.md). Nothing here runs for a valid write.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence

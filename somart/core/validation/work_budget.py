@@ -4,8 +4,6 @@ A body's size does not bound it: every `{}` in a list becomes a record with all 
 every number for a String is formatted. Values that already have their declared type cost nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """Soma values: their types, string form, arithmetic, comparison and JSON encoding."""
 
-from __future__ import annotations
-
 from .compare import equal, order
 from .debug_format import debug
 from .numbers import I64_MAX, I64_MIN, is_big, parse_float, parse_int

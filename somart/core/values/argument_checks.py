@@ -1,7 +1,5 @@
 """Argument checks shared by many builtins."""
 
-from __future__ import annotations
-
 from types import FunctionType, MethodType
 
 from ..base.pacing import walked

@@ -1,7 +1,5 @@
 """The slow paths of the arithmetic in `somart.ops`: mixed types, Floats and errors."""
 
-from __future__ import annotations
-
 import math
 from decimal import Decimal
 

@@ -5,8 +5,6 @@ variant of a type that no program can declare, so that versions without Bytes st
 unchanged.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from binascii import Error, a2b_base64
 

@@ -1,7 +1,5 @@
 """Equality and ordering of values. Lists and Maps compare structurally."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from decimal import Decimal
 

@@ -4,10 +4,9 @@ A DateTime is in UTC. Its fraction has three digits, or eight if it has microsec
 `string_order.py` for how both sort in time order.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, date, datetime
+lazy from email.utils import format_datetime, parsedate_to_datetime
 
 from ..base.lazy_pattern import lazy_pattern
 
@@ -59,16 +58,12 @@ def parse_local_time(text: str) -> datetime | None:
 
 def http_date(text: str) -> str:
     """Return a DateTime or a Date as an HTTP date (RFC 9110 §5.6.7), and other text unchanged."""
-    from email.utils import format_datetime  # lazy: only servers need it
-
     moment = parse_datetime(f"{text}T00:00:00Z" if parse_date(text) else text)
     return format_datetime(datetime.fromisoformat(moment), usegmt=True) if moment else text
 
 
 def from_http_date(text: str) -> str:
     """Return an HTTP date as a DateTime, and other text unchanged."""
-    from email.utils import parsedate_to_datetime
-
     try:
         moment = parsedate_to_datetime(text)
         return datetime_text(moment if moment.tzinfo else moment.replace(tzinfo=UTC))

@@ -1,7 +1,5 @@
 """The debug form of values, which some error messages show."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 
 from .markup import is_markup, plain

@@ -5,8 +5,6 @@ operation depends on the thread's decimal context, which Python handlers may cha
 is stored as a variant of a type that no program can declare.
 """
 
-from __future__ import annotations
-
 import decimal
 from decimal import Context, Decimal
 

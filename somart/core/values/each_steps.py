@@ -3,8 +3,6 @@
 The commit of the handler is the first step, and `executor/each_runner.py` runs the others.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import wraps

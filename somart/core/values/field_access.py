@@ -1,7 +1,5 @@
 """Field access and method calls on ordinary values."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ..errors import type_error

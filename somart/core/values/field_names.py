@@ -1,7 +1,5 @@
 """Matches a computed name to the fields of a record. The compiler and the runtime share it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 LOOKUP = "[]"

@@ -1,7 +1,5 @@
 """The names that other parties give to files, as in a `Content-Disposition` header (RFC 6266)."""
 
-from __future__ import annotations
-
 import re
 from urllib.parse import unquote
 

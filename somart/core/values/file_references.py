@@ -4,8 +4,6 @@ It is a variant of a type that no program can declare, so every version stores a
 unchanged, and no client can send one. It equals its Bytes, and has no printed form.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

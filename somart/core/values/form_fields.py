@@ -1,7 +1,5 @@
 """Writes nested values as the fields of a form or a query, as `validation/forms.py` reads them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from ..base.pacing import walked

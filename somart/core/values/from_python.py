@@ -4,8 +4,6 @@ Cells never mutate a shared value, but Python code may. So neither side sees the
 dicts, which ensures that stored data changes only in transactions.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator, KeysView, Mapping, Set, ValuesView
 from dataclasses import fields as dataclass_fields

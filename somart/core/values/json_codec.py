@@ -1,7 +1,5 @@
 """A JSON encoder whose output is always valid, and a parser with bounded work."""
 
-from __future__ import annotations
-
 import gc
 import json
 import math
@@ -12,6 +10,8 @@ from contextvars import ContextVar
 from functools import cache, partial
 from itertools import accumulate
 from typing import NoReturn
+
+lazy import msgspec
 
 from ..base.lazy_pattern import lazy_pattern
 from ..base.pacing import Pace, parts_of, walked, worked
@@ -111,8 +111,6 @@ def _has_exponent(written: bytes) -> bool:
 @cache
 def _fast_encoder() -> tuple[Callable[[Value], bytes], Callable[..., bytes]]:
     """Return msgspec's encoder and formatter, imported on first use to keep startup fast."""
-    import msgspec
-
     return msgspec.json.Encoder(enc_hook=text).encode, msgspec.json.format
 
 

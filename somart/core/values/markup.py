@@ -4,8 +4,6 @@ Markup is a variant of a type that no program can declare. Slots, links and clus
 it like any other variant, and no client input can become markup.
 """
 
-from __future__ import annotations
-
 import re
 
 from ..base.lazy_pattern import lazy_pattern

@@ -1,7 +1,5 @@
 """Replaces the secrets in a value, before an operator sees, searches or sorts it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Iterable
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Decides what a `Content-Type` means, and which one a file has."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 _TEXTS = {"txt": "plain", "html": "html", "csv": "csv", "md": "markdown", "vtt": "vtt"}

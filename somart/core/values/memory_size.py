@@ -1,7 +1,5 @@
 """An estimate of the memory that a value occupies."""
 
-from __future__ import annotations
-
 from .value_types import Value, Variant
 
 _OBJECT_BYTES = 64

@@ -1,7 +1,5 @@
 """Coercion of builtin arguments and fields to numbers. A value that is not numeric is an error."""
 
-from __future__ import annotations
-
 import math
 from decimal import Decimal
 

@@ -1,7 +1,5 @@
 """Numbers: the 64-bit boundary, conversion from Int to Float, and the syntax of numbers."""
 
-from __future__ import annotations
-
 import math
 import re
 

@@ -1,7 +1,5 @@
 """Enums as Python code receives them: their wire names, with the attributes of a `Variant`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from .value_types import Value, Variant

@@ -6,8 +6,6 @@ identity: Python interns these string constants, but creates a new object for ea
 reads from input.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 STATUS = "_status"

@@ -1,7 +1,5 @@
 """The digest by which `soma import` compares a stored row with its source."""
 
-from __future__ import annotations
-
 from hashlib import blake2b
 
 import msgspec

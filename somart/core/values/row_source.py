@@ -1,7 +1,5 @@
 """The body of a streamed response, whose rows are read after its handler has committed."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Protocol

@@ -3,8 +3,6 @@
 `tests/runtime/values/test_scalars.py` runs the samples of every entry through every consumer.
 """
 
-from __future__ import annotations
-
 from binascii import a2b_base64
 from collections.abc import Callable
 from datetime import date, datetime

@@ -5,8 +5,6 @@
 Beside a word, punctuation means nothing. Nothing here is stored, so these rules can change.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from enum import Enum, auto

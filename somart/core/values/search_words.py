@@ -6,12 +6,10 @@ last character, so that every character begins an entry:
     "Tokyo 東京都"   →   ["tokyo", "東京", "京都", "都"]
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import cache
-from itertools import chain, groupby, pairwise
+from itertools import groupby, pairwise
 
 from ..base import limits
 from ..base.lazy_pattern import lazy_pattern
@@ -37,7 +35,7 @@ _LONGEST_RANKED_FIELD = 1_000
 
 def _words(value: Value) -> list[str]:
     """Return the words of a field's value. Raises SomaError if it holds no text."""
-    return list(chain.from_iterable(map(_words_of_text, walked(_texts(value)))))
+    return [*_words_of_text(text) for text in walked(_texts(value))]
 
 
 def _texts(value: Value) -> list[str]:
@@ -48,7 +46,7 @@ def _texts(value: Value) -> list[str]:
     if type(value) is int:
         return [str(value)]
     if type(value) is list:
-        return list(chain.from_iterable(map(_texts, walked(value))))
+        return [*_texts(item) for item in walked(value)]
     if plain(value) is not value:
         return _texts(plain(value))
     raise invalid_value(f"text_search cannot search {excerpt(value)}: it is not a String")

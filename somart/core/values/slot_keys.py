@@ -1,7 +1,5 @@
 """The key under which a slot stores a value, or a state machine the state of an entity."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ..errors import invalid_value

@@ -1,7 +1,5 @@
 """The printed form of values."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Collection, Iterable
 from decimal import Decimal

@@ -3,8 +3,6 @@
 `…00.12345600Z` must follow `…00.123Z`, so it sorts, and is stored in keys, as `…00.123Z45600`.
 """
 
-from __future__ import annotations
-
 import re
 
 PRECISE_LENGTH = 29

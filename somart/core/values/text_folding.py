@@ -7,8 +7,6 @@ tables of Unicode 3.2, and later characters are left as they are. Any change her
 `REVISION` in `storage/index_expressions.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from unicodedata import ucd_3_2_0 as unicode
 
@@ -109,7 +107,7 @@ def folded_words(text: str) -> list[str]:
     if len(text) <= _SHORT_TEXT:
         return _folded(text, _FOLDINGS).split()
     parts = parts_before(_SPACE, _folded(text, _FOLDINGS))
-    return [word for part in parts for word in part.split()]
+    return [*part.split() for part in parts]
 
 
 def _folded(text: str, foldings: _Foldings) -> str:

@@ -8,8 +8,6 @@ character inside one, so the encoding of a prefix is a prefix of the encoding.
 * A String starts with `'`. A character up to `!` is written as `!` and the character 64 above it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import cache
 from string import ascii_lowercase

@@ -1,7 +1,5 @@
 """The value types that have no Python equivalent, and the names of all types."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from decimal import Decimal
 from hashlib import sha256

@@ -1,9 +1,6 @@
 """Evaluates the condition of an `until`, and records what it reads."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
 
 from ..context.call_context import LATER, CallContext, Identity
 from ..errors import FAILURES, as_soma_error
@@ -13,9 +10,7 @@ from ..storage.rows import Item, Key, TableEntry
 from ..txn.transaction import CURRENT, Transaction, drive
 from ..values import Value
 from .run_table import uncounted
-
-if TYPE_CHECKING:
-    from ..storage.index_ranges import IndexPage, IndexRange
+lazy from ..storage.index_ranges import IndexPage, IndexRange
 
 
 class ConditionReads(Overlay[TableHandle]):

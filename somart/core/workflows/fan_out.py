@@ -4,8 +4,6 @@ No transaction therefore writes a row for each part. A waiting part is stored as
 from the first one, so an argument that all parts share is stored once.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -43,7 +41,7 @@ class _Progress(NamedTuple):
     waiting_pages: int = 0
     item_pages: int = 0
     outcome_pages: int = 0
-    latest: Mapping[str, Value] = {}
+    latest: Mapping[str, Value] = frozendict()
 
 
 class _Occurrences:
@@ -200,7 +198,7 @@ class FanOut:
 
     def items(self) -> list[Value]:
         pages = self._load(_ITEMS, self._progress().item_pages)
-        return [item for page in pages for item in values_in(page)]
+        return [*values_in(page) for page in pages]
 
     def delete(self) -> None:
         progress = self._progress()

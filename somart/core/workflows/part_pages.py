@@ -4,8 +4,6 @@ A full page is one string with a line of JSON for each value, which takes a tent
 the values. A page that is not full stays a List, so that the search can rename the ids in it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 

@@ -1,7 +1,5 @@
 """All workflows of an app, and their part in its transactions."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 
@@ -32,7 +30,7 @@ class Workflows(LoopExtension):
             for cell in app.top_level
             for spec in cell.soma_workflows
         }
-        self._awaited = {name for flow in self.by_name.values() for name in flow.spec.awaited}
+        self._awaited = {*flow.spec.awaited for flow in self.by_name.values()}
         self._run_jobs = {
             (flow.cell, handler): (flow, role)
             for flow in self.by_name.values()
@@ -121,5 +119,5 @@ class Workflows(LoopExtension):
 
     def warnings(self) -> list[str]:
         """Return the log lines about the runs that fail in the current transaction."""
-        notes = (notes for flow in self.by_name.values() for notes in flow.notes.values())
-        return [line for run in notes for line in run.warnings]
+        notes = (*flow.notes.values() for flow in self.by_name.values())
+        return [*run.warnings for run in notes]

@@ -1,7 +1,5 @@
 """The jobs of a run, whose keys in the outbox share a prefix."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What the runtime stores about the runs of one workflow, beside their variables."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Gives a waiting or ended run another id, when a migration gives its row another key."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ..context.call_context import JobAudience
@@ -33,7 +31,7 @@ class RunTransfer:
         jobs = []
         for run_id in dict.fromkeys((entity, _as_int(entity))):  # its type may have changed too
             jobs += self._jobs.of(run_id)
-            jobs += (job for role in roles for job in self._jobs.with_role(run_id, role))
+            jobs += (*self._jobs.with_role(run_id, role) for role in roles)
         self._jobs.delete(jobs)
         if record is not None:
             self._watches.remove(entity, record.get("watches", ()))

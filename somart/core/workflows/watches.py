@@ -5,8 +5,6 @@ sides read what the other writes, so the store orders them and no change is miss
 consumes the watch, and a run whose condition is still false registers again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from functools import partial
 

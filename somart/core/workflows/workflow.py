@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING, Protocol, cast
+from typing import Protocol, cast
 
 from ..base import limits
 from ..context.call_context import BY_HAND, SYSTEM, Identity, JobAudience, fields_of, stored_fields
@@ -40,10 +40,8 @@ from .run_jobs import RunJobs
 from .run_table import RunRecord, RunTable, key_beside, uncounted
 from .run_transfer import RunTransfer
 from .watches import Watches
-
-if TYPE_CHECKING:
-    from ..policies.registry import Policies
-    from ..rules.registry import Rules
+lazy from ..policies.registry import Policies
+lazy from ..rules.registry import Rules
 
 
 class WorkflowHost(Host, Protocol):
@@ -152,7 +150,7 @@ class Workflow:
         """Give a new run its generation and its owner. Raises SomaError with status 403."""
         if "forget" in self.spec.handlers:  # `keep` was meant for an earlier run
             reads = partial(self.jobs.of, run), partial(self.jobs.with_role, run, "forget")
-            self.jobs.delete(row for rows in gather(reads) for row in rows)
+            self.jobs.delete(*rows for rows in gather(reads))
         record, notes = RunRecord(self._generation(run)), self._notes(run)
         if self._owners:
             caller = current_caller()

@@ -5,8 +5,6 @@ gets calls for it from several nodes. If a row or a handler keeps conflicting re
 argument names the contended rows, and all calls that use the slot go to one node for a while.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,13 +1,10 @@
 """Sends contended calls to their owners on the hash ring, and commit hints to a few peers."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Hashable, Sequence
 from contextlib import suppress
 from functools import partial
 from time import monotonic
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -25,16 +22,14 @@ from .contention import Affinity, Contention, Loss, slot_owners
 from .incoming import MOST_BYTES, ForwardedRequest
 from .messages import Call, Hint, Hot, PeerMessage, Ping
 from .outgoing import RESULTS, Outgoing
-
-if TYPE_CHECKING:
-    from ...core.executor.app import BoundHandler
-    from ...core.executor.call_queue import Permit
-    from ...core.operations.site import Site
-    from ...core.storage.interface import Conflict
-    from ...core.values import Value
-    from ..store.cached.commit_hints import CommitHints
-    from .link import Link
-    from .network import Peer
+lazy from ...core.executor.app import BoundHandler
+lazy from ...core.executor.call_queue import Permit
+lazy from ...core.operations.site import Site
+lazy from ...core.storage.interface import Conflict
+lazy from ...core.values import Value
+lazy from ..store.cached.commit_hints import CommitHints
+lazy from .link import Link
+lazy from .network import Peer
 
 _DRAIN_SECONDS = 2.0
 

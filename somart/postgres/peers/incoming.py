@@ -1,7 +1,5 @@
 """Runs the calls that another node has forwarded, through the site like any request."""
 
-from __future__ import annotations
-
 import os
 from copy import copy
 from functools import wraps

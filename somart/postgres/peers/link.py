@@ -1,7 +1,5 @@
 """A bus channel with encryption, since requests carry credentials and data."""
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Callable, Sequence
 from itertools import count

@@ -1,7 +1,5 @@
 """The messages between nodes on PostgreSQL. Only nodes with the same `PROTOCOL` connect."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from ...core.context.trace_context import TraceContext

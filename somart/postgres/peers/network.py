@@ -5,8 +5,6 @@ Diffie-Hellman value of its two ends. To join, one must therefore be able to wri
 a copy of it is not enough.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 import secrets

@@ -1,7 +1,5 @@
 """The calls that this node has forwarded over one link, and their outcomes if the link fails."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from itertools import count
 
@@ -113,7 +111,7 @@ class Outgoing:
             self._finish(number, FENCED)
         messages = [call.message for call in self._calls.values()]
         slots, rest = [one.slot for one in messages], FENCED
-        for name in sorted({name for one in messages for name in one.databases}):
+        for name in sorted({*one.databases for one in messages}):
             try:
                 stored = await self._receipts.fence(name, self.link.id, slots)
             except SomaError:

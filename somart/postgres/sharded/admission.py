@@ -5,10 +5,8 @@ Any other is expected in the database of the first sharded key that its argument
 rerun in those of the last run. A wrong guess costs only time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...core.context.call_context import CAUSE, CallerIdentity
 from ...core.errors import SomaError
@@ -21,10 +19,8 @@ from .layout import Names, in_order
 from .reader import ShardedReader
 from .statement_reader import ShardStatementReader
 from .statement_routing import StatementRouting
-
-if TYPE_CHECKING:
-    from ..store.statements.handlers import Fetched, HandlerStatements
-    from .databases import Databases
+lazy from ..store.statements.handlers import Fetched, HandlerStatements
+lazy from .databases import Databases
 
 
 class ShardedAdmission(Prefetching):

@@ -1,7 +1,5 @@
 """Backups of all databases of a service, be it one or several, and restores into new ones."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager

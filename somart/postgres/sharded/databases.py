@@ -1,11 +1,8 @@
 """The databases of a sharded service as one process uses them, and its view of the placement."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from functools import partial
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -30,10 +27,8 @@ from .layout import Names, Placement, in_order
 from .participants import DatabasePart, DatabaseSite, Shard, paused_commits, run_parts
 from .positions import Positions
 from .two_phase import recover
-
-if TYPE_CHECKING:
-    from ...core.txn.event_hub import EventHub
-    from ..store.batches.node_state import NodeState
+lazy from ...core.txn.event_hub import EventHub
+lazy from ..store.batches.node_state import NodeState
 
 
 class Databases:

@@ -3,8 +3,6 @@
 An identity is the row `shard` of soma.meta: the id of the set of databases, and one of its own.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack

@@ -3,8 +3,6 @@
 The hash, the ring and the form of `Placement.value` are a stored format.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
@@ -76,7 +74,7 @@ def key_of_entries(wanted: IndexRange, shard_fields: Collection[str]) -> str | N
 
 def in_order(*groups: Names) -> Names:
     """Return the databases of all groups, in the order in which they are locked."""
-    return tuple(sorted({name for group in groups for name in group}, key=int))
+    return tuple(sorted({*group for group in groups}, key=int))
 
 
 @dataclass(frozen=True)

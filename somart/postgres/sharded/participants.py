@@ -4,15 +4,12 @@ A decision is a row of `DECISIONS` in the deciding database: the names of the pr
 or an empty string for "abort".
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from math import ceil
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -42,10 +39,8 @@ from ..store.database import Database
 from ..store.layout.table import PostgresTable, Write
 from . import two_phase
 from .two_phase import TransactionId
-
-if TYPE_CHECKING:
-    from ...core.node.database_url import DatabaseUrl
-    from ..store.batches.node_state import NodeState
+lazy from ...core.node.database_url import DatabaseUrl
+lazy from ..store.batches.node_state import NodeState
 
 _ROLLBACK = Statement("rollback")
 _TIMEOUTS = """select set_config('lock_timeout', $1, true),

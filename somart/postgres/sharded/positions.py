@@ -5,8 +5,6 @@ other shards. A shard whose own position is below a copy has therefore lost comm
 the rows `position NAME` of soma.meta.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 

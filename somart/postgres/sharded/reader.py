@@ -1,12 +1,10 @@
 """The `Reader` of a sharded store. It passes each read on to the databases that can answer it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import partial, reduce
 from itertools import chain
 from operator import or_
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import trio
 
@@ -25,9 +23,7 @@ from ..store.layout.table import PostgresTable, RowId, in_table
 from ..store.reads.reader import NodeTable, PostgresPreview, PostgresReader
 from .layout import Names, in_order, key_of_entries, key_of_range
 from .table import ShardedTable
-
-if TYPE_CHECKING:
-    from .databases import Databases
+lazy from .databases import Databases
 
 ShardedNodeTable = ShardedTable | NodeTable
 Lookup = Callable[[PostgresReader, PostgresTable, Key], TableEntry | None]
@@ -229,7 +225,7 @@ class ShardedReader:
                     if name:
                         wanted.setdefault(name, []).append(in_table(table.parts[name], row))
         names = self._databases.available(list(wanted))
-        return [fetch for name in names for fetch in self.part(name).lacking(wanted[name])]
+        return [*self.part(name).lacking(wanted[name]) for name in names]
 
     def preview(self) -> ShardedReader | None:
         """See `PostgresReader.preview`."""

@@ -5,8 +5,6 @@ second change makes the target current. Nodes write moving rows to their target,
 enough, and a pass can be repeated.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress

@@ -1,10 +1,8 @@
 """The `Reader` of a run whose reads one statement has fetched from one shard."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 from ...core.storage.index_ranges import IndexPage, IndexRange
 from ...core.storage.interface import ALL, KeyRange, NotFetched, RunPlan
@@ -17,9 +15,7 @@ from ..store.statements.reader import StatementReader
 from .layout import key_of_range
 from .reader import ShardedNodeTable, ShardedReader
 from .table import ShardedTable
-
-if TYPE_CHECKING:
-    from .databases import Databases
+lazy from .databases import Databases
 
 Selection = Key | KeyRange | IndexRange
 

@@ -1,7 +1,5 @@
 """Guesses the one database that has all rows of a read plan. A wrong guess costs only time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import NamedTuple
 

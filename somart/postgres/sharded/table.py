@@ -1,15 +1,9 @@
 """The handle of a table that has a part in each database."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ..store.layout.table import PostgresTable, RemoteTable
 from .layout import job_mark
-
-if TYPE_CHECKING:
-    from ...core.model.slot_properties import SlotRules
-    from ...core.values import Value
+lazy from ...core.model.slot_properties import SlotRules
+lazy from ...core.values import Value
 
 
 class ShardedTable(RemoteTable):

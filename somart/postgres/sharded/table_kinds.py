@@ -4,11 +4,8 @@ Rows are always found by the stored placement, so a table that cannot change at 
 than its program expects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from ...core.backends.placement import IN_FIRST, REFERENCE, SHARDED
 from ...core.base import limits
@@ -16,9 +13,7 @@ from ...core.errors import SomaError
 from ...core.storage.interface import Conflict
 from ..store.batches.member import Member, Outcome
 from ..store.cached.ranges import AnyRowRead
-
-if TYPE_CHECKING:
-    from .databases import Databases
+lazy from .databases import Databases
 
 MOVABLE = frozenset({(IN_FIRST, SHARDED), (SHARDED, IN_FIRST), (IN_FIRST, REFERENCE)})
 """The changes of kind that resharding can make to a table with rows."""

@@ -1,9 +1,6 @@
 """Turns a finished run into one member for each database that it has used, and submits them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
-from typing import TYPE_CHECKING
 
 from ...core.backends.sqlite.engine import LocalCommit
 from ...core.base import limits
@@ -25,10 +22,8 @@ from ..store.transactions import (
 from .layout import in_order
 from .statement_reader import ShardStatementReader
 from .table import ShardedTable
-
-if TYPE_CHECKING:
-    from .databases import Databases
-    from .reader import ShardedNodeTable, ShardedReader
+lazy from .databases import Databases
+lazy from .reader import ShardedNodeTable, ShardedReader
 
 
 class ShardedTransactions:

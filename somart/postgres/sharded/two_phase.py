@@ -3,8 +3,6 @@
 The protocol does no I/O of its own, so the simulator runs it on simulated databases.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple, Protocol

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
 from time import monotonic
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from ...core.base import limits
 from ...core.context.call_context import CAUSE, CallerIdentity
@@ -27,18 +27,14 @@ from .batches.member import Member, Outcome, Overtaken, Rivalry
 from .batches.turns import Queued, Turn
 from .cached.cache import RISK
 from .layout.table import PostgresTable, RowId, in_table
-from .reads.fetcher import Fetch
+from .reads.fetcher import Fetch, Fetcher
 from .reads.reader import PostgresReader
-from .reads.snapshots import Snapshot
-
-if TYPE_CHECKING:
-    from ...core.txn.host import Host
-    from .batches.node_state import NodeState
-    from .commits.committer import Committer
-    from .connections.connection import Pool
-    from .reads.fetcher import Fetcher
-    from .reads.snapshots import Snapshots
-    from .statements.handlers import Fetched, HandlerStatements
+from .reads.snapshots import Snapshot, Snapshots
+lazy from ...core.txn.host import Host
+lazy from .batches.node_state import NodeState
+lazy from .commits.committer import Committer
+lazy from .connections.connection import Pool
+lazy from .statements.handlers import Fetched, HandlerStatements
 
 _LOSSES_WITH_CACHE = 2
 _RUNS_BEFORE_TURN = 4

@@ -1,12 +1,9 @@
 """One database as a node uses it: its tables, its connections and the tasks that use them."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -14,7 +11,7 @@ from ...core.base import limits
 from ...core.base.worker_threads import Work, in_thread
 from ...core.errors import SomaError
 from ...core.model.slot_properties import SlotRules
-from ...core.node.database_url import FIRST
+from ...core.node.database_url import FIRST, DatabaseUrl
 from .administration.catalog import (
     ADD_COMMITTER,
     LAYOUTS,
@@ -35,17 +32,13 @@ from .commits.committer import Committer
 from .commits.feed import SERVER_START, Feed
 from .connections.connection import GUARD, Blocking, Pool, Statement, connect
 from .connections.connection_limit import Use
-from .layout.table import PostgresTable
+from .layout.table import PostgresTable, RowId
 from .reads.fetcher import Fetcher
 from .reads.snapshots import Snapshots
 from .sql_views.views import publish_program
 from .statements.handlers import HandlerStatements
-
-if TYPE_CHECKING:
-    from ...core.node.database_url import DatabaseUrl
-    from ...core.txn.event_hub import EventHub
-    from ...core.txn.program import ProgramSpec
-    from .layout.table import RowId
+lazy from ...core.txn.event_hub import EventHub
+lazy from ...core.txn.program import ProgramSpec
 
 _RECEIPT_RULES = SlotRules(persistent=True, ttl=1, transient=True)
 """Any `ttl` has the table swept. Each row has its own expiry."""

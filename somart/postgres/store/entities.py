@@ -4,8 +4,6 @@ Statistics are read from the index on state and arrival time, a bounded number o
 They are cached for so long that a node's queries occupy one connection a twentieth of the time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Any, Protocol

@@ -14,7 +14,6 @@ from base64 import b64decode, b64encode
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from ...core.base import limits
 from ...core.errors import UNAVAILABLE, SomaError
@@ -23,9 +22,7 @@ from .administration.catalog import RECEIPTS as RECEIPTS
 from .batches.member import Member, Outcome
 from .batches.turns import Queued
 from .layout.table import Write
-
-if TYPE_CHECKING:
-    from .database import Database
+lazy from .database import Database
 
 _DAY_MS = 86_400_000
 _RETENTION_DAYS = 31

@@ -4,15 +4,13 @@ Tables that are not replicated stay in an embedded engine on the node. This modu
 tables, opens the database and starts the background tasks; `transactions.py` has the rest.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import trio
 
@@ -48,10 +46,8 @@ from .layout.ids import IdCounter
 from .layout.table import NEW_RECORDS, PostgresTable, RemoteTable
 from .reads.reader import NodeTable, PostgresReader
 from .transactions import Transactions, commit_with_events
-
-if TYPE_CHECKING:
-    from ...core.backends.staged_rows import BulkLoader
-
+lazy from ...core.backends.staged_rows import BulkLoader
+lazy from .administration.bulk_loader import PostgresLoader
 
 _COUNTER = ".#next_id"
 
@@ -279,8 +275,6 @@ class PostgresStore(DatabaseStore[PostgresTable, PostgresReader]):
 
     def bulk_loader(self) -> BulkLoader:
         """Return this store's part of a bulk load."""
-        from .administration.bulk_loader import PostgresLoader
-
         return PostgresLoader(self, self.pool)
 
     def _new_table(self, name: str, rules: SlotRules, log: bool) -> PostgresTable:

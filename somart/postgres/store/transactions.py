@@ -1,9 +1,7 @@
 """Turns finished runs into members of batches."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...core.backends.intents import Writes
 from ...core.backends.sqlite.engine import LocalCommit
@@ -25,10 +23,8 @@ from .reads.fetcher import Fetch
 from .reads.reader import NodeTable, PostgresReader
 from .receipts import add_receipt
 from .statements.reader import StatementReader
-
-if TYPE_CHECKING:
-    from .batches.node_state import NodeState
-    from .database import Database
+lazy from .batches.node_state import NodeState
+lazy from .database import Database
 
 
 class Transactions:
@@ -158,7 +154,7 @@ class EncodedChanges:
         is_nested = reader.plan is not None and reader.plan.nested
         if not is_nested and (ranges := deleted_ranges(reader.ranges.values(), table, changes)):
             self._deleted_ranges += ranges
-            keys = {key for deleted in ranges for key in deleted.keys}
+            keys = {*deleted.keys for deleted in ranges}
             keys.remove(min(keys))  # one write remains, so the table counts as written everywhere
             self._meter.add_deletions(keys)
             changes = {key: entry for key, entry in changes.items() if key not in keys}
@@ -174,7 +170,7 @@ def _writes_of(
 ) -> Iterator[Write]:
     """Yield the changes of a table in their stored form. Raises SomaError."""
     ranges = (read for read in reader.ranges.values() if read.tables[0] is table)
-    listed = dict(row for read in ranges for row in read.validated_rows())
+    listed = dict(*read.validated_rows() for read in ranges)
     for key, entry in changes.items():
         replaced = listed.get(key)
         existed = None if replaced is None else True

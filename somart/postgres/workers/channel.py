@@ -4,8 +4,6 @@ The supervisor sends connections: a descriptor with one byte that names its port
 stream stops the worker, so it also stops if the supervisor is killed.
 """
 
-from __future__ import annotations
-
 import socket
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ Each worker has an inbox. A request is a socket sent to it, on which it writes i
 series gets a `worker` label, because a sum would fall whenever one worker is replaced.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 from collections.abc import Awaitable, Callable, Sequence

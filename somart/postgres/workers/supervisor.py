@@ -5,8 +5,6 @@ would reset those in its backlog. Workers are forked, so they share the compiled
 arguments. The supervisor therefore has neither threads nor an event loop.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import signal
@@ -18,15 +16,15 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 from ...core.base.process_exit import exit_process
 from ...core.http.servers.listener_drain import block_new_connections
 from ...core.node.backend_interface import StartupError, advertised_address
 from ...core.node.listeners import BACKLOG, listen, listen_for_metrics, websocket_port
-from ...core.node.options import MAX_PORT
+from ...core.node.options import MAX_PORT, ServeOptions
 from ...core.node.shutdown_signals import ShutdownController, SignalHandlers, wakeup_socketpair
-from ...core.txn.program import served_cell
+from ...core.txn.program import ProgramSpec, served_cell
 from ..database_checks import local_data
 from .channel import (
     ACCEPTING,
@@ -42,11 +40,7 @@ from .channel import (
 )
 from .metrics import MetricsExchange
 from .worker import Worker
-
-if TYPE_CHECKING:
-    from ...core.node.options import ServeOptions
-    from ...core.operations.access_log import ServerLog
-    from ...core.txn.program import ProgramSpec
+lazy from ...core.operations.access_log import ServerLog
 
 FIRST_BACKOFF, LAST_BACKOFF = 0.1, 10.0
 """The seconds before a worker is replaced. They double until one has run for `LAST_BACKOFF`."""

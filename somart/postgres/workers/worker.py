@@ -1,7 +1,5 @@
 """A worker's side of its supervisor: the connections that it is given, and its stop signal."""
 
-from __future__ import annotations
-
 import math
 import socket
 from collections import deque

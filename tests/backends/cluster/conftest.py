@@ -1,7 +1,5 @@
 """Fixtures for the packages that test nodes run, built once per worker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path

@@ -4,8 +4,6 @@ A call has definitely failed if no connection was made, or if the response says 
 unknown if the response says so, or if none arrived. All times come from one monotonic clock.
 """
 
-from __future__ import annotations
-
 import http.client
 import itertools
 import json

@@ -5,8 +5,6 @@ number of unknown outcomes per key. Each written value is the number of its call
 the writer.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """An indexed slot that a fault campaign adds to its program, to compare queries with scans."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 

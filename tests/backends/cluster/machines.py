@@ -3,8 +3,6 @@
 Creating networks and disks requires root, and raises OSError without it.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import secrets

@@ -1,7 +1,5 @@
 """A cluster with strong memory, and faults to inject and heal under client load."""
 
-from __future__ import annotations
-
 import secrets
 import signal
 from collections.abc import Iterable, Iterator, Sequence

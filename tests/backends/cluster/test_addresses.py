@@ -3,8 +3,6 @@
 Host names whose addresses change are tested in `tests/compiler/deploy`.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Sequence
 from pathlib import Path

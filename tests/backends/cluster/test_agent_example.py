@@ -1,7 +1,5 @@
 """`examples/agent` on a real node, against its mock, through a crash and in a browser."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import runpy

@@ -1,7 +1,5 @@
 """Backups are point-in-time, rejected unless complete, and can seed a cluster of another size."""
 
-from __future__ import annotations
-
 import errno
 import json
 import shutil

@@ -1,7 +1,5 @@
 """Bytes values are identical on all nodes, whichever stored them and however they replicated."""
 
-from __future__ import annotations
-
 import urllib.request
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Which nodes a real cluster admits, and which addresses a node will not listen on."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 from dataclasses import replace

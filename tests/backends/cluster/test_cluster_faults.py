@@ -1,7 +1,5 @@
 """Real machine faults: full disks, network partitions, and a restart of all nodes under load."""
 
-from __future__ import annotations
-
 import json
 import random
 import secrets

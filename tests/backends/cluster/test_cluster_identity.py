@@ -1,7 +1,5 @@
 """Cluster identity on real nodes: which belong together, which do not, and node replacement."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Real nodes join, discover each other, die, and return with or without their data."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -1,7 +1,5 @@
 """Decommissioning real nodes with strong cells, one by one and concurrently."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """The commands of docs/reference/disaster-recovery.md, run against real nodes."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable

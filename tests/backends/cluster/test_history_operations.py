@@ -1,7 +1,5 @@
 """The checks for histories of real nodes accept a correct store and reject a faulty one."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """A request with an Idempotency-Key is executed once, despite node and client failures."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The job queue of the examples on real nodes: no job is given to two workers."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from threading import Barrier

@@ -3,8 +3,6 @@
 An `each` stores the same data in steps.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Iterator

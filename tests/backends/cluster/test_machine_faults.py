@@ -1,7 +1,5 @@
 """A node says what is wrong when its machine has a wrong clock or too few file descriptors."""
 
-from __future__ import annotations
-
 import resource
 import socket
 from contextlib import ExitStack

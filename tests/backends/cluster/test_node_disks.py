@@ -1,7 +1,5 @@
 """Probes, responses and logs of real nodes with corrupt data or a full disk."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Jobs on real nodes that are killed: every order is charged exactly once."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 

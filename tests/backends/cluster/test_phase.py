@@ -1,7 +1,5 @@
 """How a node derives its phase from quorum, partitions and catch-up."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """`sse_progress` on real nodes: merged replicas, restarts, access rules and shutdown."""
 
-from __future__ import annotations
-
 import http.client
 import json
 from contextlib import closing, contextmanager

@@ -1,7 +1,5 @@
 """Five cluster faults are visible on the dashboard of a node that had none of the errors."""
 
-from __future__ import annotations
-
 import re
 import signal
 import time

@@ -1,7 +1,5 @@
 """A compatible version rolls out node by node under load; an incompatible one is rejected."""
 
-from __future__ import annotations
-
 import subprocess
 import threading
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Sharding on real nodes: each key is stored only on its owners, but readable from any node."""
 
-from __future__ import annotations
-
 import random
 import sqlite3
 import threading

@@ -3,8 +3,6 @@
 `test_cluster_lifecycle.py` runs the same scenario ten times faster.
 """
 
-from __future__ import annotations
-
 import signal
 import threading
 import time

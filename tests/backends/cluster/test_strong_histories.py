@@ -5,8 +5,6 @@ histories of registers, transfers, lists and state machines go through the simul
 (docs/internals/history-format.md). If a check fails, the histories are saved next to the nodes.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager

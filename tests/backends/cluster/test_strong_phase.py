@@ -1,7 +1,5 @@
 """The status that nodes with strong cells report matches the requests that they accept."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

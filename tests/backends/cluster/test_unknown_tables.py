@@ -1,7 +1,5 @@
 """A node of the old version preserves, across restarts, strong rows known only to the new one."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from unittest.mock import Mock

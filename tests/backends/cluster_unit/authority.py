@@ -1,7 +1,5 @@
 """A certificate authority for cluster nodes, created for each test."""
 
-from __future__ import annotations
-
 import random
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Helpers for bus tests: loopback buses, a core that only records, and various peers."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """A program with every kind of replicated memory, and nodes that run it on a frozen clock."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any

@@ -4,8 +4,6 @@ Time is virtual. Unlike TCP, the network can lose, duplicate and reorder individ
 messages pass through the codec.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from functools import partial

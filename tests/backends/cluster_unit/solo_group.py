@@ -1,7 +1,5 @@
 """A bank with strong memory, in a Raft group of one node."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from copy import copy

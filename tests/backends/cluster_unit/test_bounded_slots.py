@@ -1,7 +1,5 @@
 """Slot limits in a cluster: each node enforces them on its local view."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

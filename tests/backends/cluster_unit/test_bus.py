@@ -1,7 +1,5 @@
 """The bus over real sockets: links are established, kept alive, reconnected and bounded."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

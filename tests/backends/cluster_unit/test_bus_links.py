@@ -1,7 +1,5 @@
 """Links between programs: a signal calls public handlers once, and signal loops terminate."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The bus of real node processes: its listen address, `[peers]` and `bus tail`."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

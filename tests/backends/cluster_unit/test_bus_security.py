@@ -1,7 +1,5 @@
 """An untrusted peer learns nothing, changes nothing and uses few resources."""
 
-from __future__ import annotations
-
 import resource
 import shutil
 from contextlib import suppress

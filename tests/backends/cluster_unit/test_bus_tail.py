@@ -1,7 +1,5 @@
 """`bus tail` shows a readable, bounded copy of a node's traffic, without confidential data."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

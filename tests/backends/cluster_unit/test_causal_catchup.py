@@ -1,7 +1,5 @@
 """After a fetch, a node never counts more as seen than it has received."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from random import Random

@@ -1,7 +1,5 @@
 """With sharded causal memory, a member retains the writes it has seen until all have them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Moving a data directory into a cluster and back loses nothing and overwrites nothing wrongly."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Intervals of a cluster: scaled for tests, adjusted by users."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.cluster.membership.member_table import MemberDied

@@ -1,7 +1,5 @@
 """A node's engine versions each write, stores both atomically, and merges remote writes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

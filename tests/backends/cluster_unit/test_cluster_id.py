@@ -1,7 +1,5 @@
 """Cluster ids decide which nodes belong together, and which replaces another at an address."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The guarantees of strong memory to a handler, in a single-node Raft group."""
 
-from __future__ import annotations
-
 import threading
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """Causal memory: no node ever shows an effect without its cause; tokens; catching up."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Reading a sharded slot from any node: owners, fallbacks, staleness and accurate errors."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart import Cell, ProgramSpec, SomaError

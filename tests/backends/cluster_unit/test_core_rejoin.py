@@ -1,7 +1,5 @@
 """A member that was removed from the ring rejoins safely, transferring only the difference."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

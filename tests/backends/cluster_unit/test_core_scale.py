@@ -1,7 +1,5 @@
 """A node's idle traffic does not grow with the cluster (docs/design/replicas.md)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

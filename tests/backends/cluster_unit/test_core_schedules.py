@@ -1,7 +1,5 @@
 """Timers in a cluster: the lowest live id leads, leadership moves, and each `after` runs once."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.cluster.replication.status import status_of

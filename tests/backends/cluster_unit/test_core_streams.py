@@ -1,7 +1,5 @@
 """Batch streams: three nodes converge despite network and disk faults."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.core.protocols.wire.messages import Batch, Message

@@ -1,7 +1,5 @@
 """Anti-entropy delivers missed writes, at a cost proportional to the difference."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Events of one node reach the clients of the others, once, and go no further."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

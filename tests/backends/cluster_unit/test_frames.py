@@ -1,7 +1,5 @@
 """Bus frames round-trip however the stream is split, and malformed ones are rejected."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """The I/O-free handshake: which peers are accepted, and what each side learns of the other."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

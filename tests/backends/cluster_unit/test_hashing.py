@@ -1,7 +1,5 @@
 """The hash of keys and nodes: published values, balance before and after the finaliser."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from hypothesis import given, settings

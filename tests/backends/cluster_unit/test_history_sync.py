@@ -1,7 +1,5 @@
 """Entity histories are replicated together with the states."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

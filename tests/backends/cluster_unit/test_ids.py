@@ -1,7 +1,5 @@
 """`next_id` never repeats an id, despite message loss, duplication, partitions and restarts."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Compiled handlers that add to an Int: the same on one node, and summed over several."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

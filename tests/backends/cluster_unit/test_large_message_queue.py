@@ -1,7 +1,5 @@
 """Large messages are sent in chunks. Heartbeats overtake them; other messages stay in order."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

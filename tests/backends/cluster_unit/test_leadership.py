@@ -1,7 +1,5 @@
 """Timer leadership: one effect per due time, and none lost when the leader changes."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """A standalone process must not write to a directory where strong memory would then diverge."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

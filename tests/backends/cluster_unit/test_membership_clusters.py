@@ -1,7 +1,5 @@
 """Membership in small clusters: forming, failures, partitions, pauses, loss, leave, removal."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.cluster.membership.member_table import (

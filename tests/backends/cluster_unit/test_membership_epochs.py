@@ -1,7 +1,5 @@
 """Node epochs: restarts, wiped and moved data, reused addresses and duplicate ids."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.cluster.membership.member_table import (

@@ -1,7 +1,5 @@
 """After random faults, all nodes converge on the same correct and complete member table."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.cluster.membership.member_table import RingChanged

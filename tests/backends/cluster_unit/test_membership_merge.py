@@ -1,7 +1,5 @@
 """Member states form a lattice, so tables converge whatever the order of updates."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Fifty nodes form a cluster at once, and traffic per node does not grow with their number."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.cluster.membership.member_table import MemberDied, MemberSuspected

@@ -1,7 +1,5 @@
 """One node driven by hand: its responses, and its view of the cluster after a suspension."""
 
-from __future__ import annotations
-
 from random import Random
 
 from somart.cluster.membership.member_table import (

@@ -1,7 +1,5 @@
 """A node's id is generated or configured once, and stored with its data."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The phase of a node with strong cells, and when it accepts writes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Sharded slots: a handler sees the responses of other nodes as part of its data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

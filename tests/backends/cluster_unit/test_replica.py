@@ -1,7 +1,5 @@
 """One node's replicated memory, without the core: digests, merging and discarding."""
 
-from __future__ import annotations
-
 from itertools import permutations
 from pathlib import Path
 

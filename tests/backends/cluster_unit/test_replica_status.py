@@ -1,7 +1,5 @@
 """When a node has to catch up before it counts as distributed again."""
 
-from __future__ import annotations
-
 from somart.cluster.replication.catch_up import CatchUpTracker
 
 

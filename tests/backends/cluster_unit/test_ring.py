@@ -1,7 +1,5 @@
 """The hash ring: balance, minimal movement when members join or leave, and stability otherwise."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from statistics import mean, stdev

@@ -1,7 +1,5 @@
 """A node whose replicated slots do not fit in memory behaves like any other."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 from typing import Any

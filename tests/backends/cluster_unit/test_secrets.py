@@ -1,7 +1,5 @@
 """The cluster secret is rotated node by node, without downtime."""
 
-from __future__ import annotations
-
 import os
 from itertools import pairwise
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Joining, handoff, removal and tombstone collection."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace

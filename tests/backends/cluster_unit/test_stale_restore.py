@@ -3,8 +3,6 @@
 See design/replicas.md.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The embedded engine does not shard strong memory, and the tools say so without failing."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.cli import run_command

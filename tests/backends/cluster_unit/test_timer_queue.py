@@ -1,7 +1,5 @@
 """An idle core does not poll its components; a component that has work wakes it."""
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 from pathlib import Path

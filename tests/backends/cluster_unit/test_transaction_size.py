@@ -1,7 +1,5 @@
 """An oversized transaction is rejected with a definite error and has no effect."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Merging two states of a key: a join, in which no addition is lost and the later write wins."""
 
-from __future__ import annotations
-
 from functools import reduce
 from itertools import permutations
 

@@ -1,7 +1,5 @@
 """Versions stored on disk match those that would be in memory, despite disk faults."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 from random import Random

@@ -5,8 +5,6 @@ close when one end dies or after a partition has lasted a while. Unlike with TCP
 messages can be lost.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from heapq import heappop, heappush

@@ -1,7 +1,5 @@
 """Three real nodes on a replicated PostgreSQL, and faults to inject under client load."""
 
-from __future__ import annotations
-
 import os
 import random
 import re

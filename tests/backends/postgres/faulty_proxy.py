@@ -1,7 +1,5 @@
 """A TCP proxy between nodes and PostgreSQL that injects faults when it sees a chosen statement."""
 
-from __future__ import annotations
-
 import re
 import socket
 import threading

@@ -1,7 +1,5 @@
 """PostgreSQL as it is run in production: with a synchronous replica, behind PgBouncer, with TLS."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 from collections.abc import Iterator

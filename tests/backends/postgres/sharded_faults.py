@@ -1,7 +1,5 @@
 """Three real nodes on three PostgreSQL servers, and faults at each step of a two-phase commit."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

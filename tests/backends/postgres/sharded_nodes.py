@@ -1,7 +1,5 @@
 """A sharded bank, and nodes for it that run in the test's process on real databases."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from functools import cache
 from random import Random

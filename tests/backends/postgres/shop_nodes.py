@@ -1,7 +1,5 @@
 """Small programs, and nodes that run them on PostgreSQL inside the test's process."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from functools import cache
 

@@ -1,7 +1,5 @@
 """Independent reads share round trips, and give what evaluating them one by one gives."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

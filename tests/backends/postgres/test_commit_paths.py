@@ -1,7 +1,5 @@
 """The ways of a commit: prepared statements or the procedure, and the quick or the slow lane."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from random import Random
 

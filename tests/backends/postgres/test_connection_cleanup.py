@@ -1,7 +1,5 @@
 """No connection to a database stays open after its owner has been closed."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

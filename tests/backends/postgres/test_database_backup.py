@@ -1,7 +1,5 @@
 """Backups move a program between embedded nodes and PostgreSQL, and pg_dump between databases."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

@@ -1,7 +1,5 @@
 """Every program with `scale` passes its own tests on PostgreSQL, and README sessions work there."""
 
-from __future__ import annotations
-
 import io
 import random
 import re

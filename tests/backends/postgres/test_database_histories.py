@@ -1,7 +1,5 @@
 """Histories of three real nodes on PostgreSQL are strictly serializable under faults."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.backends.cluster.index_probe import fill_probes, patient_caller

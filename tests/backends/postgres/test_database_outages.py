@@ -1,7 +1,5 @@
 """Real nodes report a failing database clearly, recover by themselves, and count each call once."""
 
-from __future__ import annotations
-
 import re
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`open_app` and ASGI on PostgreSQL, and the statistics of state machines, in this process."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Contended calls run on their owner, once, whatever happens to the link."""
 
-from __future__ import annotations
-
 import json
 from functools import cache
 from itertools import product

@@ -1,7 +1,5 @@
 """The ids of `next_id` are unique and follow time, and usually cost no round trip."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import count
 from random import Random

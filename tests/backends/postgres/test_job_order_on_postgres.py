@@ -1,7 +1,5 @@
 """Jobs with one concurrency key start in commit order on real nodes, also after one is killed."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """`has`, `delete`, `keys` and `each` fetch a row's value only if something depends on it."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

@@ -1,7 +1,5 @@
 """The lease of the leader, and the epoch by which `after` blocks run once per cluster start."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

@@ -1,7 +1,5 @@
 """Two real nodes on one database: what is done through one is seen through the other."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import socket

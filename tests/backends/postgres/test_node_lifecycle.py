@@ -1,7 +1,5 @@
 """Real nodes on PostgreSQL that start, fail to start, hand over, die and lose their database."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tomllib
@@ -10,7 +8,6 @@ from itertools import pairwise
 import pytest
 
 from somac.cli import run_command
-from somac.cli.run_commands import serve_reload
 from tests.support.nodes import STOREFRONT, ServedNode
 from tests.support.ports import free_port
 from tests.support.postgres import PASSWORD, PostgresServer, url_of
@@ -154,7 +151,8 @@ def test_a_watched_server_gets_the_url_in_its_environment(metronome, monkeypatch
     started, url = [], closed_url()
     monkeypatch.setenv("_SOMA_DATABASE_OPTION", "")
     monkeypatch.setattr(
-        serve_reload, "serve_watching", lambda _, words, __: started.append(words) or 0
+        "somac.cli.run_commands.serve.serve_watching",
+        lambda _, words, __: started.append(words) or 0,
     )
     assert run_command(["serve", str(metronome), "--watch", "--database", url]) == 0
     assert (started, os.environ["_SOMA_DATABASE_OPTION"]) == ([[str(metronome)]], url)

@@ -1,7 +1,5 @@
 """What the PostgreSQL store does beyond the laws of every store: indexes, contention and bounds."""
 
-from __future__ import annotations
-
 from random import Random
 
 import psycopg

@@ -1,7 +1,5 @@
 """A loop that writes shares the round trips of its iterations, and is otherwise unchanged."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from math import inf
 from random import Random

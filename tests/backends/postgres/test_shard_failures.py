@@ -1,7 +1,5 @@
 """Cross-shard commits with the node or a database killed at each step, and partial failures."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """Renames, migrations and the operator's commands on three databases."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

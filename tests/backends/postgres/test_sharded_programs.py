@@ -1,7 +1,5 @@
 """Programs on three databases: the compiler's verdicts hold, and the paper's trades are spread."""
 
-from __future__ import annotations
-
 import re
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """What the sharded store does beyond the laws of every store: placement, routing and resharding."""
 
-from __future__ import annotations
-
 import re
 
 import psycopg

@@ -1,7 +1,5 @@
 """The read-only SQL views of slots and state machines."""
 
-from __future__ import annotations
-
 import math
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager

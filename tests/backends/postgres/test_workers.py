@@ -1,7 +1,5 @@
 """`--workers N`: nodes behind one port, and their supervisor."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

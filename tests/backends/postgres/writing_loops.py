@@ -1,7 +1,5 @@
 """A depot whose handlers are loops that write, and a generator of such loops."""
 
-from __future__ import annotations
-
 from random import Random
 
 _PROGRAM = """

@@ -1,7 +1,5 @@
 """Random faults for a simulated Raft group, and the checks that must pass after them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any

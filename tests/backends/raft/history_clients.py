@@ -1,7 +1,5 @@
 """Clients of a simulated Raft group, which run transactions and record a history to check."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any

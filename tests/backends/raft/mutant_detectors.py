@@ -1,7 +1,5 @@
 """Self-terminating checks that fail if consensus has a bug. `HUNTS` lists them by name."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 from typing import Any

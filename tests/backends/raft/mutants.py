@@ -3,8 +3,6 @@
 Section numbers refer to the Raft thesis.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 import textwrap
@@ -47,7 +45,7 @@ class Mutant:
         assert source.count(self.old) == 1, f"{self.name} has changed: seed the defect anew"
         changed = source.replace(self.old, self.new)
         found: dict[str, Any] = {}
-        code = compile(f"from __future__ import annotations\n{changed}", self.name, "exec")
+        code = compile(changed, self.name, "exec")
         exec(code, function.__globals__, found)  # the test's own source
         mutated = found[last]
         assert isinstance(mutated, FunctionType)

@@ -4,8 +4,6 @@ Power loss keeps the synced contents of each file. Each later write survives ent
 not at all, regardless of order. A file that was never synced may disappear.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ After each loss, every disk must hold what it acknowledged (`PowerRows`), and it
 equal a replay of the log. At the end, the client history must be valid and all nodes must agree.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 import msgspec

@@ -1,7 +1,5 @@
 """A cluster of Raft cores on a simulated network and disk, with checks of Raft's invariants."""
 
-from __future__ import annotations
-
 import heapq
 from dataclasses import dataclass, field
 from random import Random

@@ -15,8 +15,6 @@ restart a                restart, losing what was not stored
 status [a]               print role, term, vote, log terms and commit index
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random

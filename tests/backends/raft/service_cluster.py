@@ -1,7 +1,5 @@
 """Consensus services on a simulated network and disk, with plain functions as handlers."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Iterable, Iterator
 from random import Random

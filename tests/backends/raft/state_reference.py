@@ -1,7 +1,5 @@
 """Compares the replicated state with a reference model that keeps its full history."""
 
-from __future__ import annotations
-
 from collections import deque
 from random import Random
 

@@ -1,7 +1,5 @@
 """The leader's decisions about which members should be voters."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.cluster.raft.autopilot import has_caught_up, next_change

@@ -1,7 +1,5 @@
 """Mutation testing: the tests detect bugs that are injected into consensus."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.backends.raft.mutant_detectors import HUNTS

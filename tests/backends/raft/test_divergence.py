@@ -1,7 +1,5 @@
 """A disk loses synced entries, and two majorities commit different ones at the same index."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 import pytest

@@ -3,8 +3,6 @@
 It is 2 s by default and 0.5 s with the fast profile, whatever the timing and however votes split.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from somac.manifest import PROFILES

@@ -1,7 +1,5 @@
 """As in the paper, fifty members commit with 24 dead, and fail with a definite error with 25."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.cluster.raft.core import RaftConfig

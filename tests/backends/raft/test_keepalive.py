@@ -1,7 +1,5 @@
 """Large messages are sent only once, and the group keeps its leader during the transfer."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import pairwise
 from typing import Any

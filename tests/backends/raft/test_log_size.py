@@ -1,7 +1,5 @@
 """The log's reported size always equals the total size of its entries."""
 
-from __future__ import annotations
-
 from hypothesis import given, settings
 from hypothesis import strategies as st
 

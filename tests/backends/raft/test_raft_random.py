@@ -1,7 +1,5 @@
 """Under random faults, committed entries are never lost and members never disagree."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.backends.raft.raft_cluster import Cluster

@@ -3,8 +3,6 @@
 After an intended change, run with UPDATE_GOLDEN=1 and review the diff.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

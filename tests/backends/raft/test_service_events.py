@@ -1,7 +1,5 @@
 """Events emitted by transactions are delivered once on every live member, even if others die."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

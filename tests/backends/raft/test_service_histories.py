@@ -1,7 +1,5 @@
 """Histories of clients under all kinds of faults are linearizable and strictly serializable."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.sim.history_file import read_history, write_history

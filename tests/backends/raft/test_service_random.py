@@ -1,7 +1,5 @@
 """Account transfers under random faults: exact totals, no duplicates and accurate errors."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Snapshots can be split anywhere, and match the unchunked format of older versions."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from hypothesis import example, given, settings

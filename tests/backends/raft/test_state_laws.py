@@ -1,7 +1,5 @@
 """Replicas decide alike whatever history they retain: `ReplicatedState` against a reference."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.cluster.raft import replicated_state

@@ -1,7 +1,5 @@
 """Fixtures for the test program and for each backend that can run it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """An in-process Raft cluster with production components, real sockets and data directories."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass

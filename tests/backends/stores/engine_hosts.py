@@ -1,7 +1,5 @@
 """In-process nodes of a program on each engine, which take calls in turn."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence

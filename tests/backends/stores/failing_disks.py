@@ -1,7 +1,5 @@
 """A file system with injectable failures, used by databases opened while it is the default."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path

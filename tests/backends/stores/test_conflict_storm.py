@@ -1,7 +1,5 @@
 """Heavy contention: a hundred clients on several nodes update one key."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 

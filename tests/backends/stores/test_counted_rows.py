@@ -1,7 +1,5 @@
 """The database maintains the row count of a large table, even while it is empty."""
 
-from __future__ import annotations
-
 import gc
 from pathlib import Path
 from types import SimpleNamespace

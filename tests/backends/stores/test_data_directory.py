@@ -1,7 +1,5 @@
 """Data directories: owner-only permissions, early loading and partial corruption."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator

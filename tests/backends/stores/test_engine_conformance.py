@@ -1,7 +1,5 @@
 """Memory behaves the same on every engine: standalone, Raft and PostgreSQL."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

@@ -3,8 +3,6 @@
 Covers state machines, ids, events, failures, calls to other cells and concurrency.
 """
 
-from __future__ import annotations
-
 import pytest
 import trio
 

@@ -1,7 +1,5 @@
 """The response to a write remains true if the process is killed at any later moment."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

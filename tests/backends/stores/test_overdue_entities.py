@@ -1,7 +1,5 @@
 """Finding overdue entities, on each engine and each of its nodes."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart import App, ProgramSpec

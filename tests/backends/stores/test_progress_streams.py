@@ -1,7 +1,5 @@
 """Progress streams on every backend: order, replay, retries, limits and merged replicas."""
 
-from __future__ import annotations
-
 import json
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The transaction loop on a store whose every read waits, and whose round trips may fail."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import cache
 from random import Random

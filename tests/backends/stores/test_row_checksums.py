@@ -1,7 +1,5 @@
 """A cluster node never serves rows that were changed, deleted or added outside of Soma."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

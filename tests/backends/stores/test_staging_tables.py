@@ -1,7 +1,5 @@
 """A snapshot replaces the existing tables atomically."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 The tests use nothing but the interface. A new backend joins by adding itself to `BACKENDS`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import cache
 from random import Random

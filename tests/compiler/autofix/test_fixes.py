@@ -1,7 +1,5 @@
 """`soma fix`: its fixes, its messages, and that it changes nothing else."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

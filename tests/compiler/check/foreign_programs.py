@@ -1,7 +1,5 @@
 """Programs that use syntax from Python, JavaScript or SQL."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The checker accepts and suggests the annotations that their table declares."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.check.effects.jobs import _VALUE_CHECKS

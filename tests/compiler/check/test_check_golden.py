@@ -3,8 +3,6 @@
 UPDATE_GOLDEN=1 rewrites the expectations.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from pathlib import Path

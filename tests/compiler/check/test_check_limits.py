@@ -1,7 +1,5 @@
 """File-level diagnostics, and the speed of checking."""
 
-from __future__ import annotations
-
 import cProfile
 import pstats
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Name errors are reported only for code that is certain to fail."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Implications and contradictions between slot properties."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

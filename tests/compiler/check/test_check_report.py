@@ -1,7 +1,5 @@
 """The text and JSON output of `check`."""
 
-from __future__ import annotations
-
 import json
 
 from hypothesis import given, settings

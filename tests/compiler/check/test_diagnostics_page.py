@@ -1,7 +1,5 @@
 """The diagnostics reference is well formed and states the actual limits."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

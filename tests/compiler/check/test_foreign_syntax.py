@@ -1,7 +1,5 @@
 """Foreign syntax gets a located hint, and `soma fix` rewrites it only where that is safe."""
 
-from __future__ import annotations
-
 import random
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The search for foreign syntax ends quickly and yields only diagnostics, on any input."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """soma.toml: values, defaults and error messages."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """`soma migrate --check`: what a new version does to the data of the old one."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Section keywords can be used as ordinary names."""
 
-from __future__ import annotations
-
 from somac.frontend.syntax.lexer import SECTION_WORDS
 from tests.compiler.check.checked_programs import app_of, errors
 

@@ -1,7 +1,5 @@
 """Advice A333: a rollback does not undo an external request."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.compiler.check.checked_programs import findings

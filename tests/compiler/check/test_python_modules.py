@@ -1,7 +1,5 @@
 """`check` parses the modules of Python handlers without running them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

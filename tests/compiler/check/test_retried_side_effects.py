@@ -1,7 +1,5 @@
 """Advice A311 and A334 across files. wrong/158 covers the paths to an external effect."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

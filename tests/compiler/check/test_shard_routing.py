@@ -1,7 +1,5 @@
 """The compiler says which shards each handler uses, and `[single_shard]` enforces one."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

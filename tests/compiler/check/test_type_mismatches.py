@@ -1,7 +1,5 @@
 """Type-based advice is given only where the types are known."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.check import check

@@ -1,7 +1,5 @@
 """Walking trees: every node once, parents first, in source order."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Fixtures for the command-line tests: running commands and building packages."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

@@ -4,8 +4,6 @@ Creating one takes pip several seconds, so it is cached inside the tests' own en
 `make clean` removes it. Soma itself is not installed there but found through PYTHONPATH.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import subprocess

@@ -1,7 +1,5 @@
 """Finds the tools that generate and compile API clients."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A queue program whose failures began an hour ago and are continuing."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A fake payment provider on the loopback address."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Browser-specific behavior against a node: forms, cookies, origins and reconnecting."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

@@ -1,7 +1,5 @@
 """A built package starts only if it matches its certificate."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The client in a built package: typed calls, from threads, asyncio and trio."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`soma cluster` against wrong addresses and against a standalone node."""
 
-from __future__ import annotations
-
 import errno
 import io
 import json

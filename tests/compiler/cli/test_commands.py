@@ -1,7 +1,5 @@
 """The stdout, stderr and exit code of every command, with valid and invalid input."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

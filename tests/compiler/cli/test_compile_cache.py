@@ -1,7 +1,5 @@
 """`serve` caches compiled programs, but never runs a stale entry or another user's."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys
@@ -9,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli.pipeline import compile_pipeline
+from somac.cli.pipeline import compile_cache, compile_pipeline
 from somac.cli.pipeline.compile_cache import load_compiled
 from somac.cli.pipeline.program_store import CompiledProgram
 
@@ -45,7 +43,7 @@ def compilings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     paths: list[str] = []
     read = compile_pipeline.read
     monkeypatch.setattr(
-        compile_pipeline, "read", lambda path, *rest: paths.append(path) or read(path, *rest)
+        compile_cache, "read", lambda path, *rest: paths.append(path) or read(path, *rest)
     )
     return paths
 
@@ -88,7 +86,7 @@ def test_a_change_saved_during_compilation_is_compiled(name: str, monkeypatch) -
         Path(name).write_text(CHANGES[name])
         return compile_program(unit)
 
-    monkeypatch.setattr(compile_pipeline, "compile_program", meanwhile)
+    monkeypatch.setattr(compile_cache, "compile_program", meanwhile)
     assert served().modules.texts != served().modules.texts
 
 

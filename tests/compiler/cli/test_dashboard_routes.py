@@ -1,7 +1,5 @@
 """The dashboard in a real browser: it alone must show an operator what is wrong."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

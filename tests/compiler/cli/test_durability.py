@@ -1,7 +1,5 @@
 """Only one process may use a data directory. For kills, see tests/soak/kill_campaign.py."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`soma verify --emit-tests DIR` for replica counterexamples, on two programs."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

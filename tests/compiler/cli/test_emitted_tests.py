@@ -1,7 +1,5 @@
 """`soma verify --emit-tests DIR`: the tests that it writes fail until the program is fixed."""
 
-from __future__ import annotations
-
 import re
 import runpy
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Chromium submits an invalid form, sees its values and errors, and corrects it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

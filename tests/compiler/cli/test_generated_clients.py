@@ -1,7 +1,5 @@
 """Clients from the usual OpenAPI generators compile, and call a running node."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

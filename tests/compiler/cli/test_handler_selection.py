@@ -1,7 +1,5 @@
 """Handler selection in `soma run`: a guess never writes or sends anything."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

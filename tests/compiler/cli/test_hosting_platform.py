@@ -1,7 +1,5 @@
 """`--platform`, the warnings without it, and trusted proxies from the environment."""
 
-from __future__ import annotations
-
 import httpx
 import pytest
 

@@ -1,7 +1,5 @@
 """Installs built packages where there is no Soma, and Soma itself outside its checkout."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The main commands and deep recursion, with the lowest dependency versions that are allowed."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from dataclasses import dataclass

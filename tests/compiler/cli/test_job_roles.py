@@ -1,7 +1,5 @@
 """`--role`, `--pause-jobs`, and the commands that pause, resume and drop jobs."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Jobs in a process that is killed: none is lost, and none runs without having been committed."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Callable, Iterator

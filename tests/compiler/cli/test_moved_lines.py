@@ -1,7 +1,5 @@
 """The line table of a module survives formatting."""
 
-from __future__ import annotations
-
 import ast
 
 import pytest

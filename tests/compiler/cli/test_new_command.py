@@ -1,7 +1,5 @@
 """`soma new`: every command that a starter project suggests succeeds."""
 
-from __future__ import annotations
-
 import io
 import sqlite3
 import tomllib

@@ -1,7 +1,5 @@
 """A built package operates itself, also by the commands in the generated deployment files."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

@@ -1,7 +1,5 @@
 """Names and strings of a program reach Python, SQL, TOML, JSON and paths as data, never as code."""
 
-from __future__ import annotations
-
 import ast
 import json
 import sqlite3

@@ -1,7 +1,5 @@
 """The package writer replaces only its own files and stays inside its directory."""
 
-from __future__ import annotations
-
 import ast
 import json
 import keyword

@@ -32,7 +32,7 @@ class InProcessServer:
         return None if self.started.called else 0
 
     def replace(self, serve, _command):
-        with patch("somart.core.node.process.serve_program", self.started):
+        with patch("somac.cli.run_commands.serve.serve_program", self.started):
             return serve() == 0
 
 

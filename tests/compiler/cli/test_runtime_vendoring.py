@@ -1,7 +1,5 @@
 """A package vendors the whole runtime, except for unusable backends and unused libraries."""
 
-from __future__ import annotations
-
 import ast
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`[serve]` of soma.toml takes effect in programs served from source and in built packages."""
 
-from __future__ import annotations
-
 import urllib.error
 import urllib.request
 from pathlib import Path

@@ -2,8 +2,6 @@
 error or an undocumented response.
 """
 
-from __future__ import annotations
-
 import re
 import warnings
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Commands and the language server follow a program's imports."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """How a command finds its program when none is named."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """OTLP export: metrics, and the trace of one request across three nodes."""
 
-from __future__ import annotations
-
 import json
 import threading
 import urllib.error

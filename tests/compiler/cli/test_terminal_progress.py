@@ -1,7 +1,5 @@
 """Long commands show their progress on a terminal, and none in a pipe."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

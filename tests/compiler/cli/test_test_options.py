@@ -1,7 +1,5 @@
 """`soma test`: assertion locations, cell selection and JUnit output."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """How `soma top` and `soma show` render a node's JSON."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Two served programs as subprocesses: WebSocket, `subscribe`, `link` and event streams."""
 
-from __future__ import annotations
-
 import re
 import urllib.request
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The results of `verify` are cached, keyed by everything that they depend on."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`soma verify` as a command: streams, exit codes, manifests that cannot be read, several files."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

@@ -1,7 +1,5 @@
 """A long-running search reports progress, stops on request and bounds its memory."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

@@ -1,7 +1,5 @@
 """On a terminal, `soma verify` shows its work, and Ctrl-C prints the verdicts so far."""
 
-from __future__ import annotations
-
 import os
 import pty
 import signal

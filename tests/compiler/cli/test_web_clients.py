@@ -1,7 +1,5 @@
 """curl, requests and httpx against a node."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -1,7 +1,5 @@
 """A program with a page, forms, files and streams, for tests with real HTTP clients."""
 
-from __future__ import annotations
-
 import wave
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A table of language expressions, each compiled, run and printed end to end."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 Each tool runs once on the whole sample, with the settings that a package ships with.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Items and fields use Python's own operators only where their types are proved."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Code after a certain failure is not generated, because it would use unbound names."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.codegen import generate

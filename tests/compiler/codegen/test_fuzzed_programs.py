@@ -1,7 +1,5 @@
 """Programs on which the compiler's fuzzer once found a fault (tests/soak/fuzz_compiler.py)."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart import App, SomaError, StandaloneEngine, std

@@ -1,7 +1,5 @@
 """Sources and what is generated from them, side by side; UPDATE_GOLDEN=1 rewrites the outputs."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Implied properties take effect at run time, and timers keep their order."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

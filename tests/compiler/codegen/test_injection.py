@@ -1,7 +1,5 @@
 """Names and strings of a program stay names and strings in the generated Python."""
 
-from __future__ import annotations
-
 import ast
 import keyword
 

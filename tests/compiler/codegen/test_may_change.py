@@ -1,7 +1,5 @@
 """The compiler's analysis of what a handler may modify."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

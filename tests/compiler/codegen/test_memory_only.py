@@ -1,7 +1,5 @@
 """Which handlers are marked `memory_only`, so that the server can run them inline."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart import ProgramSpec

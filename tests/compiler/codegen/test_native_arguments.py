@@ -1,7 +1,5 @@
 """Arguments of native handlers are converted to their declared types."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Native handlers: what becomes Python's own operators, and that compiling them stays linear."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.codegen import generate

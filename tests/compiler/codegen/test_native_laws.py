@@ -1,7 +1,5 @@
 """A native handler follows the rules of its static types, whichever operations are inlined."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

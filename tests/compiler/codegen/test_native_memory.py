@@ -1,7 +1,5 @@
 """Memoization of recursive `[native]` handlers."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Generated code is idiomatic Python, without double negations or redundant lines."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.codegen import generate

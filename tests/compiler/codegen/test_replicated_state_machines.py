@@ -1,7 +1,5 @@
 """The state machine of a cell with `scale` is replicated, like its slots."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.core.backends.placement import placements_of, strong_tables_of

@@ -1,7 +1,5 @@
 """The compiler's work per line does not grow with the length of a program."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -4,8 +4,6 @@ The steps run in a directory that has the host's programs, read-only, and a fres
 the base image.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

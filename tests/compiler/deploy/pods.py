@@ -4,8 +4,6 @@ A pod gets a new address at each start, and its name resolves to it. Commands, v
 the upgrade order come from the generated files.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

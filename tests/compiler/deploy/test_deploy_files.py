@@ -1,7 +1,5 @@
 """The files of `soma deploy` are valid for their platforms, follow `scale` and can be edited."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

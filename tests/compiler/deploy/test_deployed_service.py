@@ -1,7 +1,5 @@
 """Runs the output of `soma deploy`: the image as a container, and a rolling upgrade."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -3,8 +3,6 @@
 Each generated host name stands for a port on the loopback address.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """The generated rollouts stop at a broken node, and their grace periods and budgets add up."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -2,8 +2,6 @@
 program that the compiler parses.
 """
 
-from __future__ import annotations
-
 import ctypes
 import json
 import re

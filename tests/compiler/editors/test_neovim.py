@@ -1,7 +1,5 @@
 """A session in Neovim, set up as docs/reference/editors.md says."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Properties of the formatter that hold for every program."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import lru_cache
 from unittest.mock import patch

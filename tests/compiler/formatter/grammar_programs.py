@@ -4,8 +4,6 @@ The grammar uses lookahead, so not every derivation parses; callers discard thos
 Comments and newlines may appear between any two tokens.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from functools import cache

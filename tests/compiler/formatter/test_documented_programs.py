@@ -1,7 +1,5 @@
 """The programs that the project publishes are formatted."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The `soma fmt` command."""
 
-from __future__ import annotations
-
 import io
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Formatting preserves the program and its comments, and is idempotent."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

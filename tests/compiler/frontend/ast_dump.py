@@ -1,7 +1,5 @@
 """Dumps the AST as indented text, for snapshots and comparisons that include positions."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 
 from somac.frontend.nodes import If, Node

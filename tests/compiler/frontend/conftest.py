@@ -1,7 +1,5 @@
 """Shared fixtures for the frontend tests."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.compiler.frontend.frontend_snippets import body_of, expr_of, parse_text

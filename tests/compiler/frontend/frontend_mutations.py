@@ -1,7 +1,5 @@
 """Mutations of programs, and the oracle of the frontend's fuzzers: only diagnostics come out."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Helpers that turn snippets of Soma into nodes."""
 
-from __future__ import annotations
-
 from somac.frontend import nodes as n
 from somac.frontend.parser import ParseResult, parse
 from somac.frontend.source import Source

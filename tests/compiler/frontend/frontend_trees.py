@@ -1,7 +1,5 @@
 """Hypothesis strategies for syntax trees that source text can express."""
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 from somac.frontend import nodes as n

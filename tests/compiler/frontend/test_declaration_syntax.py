@@ -1,7 +1,5 @@
 """Cells and their sections, with golden files for all productions."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Precedence, pipes, newlines, postfix operators and patterns."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.frontend import nodes as n

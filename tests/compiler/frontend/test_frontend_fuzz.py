@@ -1,7 +1,5 @@
 """Random and mutated source: only diagnostics come out."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

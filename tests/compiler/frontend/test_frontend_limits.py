@@ -1,7 +1,5 @@
 """Extreme inputs give a diagnostic that names the limit, quickly, and never a traceback."""
 
-from __future__ import annotations
-
 import sys
 from cProfile import Profile
 

@@ -1,7 +1,5 @@
 """The grammar file stands on its own: plain parsimonious reads programs with it."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

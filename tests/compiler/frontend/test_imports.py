@@ -1,7 +1,5 @@
 """Reading files and following `use`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

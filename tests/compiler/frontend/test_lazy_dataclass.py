@@ -1,7 +1,5 @@
 """The classes of the syntax tree behave as frozen dataclasses do."""
 
-from __future__ import annotations
-
 import dataclasses
 
 import pytest

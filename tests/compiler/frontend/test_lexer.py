@@ -1,7 +1,5 @@
 """Tokens, numbers, names and lexical errors."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.formatter import format_text

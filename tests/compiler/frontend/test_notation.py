@@ -1,7 +1,5 @@
 """Soma's PEG notation parser builds the same expressions as parsimonious."""
 
-from __future__ import annotations
-
 import pytest
 from parsimonious.expressions import Regex
 from parsimonious.grammar import Grammar

@@ -1,7 +1,5 @@
 """The parser's shortcuts change neither the trees nor the errors of plain parsimonious."""
 
-from __future__ import annotations
-
 import random
 from cProfile import Profile
 from functools import cache

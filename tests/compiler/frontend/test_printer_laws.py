@@ -1,7 +1,5 @@
 """parse(print(tree)) == tree."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

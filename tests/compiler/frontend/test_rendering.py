@@ -1,7 +1,5 @@
 """The layout of diagnostics, and the catalog of codes."""
 
-from __future__ import annotations
-
 from somac.frontend.diagnostic_renderer import render, to_json
 from somac.frontend.diagnostics import Diagnostic, Severity
 from tests.compiler.frontend.frontend_snippets import parse_text

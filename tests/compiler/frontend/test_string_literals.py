@@ -1,7 +1,5 @@
 """Escapes, triple-quoted strings and interpolation."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

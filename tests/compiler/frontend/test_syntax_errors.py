@@ -1,7 +1,5 @@
 """Syntax error messages, hints and error recovery."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.compiler.frontend.frontend_snippets import errors_of, parse_text

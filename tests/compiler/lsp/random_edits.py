@@ -1,7 +1,5 @@
 """Seeded edits of the examples, and the requests that the language server must survive."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 

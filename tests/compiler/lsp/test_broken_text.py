@@ -1,7 +1,5 @@
 """The language server survives seeded random edits of programs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

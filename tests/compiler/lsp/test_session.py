@@ -1,7 +1,5 @@
 """An editor session with the language server, as a subprocess over the real protocol."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Which queries can use an index, and how `soma explain` reports them."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.check import check

@@ -1,7 +1,5 @@
 """Probes for each builtin in the catalogue: its example in the manual, and generated calls."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from decimal import Decimal
 from itertools import product

@@ -5,8 +5,6 @@ must then allow the same result and the same rows, or else a rule that this call
 proved. If the call fails, the model of the liveness proofs must allow a failure.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """A generated program on the real runtime, with a simulated disk and a manual clock."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

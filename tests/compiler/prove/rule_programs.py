@@ -1,7 +1,5 @@
 """Generates random programs with rules, which use as much of the language as the prover models."""
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Compares the prover with the real runtime on one generated program."""
 
-from __future__ import annotations
-
 import json
 import math
 import random

@@ -4,8 +4,6 @@ Each combines the handlers and rules of one or two themes. `«a¦b»` stands for
 choices make the difference between a true and a false rule.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Helpers that check, verify and run a program given as source text."""
 
-from __future__ import annotations
-
 from somac.check import check
 from somac.manifest import Manifest
 from somac.verify.model_checker import verify

@@ -3,8 +3,6 @@
 Every statement of these programs is reached unless an earlier one fails.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -4,8 +4,6 @@ Each reveals in its own way whether a call reaches a handler named like a builti
 the handler's parameters, `verify` sees recursion, and the program returns the handler's result.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from somac.frontend.catalogue.builtins import BUILTINS

@@ -1,7 +1,5 @@
 """Regression tests for programs on which compiler stages disagreed."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.resolve.annotations.scale_settings import scale_json

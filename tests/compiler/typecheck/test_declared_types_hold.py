@@ -248,7 +248,7 @@ def test_generated_python_shows_the_types():
     assert "def older(self, user: User, years: int) -> int:" in texts["users.py"]
     assert 'return user["age"] + years' in texts["users.py"]
     with running(USERS) as app:
-        assert import_module(f"{app.spec.package}.user").User.__name__ == "User"
+        assert import_module(f"{app.spec.package}.types").User.__name__ == "User"
 
 
 @pytest.mark.slow

@@ -3,8 +3,6 @@
 Where Python has the construct, it computes the intended value.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """What a newcomer writes first either works without a warning, or gets advice that applies."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

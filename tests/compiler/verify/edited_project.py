@@ -1,7 +1,5 @@
 """A small project with seeded edits, and a way to verify it as `soma verify` does."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The state machines of the test programs, and their mutants."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from functools import cache

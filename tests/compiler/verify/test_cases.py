@@ -4,8 +4,6 @@ The first lines of a program in `cases/` state the expectation: `// EXPECT exit=
 TEXT` and `// EXPECT not: TEXT`. The text is matched against stdout and stderr together.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

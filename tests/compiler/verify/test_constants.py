@@ -1,7 +1,5 @@
 """A private handler's parameter is a known transition target if every call passes a literal."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Properties declared in soma.toml: sound verdicts, and errors with locations."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.frontend.diagnostics import Severity

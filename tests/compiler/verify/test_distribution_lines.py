@@ -1,7 +1,5 @@
 """Verification of scale sections, interiors and protocols."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.load import load_text

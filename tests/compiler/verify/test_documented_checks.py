@@ -1,7 +1,5 @@
 """docs/contributing/verifier-checks.md covers every passing check, and its tests exist."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

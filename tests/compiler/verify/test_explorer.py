@@ -1,7 +1,5 @@
 """State-space search: published state counts, shortest traces and the state limit."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import pairwise
 

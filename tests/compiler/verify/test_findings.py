@@ -1,7 +1,5 @@
 """Findings about data in machine-readable output: text, JSON, counts and the exit code."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The syntax of CTL formulas."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """The generic replica model gives the same results as a direct search of the replicas."""
 
-from __future__ import annotations
-
 import json
 import random
 

@@ -1,7 +1,5 @@
 """Structural checks of state machines, and checks of handlers against them."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.load import load_text

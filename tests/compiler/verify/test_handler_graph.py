@@ -5,8 +5,6 @@ each pair of states, the verifier's verdicts (whether one stays reachable from t
 whether one ever follows the other) must match the runs.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

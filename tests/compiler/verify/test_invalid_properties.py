@@ -1,7 +1,5 @@
 """Diagnostics for invalid properties: the location and a suggestion."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.frontend.diagnostics import Diagnostic

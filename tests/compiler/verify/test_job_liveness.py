@@ -1,7 +1,5 @@
 """`eventually` for the running program: the timeouts and jobs that it needs must be certain."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Large state machines take linear time and cause no recursion over states."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -104,7 +104,7 @@ def project(tmp_path, monkeypatch):
 
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
-    monkeypatch.setattr("somac.verify.search.SearchBudget", small_budget)
+    monkeypatch.setattr("somac.verify.scheduler.order.SearchBudget", small_budget)
     monkeypatch.setattr(workers, "WORKERS", 1)
     # A build then needs each proof that is marked, as it does for a rule that is costly to check.
     monkeypatch.setattr(

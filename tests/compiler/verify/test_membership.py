@@ -1,7 +1,5 @@
 """The cluster membership model: its claims hold, and it detects a broken rule."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Seeded defects in conflict resolution: the replica model must catch each."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Model results are cached, and recomputed when a rule or a property changes."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

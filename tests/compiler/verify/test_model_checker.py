@@ -1,7 +1,5 @@
 """The model checker against its definition, against another checker, and against its own traces."""
 
-from __future__ import annotations
-
 import random
 import re
 import sys

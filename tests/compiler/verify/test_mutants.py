@@ -5,8 +5,6 @@ paths that the runtime's rule for `transition` allows. Mutants of handlers must 
 lines about them.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -6,8 +6,6 @@ compared with the states reached, and other properties with the definitions in `
 applied to the observed steps.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The Soma paper's applications: its valid results, its bug, and the corrected versions."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.load import load

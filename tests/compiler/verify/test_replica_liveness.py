@@ -1,7 +1,5 @@
 """Liveness on replicas: properties of infinite paths, and their dependence on fairness."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

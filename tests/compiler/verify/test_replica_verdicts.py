@@ -1,7 +1,5 @@
 """Verdicts for user-stated properties of replicated state machines."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.load import load_text

@@ -1,7 +1,5 @@
 """Replicated state machines: which properties hold under each consistency level."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """A run starts from the results of the last one, and its verdicts are those of a cold run."""
 
-from __future__ import annotations
-
 import json
 import os
 from copy import copy
@@ -42,7 +40,8 @@ def short_searches_on_one_core():
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(
-            "somac.verify.search.SearchBudget", lambda **_: SearchBudget(600, 600, states=60)
+            "somac.verify.scheduler.order.SearchBudget",
+            lambda **_: SearchBudget(600, 600, states=60),
         )
         patch.setattr("somac.verify.scheduler.policy_verification.find_faults", of_policies)
         patch.setattr(workers, "WORKERS", 1)

@@ -38,7 +38,7 @@ def short_searches(monkeypatch):
     def budget(**_):
         return SearchBudget(600, 600, states=60)
 
-    monkeypatch.setattr("somac.verify.search.SearchBudget", budget)
+    monkeypatch.setattr("somac.verify.scheduler.order.SearchBudget", budget)
     monkeypatch.setattr("somac.verify.scheduler.suggested_rules.SearchBudget", budget)
 
 

@@ -1,7 +1,5 @@
 """Cheap verdicts come first, and the attempts with lemmas share one budget."""
 
-from __future__ import annotations
-
 import json
 import shlex
 

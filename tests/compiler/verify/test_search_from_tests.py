@@ -51,7 +51,7 @@ def verified(tmp_path, monkeypatch, capsys):
     """Verifies the shop with the amount of a sale and a test file, and returns its rule."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
-    monkeypatch.setattr("somac.verify.search.SearchBudget", lambda **_: SearchBudget(0.2))
+    monkeypatch.setattr("somac.verify.scheduler.order.SearchBudget", lambda **_: SearchBudget(0.2))
 
     def run(amount, tests):
         (tmp_path / "soma.toml").write_text('[package]\nname = "shop"\n')

@@ -4,8 +4,6 @@ A mutant is caught if the verifier reports a warning or failure that the origina
 machines and transition targets are covered by test_mutants.py.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import cache

@@ -1,7 +1,5 @@
 """Properties that are inconclusive although the graph satisfies them, and their scope."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -10,8 +10,8 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+lazy import missing_library  # noqa: F401 (stands for a z3 that cannot be loaded)
 
-from somac.cli.build_commands import build_verification
 from somac.cli.commands import invoke
 from somac.cli.verify_commands.verify import Wanted, verify_files
 from somac.cli.verify_commands.verify_summary import summary_from_report
@@ -54,7 +54,7 @@ def small_search(tmp_path, monkeypatch, capsys):
     """Runs a command on a program, with a small search. Returns the exit code and stdout."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
-    monkeypatch.setattr("somac.verify.search.SearchBudget", lambda **_: SMALL)
+    monkeypatch.setattr("somac.verify.scheduler.order.SearchBudget", lambda **_: SMALL)
 
     def run(source, *arguments, settings=""):
         Path("app.cell").write_text(source)
@@ -113,7 +113,7 @@ def test_a_build_records_the_verdicts_and_keeps_a_proved_check(small_search, mon
     assert small_search(source, "build", "-o", "dist", "--verify") == (1, "")
     assert not Path("dist").exists()
     # Behind that refusal, the certificate must still tell the truth.
-    monkeypatch.setattr(build_verification, "report_verification", lambda _: False)
+    monkeypatch.setattr("somac.cli.build_commands.build.report_verification", lambda _: False)
     code, output = small_search(source, "build", "-o", "dist", "--verify")
     assert code == 0
     assert output.startswith("built ")
@@ -275,7 +275,7 @@ def test_a_solver_failure_fails_a_build_only_if_a_proof_is_required(
 
     monkeypatch.setattr(z3, "Z3_eval_smtlib2_string", failing)
     if command is None:
-        monkeypatch.setitem(sys.modules, "z3", None)
+        monkeypatch.setattr("somac.verify.prover.smt.solver.z3", globals()["missing_library"])
     total = f'rule "total" [{mark}] for a in cash, b in cash {{ a + b >= 0 }}'
     Path("app.cell").write_text(till(total))
     assert invoke(["build", "app.cell", "-o", "dist", "--runtime", "shared"]) == code

@@ -1,7 +1,5 @@
 """After an edit, `soma verify` repeats only the work that depends on it, with the same report."""
 
-from __future__ import annotations
-
 import json
 import os
 import threading
@@ -83,7 +81,8 @@ def short_searches_on_one_core():
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(
-            "somac.verify.search.SearchBudget", lambda **_: SearchBudget(600, 600, states=60)
+            "somac.verify.scheduler.order.SearchBudget",
+            lambda **_: SearchBudget(600, 600, states=60),
         )
         patch.setattr("somac.verify.scheduler.policy_verification.find_faults", of_policies)
         patch.setattr(workers, "WORKERS", 1)

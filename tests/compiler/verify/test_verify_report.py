@@ -1,7 +1,5 @@
 """The verification report: a worked example, its JSON form and its ordering."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

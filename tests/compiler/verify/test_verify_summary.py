@@ -1,7 +1,5 @@
 """The terminal summary: golden files for the examples, and its behavior on other programs."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import replace

@@ -3,8 +3,6 @@
 As in `verdict_programs.py`, each is correct or has a fault, and only a run says which.
 """
 
-from __future__ import annotations
-
 from random import Random
 
 from tests.compiler.verify.verdict_programs import IDS, Sample

@@ -3,8 +3,6 @@
 Each part is correct or has a fault. The generator does not know which: a run decides.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random

@@ -4,8 +4,6 @@ An id enters in a body or a path. The approval needs it, and sometimes a stored 
 header, cookie or query, which cannot carry every value. Requests are parsed and routed from bytes.
 """
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from io import StringIO

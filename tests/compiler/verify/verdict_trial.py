@@ -1,7 +1,5 @@
 """Compares the verdicts on one generated program with runs of two processes on one database."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Programs and helpers for the verifier's tests."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from somac.load import load_text

@@ -1,7 +1,5 @@
 """A slow, literal implementation of the CTL definitions, as the model checker's oracle."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from itertools import combinations

@@ -1,7 +1,5 @@
 """Takes jobs and does them: `python worker.py NAME URL [URL …]`; any nodes will do."""
 
-from __future__ import annotations
-
 import itertools
 import sys
 import time

@@ -1,7 +1,5 @@
 """Turns the examples of the language and of the builtins into programs, and runs them."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

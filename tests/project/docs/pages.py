@@ -1,7 +1,5 @@
 """Reads the blocks of the manual's pages, and runs their commands in a shell."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import pty

@@ -1,7 +1,5 @@
 """docs/reference/builtins.md documents every builtin, and its examples give the stated results."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

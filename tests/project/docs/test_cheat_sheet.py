@@ -3,8 +3,6 @@
 test_docs.py checks and tests the page's project.
 """
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from contextlib import closing

@@ -9,8 +9,6 @@ works the same way on an 80-column terminal, where some commands print less. The
 manual start with the `soma.toml` of `MANIFEST`. A block ```cell NAME``` quotes the product starter.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

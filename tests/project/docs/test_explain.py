@@ -1,7 +1,5 @@
 """`soma explain` prints the right section for each name of the language, with links that work."""
 
-from __future__ import annotations
-
 import re
 import sys
 

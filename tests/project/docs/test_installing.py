@@ -1,7 +1,5 @@
 """The documented commands for installing from a clone provide a working `soma`."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Every example that is followed by an `output` block prints that output."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The manual can be searched by the field's terms, and its tables agree with the code."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The output of `soma doc` and the manual's site are complete and can be searched."""
 
-from __future__ import annotations
-
 import json
 import re
 import runpy

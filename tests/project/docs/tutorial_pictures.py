@@ -7,8 +7,6 @@ at that point of the chapter, once the words quoted in its alt text have appeare
 output directory, by default the one that holds the screenshots.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """Serves a test program without sockets. Each request carries its sender's address."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`[user]`, `[role(…)]` and `[signed(…)]`: accepted callers and rejection responses."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import time

@@ -1,7 +1,5 @@
 """Bytes arrive in a body, a form or JSON, and are returned unchanged."""
 
-from __future__ import annotations
-
 import trio
 
 from somart.core.http.messages.message import Request

@@ -1,7 +1,5 @@
 """What clients get besides a handler's value: headers, ranges, redirects and error texts."""
 
-from __future__ import annotations
-
 import json
 from urllib.parse import quote
 

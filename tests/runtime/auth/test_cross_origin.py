@@ -1,7 +1,5 @@
 """Cross-site requests, including GETs, which an image can trigger without any script."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.runtime.auth.served_programs import Served

@@ -1,7 +1,5 @@
 """A GET route or an `[authenticate]` handler writes only if it declares `effects`."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

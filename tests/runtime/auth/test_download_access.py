@@ -1,7 +1,5 @@
 """A download repeats its handler to check its access, however long that handler takes."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 from trio.testing import MockClock

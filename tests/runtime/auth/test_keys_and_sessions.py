@@ -1,7 +1,5 @@
 """API key files, and session expiry."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Newer builtins do not shadow names in existing programs."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.check import check

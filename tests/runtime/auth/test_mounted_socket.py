@@ -1,7 +1,5 @@
 """WebSockets under an ASGI server enforce the access rules of `on ws`, and report gaps."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

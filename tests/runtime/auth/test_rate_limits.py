@@ -1,7 +1,5 @@
 """`rate_limit(…)` counts every call of a client, also a rejected one, in bounded memory."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

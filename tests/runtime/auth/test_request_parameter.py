@@ -1,7 +1,5 @@
 """The node fills `req: Request`, and a client cannot."""
 
-from __future__ import annotations
-
 from io import StringIO
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Sessions, event streams and WebSockets enforce the same access rules on a real node."""
 
-from __future__ import annotations
-
 import socket
 import urllib.error
 import urllib.request

@@ -1,7 +1,5 @@
 """Type validation and authentication on the same handler."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Webhook signatures, checked with the test vectors from each sender's documentation."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """Hand-written cells for the tests of transactions."""
 
-from __future__ import annotations
-
 import trio
 import trio.testing
 

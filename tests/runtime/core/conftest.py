@@ -1,7 +1,5 @@
 """A small hand-written program, as the compiler would generate it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 

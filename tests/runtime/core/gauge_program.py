@@ -1,7 +1,5 @@
 """Hand-written cells in the form that the compiler generates."""
 
-from __future__ import annotations
-
 import trio
 
 from somart import (

@@ -1,7 +1,5 @@
 """A program with indexed queries, generated writes to it, and an audit of its indexes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from shutil import copytree
 from typing import Any

@@ -1,7 +1,5 @@
 """Nodes that run jobs from one simulated database, in virtual time."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextvars import ContextVar
 from functools import cache

@@ -1,7 +1,5 @@
 """Programs that are stopped and started again, in virtual time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Each external call is one atomic transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

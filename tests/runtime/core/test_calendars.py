@@ -1,7 +1,5 @@
 """Calendar schedules are due once per day, even when the clocks change."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

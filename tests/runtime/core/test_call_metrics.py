@@ -1,7 +1,5 @@
 """Call metrics count each call once, however it arrives."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Cell locks: what may run while a handler waits for external I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, cast

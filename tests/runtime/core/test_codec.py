@@ -1,7 +1,5 @@
 """Values round-trip through the storage codec."""
 
-from __future__ import annotations
-
 import json
 import math
 from typing import Any

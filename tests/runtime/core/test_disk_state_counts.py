@@ -1,7 +1,5 @@
 """State counts of a disk-backed state machine match the in-memory ones, in bounded memory."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """`JobQueue` against a simple model: concurrency limits, rate limits and priorities."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 import pytest

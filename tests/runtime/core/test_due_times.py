@@ -1,7 +1,5 @@
 """Due times of `every` survive restarts, and are neither lost nor repeated."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """`each`: a list is stored in steps, and each of them is a transaction (design/execution.md)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from functools import cache

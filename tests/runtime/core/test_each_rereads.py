@@ -1,7 +1,5 @@
 """Each step of an `each` over a slot sees the rows as they are then, not as they were."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

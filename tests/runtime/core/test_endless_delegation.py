@@ -1,7 +1,5 @@
 """Infinite delegation ends in a stack overflow error with a message of bounded size."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """How `run` parses command-line arguments and chooses a handler."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Mapping a Python traceback to a location in the cell file, and formatting the error."""
 
-from __future__ import annotations
-
 import os
 import sys
 

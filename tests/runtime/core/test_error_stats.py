@@ -1,7 +1,5 @@
 """The errors of several nodes, combined on one dashboard."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

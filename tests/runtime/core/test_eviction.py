@@ -1,7 +1,5 @@
 """Eviction against a simple model, and the cost of writing to a full slot."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from contextlib import suppress

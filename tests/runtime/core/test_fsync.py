@@ -1,7 +1,5 @@
 """A commit is fully synced to disk before its response is sent."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

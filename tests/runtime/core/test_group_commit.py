@@ -1,7 +1,5 @@
 """Commits of many callers become one write, on the event loop or in a thread."""
 
-from __future__ import annotations
-
 import threading
 from functools import partial
 from pathlib import Path

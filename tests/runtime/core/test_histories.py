@@ -1,7 +1,5 @@
 """Entity histories, and the number of entities in each state."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from contextlib import closing

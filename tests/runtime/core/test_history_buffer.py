@@ -1,7 +1,5 @@
 """Despite faults, buffered histories match those from writing each transition immediately."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Indexed queries return the same results as the unindexed pipeline, for any data."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Disk indexes of a slot with `ttl`, whose rows expire unnoticed and are deleted gradually."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Running programs that have interior cells."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart import (

@@ -3,8 +3,6 @@
 The nodes share a simulated database and run under virtual time.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 from random import Random

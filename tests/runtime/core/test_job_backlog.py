@@ -1,7 +1,5 @@
 """The dispatcher holds a bounded window of a backlog, and no backlog starves other due jobs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import asynccontextmanager
 from functools import cache

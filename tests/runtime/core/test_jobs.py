@@ -1,7 +1,5 @@
 """`later`: a job runs if and only if its transaction commits (design/jobs.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import cache
 from pathlib import Path

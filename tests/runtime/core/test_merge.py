@@ -1,7 +1,5 @@
 """Algebraic properties of the merge by which replicas converge on one value."""
 
-from __future__ import annotations
-
 from functools import reduce
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Constraints and queries on a disk-backed slot read a few rows, never the whole table."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

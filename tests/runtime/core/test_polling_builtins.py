@@ -1,7 +1,5 @@
 """Builtins and validation let other requests run while they work through a long input."""
 
-from __future__ import annotations
-
 import json
 import sys
 from functools import cache, partial

@@ -1,7 +1,5 @@
 """The enforced properties of slots, each with its error message."""
 
-from __future__ import annotations
-
 import stat
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Random pipelines give the same results with and without indexes, despite concurrent commits."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from random import Random

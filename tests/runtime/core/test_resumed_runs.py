@@ -1,7 +1,5 @@
 """A timer's `each` that a crash has interrupted is finished, with each step applied once."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

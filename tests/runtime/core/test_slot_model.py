@@ -1,7 +1,5 @@
 """Slots in transactions against a plain dict: a state machine that Hypothesis explores."""
 
-from __future__ import annotations
-
 import tempfile
 from contextlib import AbstractContextManager
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """State machines: several in one cell, those of other cells, limits and ids."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

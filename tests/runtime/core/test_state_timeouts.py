@@ -1,7 +1,5 @@
 """A state timeout runs once each time an entity stays in the state, even across restarts."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """A disk-backed table with a tiny cache behaves like the same table in memory."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable, Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """The report that test cells print."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Long computations: they share the event loop, can be stopped, and stay serializable."""
 
-from __future__ import annotations
-
 import math
 import threading
 from functools import cache

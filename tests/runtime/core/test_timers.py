@@ -1,7 +1,5 @@
 """`every` and `after`: the I/O-free schedule, and the timer loop in virtual time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import trio

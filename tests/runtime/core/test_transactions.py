@@ -1,7 +1,5 @@
 """Savepoints, interleaving handlers, group commit, and commits that fail."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

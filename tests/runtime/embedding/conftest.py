@@ -1,7 +1,5 @@
 """The program that most of these tests call."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart import ProgramSpec

@@ -1,7 +1,5 @@
 """Programs for the embedding tests."""
 
-from __future__ import annotations
-
 ORDERS = """
 cell Orders {
     memory {

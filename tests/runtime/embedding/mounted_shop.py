@@ -1,7 +1,5 @@
 """A FastAPI application with a middleware and a route of its own, and the shop mounted in it."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from fastapi import FastAPI, Request, Response

@@ -1,7 +1,5 @@
 """Runs a built package under real ASGI servers, on a socket that the test opens."""
 
-from __future__ import annotations
-
 import http.client
 import os
 import socket

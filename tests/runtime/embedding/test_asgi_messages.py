@@ -1,7 +1,5 @@
 """Conversion of ASGI scopes to requests, and the application's lifespan."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any

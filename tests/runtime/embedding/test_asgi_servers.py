@@ -1,7 +1,5 @@
 """The ASGI application of a built package, under common servers and in FastAPI."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

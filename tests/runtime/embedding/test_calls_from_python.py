@@ -1,7 +1,5 @@
 """`open_app`: calls from threads, asyncio and trio, and cases in which they must not hang."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The test clock controls all of a program's time, and only the test advances it."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -213,6 +211,7 @@ cell Billing {
 
 def test_a_calendar_timer_wakes_only_when_it_is_due_or_the_clock_is_set(monkeypatch) -> None:
     decisions = Mock(wraps=timers.decide_timer)
+    monkeypatch.setattr("somart.core.node.manual_clock.decide_timer", decisions)
     monkeypatch.setattr(timers, "decide_timer", decisions)
     with TestApp(compile_text(NIGHTLY), None) as app:
         app.clock.set(datetime(2020, 1, 1, 2, 59, 50, tzinfo=UTC))

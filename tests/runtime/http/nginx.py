@@ -1,7 +1,5 @@
 """nginx in front of a node, configured as docs/reference/deployment-files.md shows."""
 
-from __future__ import annotations
-
 import getpass
 import re
 import shutil

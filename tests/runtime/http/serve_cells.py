@@ -1,7 +1,5 @@
 """Hand-written cells, in the form that the compiler generates, and an in-process HTTP client."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """A node as a process, for tests that use its raw sockets."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

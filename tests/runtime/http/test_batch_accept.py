@@ -1,7 +1,5 @@
 """Waiting connections are accepted in batches, by a node and by a worker."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import ExitStack
 

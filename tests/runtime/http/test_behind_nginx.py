@@ -1,7 +1,5 @@
 """A node behind nginx, with the configuration that docs/reference/deployment-files.md shows."""
 
-from __future__ import annotations
-
 import http.client
 import re
 import socket

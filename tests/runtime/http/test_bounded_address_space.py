@@ -1,7 +1,5 @@
 """A node runs when `ulimit` allows less address space than its usual stack size."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Bodies, responses, downloads and events share one budget, which no client can take alone."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

@@ -1,7 +1,5 @@
 """The HTTP server in a cluster: errors, causal tokens, readiness and the member list."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

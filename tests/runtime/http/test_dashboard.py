@@ -1,7 +1,5 @@
 """The dashboard at `/__soma/`."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Connections under virtual time: keep-alive, deadlines, limits, streams, shutdown."""
 
-from __future__ import annotations
-
 import io
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Request parsing: rejected input, and independence from how the bytes are split."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """Requests that run inline: group commit, ordering, failures and client disconnects."""
 
-from __future__ import annotations
-
 import io
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """During shutdown, no connection is accepted by the kernel and then reset."""
 
-from __future__ import annotations
-
 import errno
 import select
 import socket

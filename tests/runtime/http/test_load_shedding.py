@@ -1,7 +1,5 @@
 """Running and queued calls are bounded, and a rejected call has no effect."""
 
-from __future__ import annotations
-
 import json
 from functools import cache
 

@@ -1,7 +1,5 @@
 """A node's log: the text and JSON formats, and resilience to failures."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

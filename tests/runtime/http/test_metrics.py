@@ -1,7 +1,5 @@
 """Both Prometheus text formats, validated with the parsers of its client library."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

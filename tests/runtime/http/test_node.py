@@ -1,7 +1,5 @@
 """The command line of a node, and the whole node as a process with real sockets and signals."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import signal

@@ -1,7 +1,5 @@
 """`/openapi.json` describes requests and responses, and `/docs` renders it offline."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

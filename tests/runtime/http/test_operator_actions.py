@@ -1,7 +1,5 @@
 """Operator actions on the dead-letter queue over HTTP, and their access control."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The rows that handlers read: in the metrics, the log and the dashboard, and their limit."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

@@ -1,7 +1,5 @@
 """Handlers that call their own server over HTTP terminate, without deadlock or lost updates."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 

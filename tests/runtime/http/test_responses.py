@@ -1,7 +1,5 @@
 """Conversion of values to responses, and response serialization that prevents injection."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Routing: selecting the handler and binding its arguments."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from collections.abc import Mapping

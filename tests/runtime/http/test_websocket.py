@@ -1,7 +1,5 @@
 """WebSocket over memory streams, with wsproto as the client."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

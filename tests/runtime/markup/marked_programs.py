@@ -1,7 +1,5 @@
 """Helpers that check and run programs which produce HTML."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from somac.check import check

@@ -1,7 +1,5 @@
 """A template, values that resemble markup, and the structure of the resulting page."""
 
-from __future__ import annotations
-
 from html.parser import HTMLParser
 
 SEED = 22

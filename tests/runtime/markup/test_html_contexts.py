@@ -1,7 +1,5 @@
 """Each interpolation in `markup("…")` is assigned an HTML context or rejected."""
 
-from __future__ import annotations
-
 import html
 from collections.abc import Callable
 from itertools import product

@@ -1,7 +1,5 @@
 """A browser reads the pages as `markup` does: the same tags and attributes, whatever the values."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

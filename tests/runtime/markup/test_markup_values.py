@@ -1,7 +1,5 @@
 """Markup values can be stored, passed, nested in other markup and returned as a page."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from xml.etree import ElementTree
 

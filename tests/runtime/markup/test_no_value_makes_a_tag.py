@@ -1,7 +1,5 @@
 """No interpolated value can add a tag or an attribute to a page."""
 
-from __future__ import annotations
-
 import random
 from urllib.parse import unquote
 

@@ -1,7 +1,5 @@
 """A value decides whether its attribute is present, and changes nothing else in the tag."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

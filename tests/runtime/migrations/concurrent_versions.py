@@ -1,7 +1,5 @@
 """Versions of a shop that run side by side."""
 
-from __future__ import annotations
-
 
 def shop(fields, more=""):
     return f"""

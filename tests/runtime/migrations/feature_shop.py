@@ -1,7 +1,5 @@
 """A shop to which a test adds the feature that it migrates."""
 
-from __future__ import annotations
-
 
 def shop(slot, more=""):
     return f"""

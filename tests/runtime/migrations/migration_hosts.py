@@ -1,7 +1,5 @@
 """Serves a version of a program on each backend, and reads its rows."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 
 import trio

@@ -1,7 +1,5 @@
 """Versions of one program, from which the tests of migrations choose."""
 
-from __future__ import annotations
-
 import tempfile
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A project whose one file is edited in place, and whose migrations `soma migrate` writes."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Opens a version of a program on one node, and advances its migration step by step."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

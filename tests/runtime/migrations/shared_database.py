@@ -1,7 +1,5 @@
 """Versions of a program on one simulated database, in virtual time."""
 
-from __future__ import annotations
-
 import functools
 import random
 from contextlib import asynccontextmanager

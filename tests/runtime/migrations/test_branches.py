@@ -1,7 +1,5 @@
 """The schema file, and the ways out after merges, switches of the branch and `git revert`."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

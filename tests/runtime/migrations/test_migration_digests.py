@@ -1,7 +1,5 @@
 """A migration is known by its meaning, and all three checks agree on that."""
 
-from __future__ import annotations
-
 import re
 import tarfile
 from dataclasses import replace

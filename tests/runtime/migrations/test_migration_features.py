@@ -1,7 +1,5 @@
 """Numbered migrations together with constraints, slot properties, tuple keys, jobs and backups."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """A migration file is checked against its own snapshots, and never needs an edit."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from functools import partial

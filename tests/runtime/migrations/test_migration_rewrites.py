@@ -1,7 +1,5 @@
 """Conversions of Lists, keys, states, previous values and jobs, and of slots that are dropped."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

@@ -1,7 +1,5 @@
 """Numbered migrations on one node: conversion on read, steps, failures and rollbacks."""
 
-from __future__ import annotations
-
 import json
 import random
 

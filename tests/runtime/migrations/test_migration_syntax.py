@@ -1,7 +1,5 @@
 """What the compiler and its tools make of `migrate`."""
 
-from __future__ import annotations
-
 import pytest
 
 from somac.data.migration_check import compare

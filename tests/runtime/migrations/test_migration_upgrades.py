@@ -1,7 +1,5 @@
 """Two versions on shared data: the fence, and steps beside concurrent writes."""
 
-from __future__ import annotations
-
 import random
 from functools import partial
 from itertools import count

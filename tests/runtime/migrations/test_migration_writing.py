@@ -1,7 +1,5 @@
 """`soma migrate --write` writes what follows from a change, and guesses nothing."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ If `soma migrate` calls a change compatible, no field is lost or misread, and no
 The model knows each field by an id, and its values as plain numbers.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What two versions of a program may write while both run, and after a rollback."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 
 import pytest

@@ -21,7 +21,13 @@ def policy_faults_run(monkeypatch, tmp_path):
     def tolerant_check(*arguments, **options):
         return tuple(one for one in check(*arguments, **options) if one.code not in ALSO_VERIFIED)
 
-    monkeypatch.setattr("somac.check.check", tolerant_check)
+    for user in (
+        "build_commands.build",
+        "pipeline.compile_pipeline",
+        "source_commands.check",
+        "verify_commands.verify",
+    ):
+        monkeypatch.setattr(f"somac.cli.{user}.check", tolerant_check)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
 
 

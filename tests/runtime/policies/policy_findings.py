@@ -1,7 +1,5 @@
 """What `soma verify` finds in a program with policies."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from somac.check import check

@@ -1,7 +1,5 @@
 """Generated read-only handlers with joins, counts and pages, and the data that they read."""
 
-from __future__ import annotations
-
 import re
 from random import Random
 

@@ -3,8 +3,6 @@
 See design/verifier.md.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil
@@ -368,7 +366,7 @@ def test_removing_a_repeated_check_is_no_violation(tmp_path, case):
 def verify(tmp_path, monkeypatch, capsys, policy_faults_run):
     """Verifies the notes with more code, and returns the exit code and the JSON report."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("somac.verify.search.SearchBudget", lambda **_: SearchBudget(0.2))
+    monkeypatch.setattr("somac.verify.scheduler.order.SearchBudget", lambda **_: SearchBudget(0.2))
 
     def run(body, more=""):
         write(tmp_path, {"it": body}, more)

@@ -1,7 +1,5 @@
 """Programs with accompanying Python modules, written to the test's directory."""
 
-from __future__ import annotations
-
 import itertools
 import sys
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Bytes: construction, comparison, slicing, storage and display."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

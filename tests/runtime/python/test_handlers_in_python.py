@@ -1,7 +1,5 @@
 """Python handlers: argument and result types, errors, limits and transactions."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Python handlers under supervision: exits, worker processes, deadlines and generators."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -4,8 +4,6 @@ The connector ignores the address that it is given and returns a stream in memor
 create no socket. So even a client without any guard reaches nothing else.
 """
 
-from __future__ import annotations
-
 import socket
 from contextlib import suppress
 from unittest.mock import Mock, patch

@@ -1,7 +1,5 @@
 """An HTTP provider on loopback, and the job attempt from which a test calls it."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Table-driven tests of builtins: calls with their results or errors."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Reading and writing CSV as spreadsheets and banks use it."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from decimal import Decimal
 from itertools import combinations

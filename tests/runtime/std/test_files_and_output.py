@@ -1,7 +1,5 @@
 """Builtins with side effects (output, files, time, randomness) and their async variants."""
 
-from __future__ import annotations
-
 import inspect
 import tempfile
 from pathlib import Path

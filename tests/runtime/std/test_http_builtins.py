@@ -1,7 +1,5 @@
 """`http_get` and `http_post` against a scripted server on 127.0.0.1."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any

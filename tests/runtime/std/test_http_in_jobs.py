@@ -1,7 +1,5 @@
 """The HTTP client inside the attempt of a job: deadlines, connection limits and `Retry-After`."""
 
-from __future__ import annotations
-
 import gc
 import math
 from functools import partial

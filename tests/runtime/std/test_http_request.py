@@ -1,7 +1,5 @@
 """`http_request` against a server on 127.0.0.1 that echoes requests."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import ssl

@@ -1,7 +1,5 @@
 """`on_line` and `on_event` of `http_request`, and the parsers behind them."""
 
-from __future__ import annotations
-
 import zlib
 from contextlib import suppress
 

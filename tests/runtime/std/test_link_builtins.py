@@ -1,7 +1,5 @@
 """`link`, `subscribe`, `ws_connect` and `ws_send` against peers on 127.0.0.1."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any

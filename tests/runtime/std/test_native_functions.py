@@ -1,7 +1,5 @@
 """How the functions of `[native]` handlers differ from ordinary builtins."""
 
-from __future__ import annotations
-
 import io
 import math
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Builtins for time formatting, hashes, base64, names and the environment."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 

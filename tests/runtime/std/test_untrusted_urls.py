@@ -1,7 +1,5 @@
 """The option `untrusted` of `http_request`, and redirects that would drop a request's body."""
 
-from __future__ import annotations
-
 import ssl
 import subprocess
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Operators, comparison, truthiness and member access."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

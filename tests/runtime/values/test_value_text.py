@@ -1,7 +1,5 @@
 """The string form of values, and properties that hold for all values."""
 
-from __future__ import annotations
-
 import json
 import math
 import sys

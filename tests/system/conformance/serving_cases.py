@@ -1,7 +1,5 @@
 """Serves the requests of a `serve` case as a node would, without sockets."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -8,8 +8,6 @@ A case about what faulty code does at run time lists the codes that `check` repo
 `errors`, and its commands then run without the checker.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """`make demo`, end to end."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """The examples: they check clean, their tests pass, they build to clean packages, they serve."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

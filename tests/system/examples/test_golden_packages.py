@@ -4,8 +4,6 @@ A difference is not necessarily an error. If it is intended, rerun the tests wit
 and commit the files.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Nodes on PostgreSQL that take their calls as requests, and forward them over lossy links."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from dataclasses import replace

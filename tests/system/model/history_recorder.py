@@ -1,7 +1,5 @@
 """Plays a scenario against running nodes and records what the clients observe."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import partial
 from inspect import isawaitable

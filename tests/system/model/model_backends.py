@@ -1,7 +1,5 @@
 """The backends that generated programs run on, and what each of them promises."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The journal gives the serial order of the writes, so no search is needed: the ch
 and places each call that left no record at the first position that explains its results.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from copy import deepcopy
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """One trial: the program and scenario of a seed, run on a backend and compared with the model."""
 
-from __future__ import annotations
-
 import signal
 import traceback
 from bisect import bisect_left

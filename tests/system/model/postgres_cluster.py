@@ -1,7 +1,5 @@
 """Nodes in one process that share a real PostgreSQL, in real time."""
 
-from __future__ import annotations
-
 import atexit
 import tempfile
 import time

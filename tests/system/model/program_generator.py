@@ -5,8 +5,6 @@ results. An append reads nothing, so it hides no missing conflict, and the journ
 serial order that the model must explain. Transactions on node-local memory use a local journal.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Stateless nodes on the simulated remote store, where every read waits and may fail."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import trio

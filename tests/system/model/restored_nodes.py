@@ -1,7 +1,5 @@
 """Backs up nodes with embedded storage, and reads what a restore of each backup contains."""
 
-from __future__ import annotations
-
 import tempfile
 from dataclasses import replace
 from functools import partial

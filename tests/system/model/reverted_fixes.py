@@ -1,7 +1,5 @@
 """Fixed bugs, patched back into the product. Ordinary generated programs must expose each."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Generates what happens during a run: bursts of concurrent clients, and faults amid them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from random import Random
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Production nodes in virtual time, and the faults that a scenario can inject into them."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import trio

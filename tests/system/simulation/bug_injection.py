@@ -1,7 +1,5 @@
 """Injects bugs into the production code, each by patching one function."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

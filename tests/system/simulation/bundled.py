@@ -1,7 +1,5 @@
 """Shared code for the workloads of the programs in `cells`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from random import Random

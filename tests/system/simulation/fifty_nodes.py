@@ -4,8 +4,6 @@ With 24 nodes dead, trades are booked and confirmed. With 25 dead, every write f
 error. After healing, the cluster resumes and every node has every acknowledged trade.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from random import Random

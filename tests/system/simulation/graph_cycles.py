@@ -1,7 +1,5 @@
 """Cycle detection in directed graphs whose nodes are integers."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Mapping
 

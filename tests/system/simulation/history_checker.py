@@ -1,7 +1,5 @@
 """Checks a history with the checker that its model requires."""
 
-from __future__ import annotations
-
 from somart.sim.history_file import CallHistory, HistoryError
 from tests.system.simulation.linearizability import check
 from tests.system.simulation.sequential_models import MODELS, find_double_transitions

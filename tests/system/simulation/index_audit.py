@@ -1,7 +1,5 @@
 """Compares the indexes of an embedded engine with scans."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing, suppress
 

@@ -6,8 +6,6 @@ needs them, and configurations are memoized. Independent objects are checked sep
 Kroening 2015).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """A workload of orders charged through an external provider: none is lost or charged twice."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from random import Random

@@ -3,8 +3,6 @@
 A mutant patches one function, usually with a minimal change.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

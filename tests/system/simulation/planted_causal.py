@@ -1,7 +1,5 @@
 """Bugs of causal memory, to be planted in the production code."""
 
-from __future__ import annotations
-
 from somart.cluster.replication.causal_catchup import CausalCoverage
 from somart.cluster.replication.causal_delivery import Causality
 from somart.cluster.replication.causal_retention import RetainedWrites

@@ -1,7 +1,5 @@
 """Bugs to inject into job execution."""
 
-from __future__ import annotations
-
 import secrets
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Injected bugs that appear when disks are restored from older copies (design/replicas.md)."""
 
-from __future__ import annotations
-
 from somart.cluster.ids.id_allocator import IdAllocator
 from somart.cluster.replication.core import ClusterCore
 from somart.cluster.replication.stale_restore import StaleRestoreGuard

@@ -1,7 +1,5 @@
 """Programs in Soma for simulations, compiled once per process."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 

@@ -4,8 +4,6 @@ A commit copies the tables that it writes, so a snapshot is just the mapping of 
 Reads are functions of a snapshot, and are validated by evaluating them again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from sys import maxsize

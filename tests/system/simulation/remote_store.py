@@ -4,8 +4,6 @@ It shows that transactions and background work need nothing but the interface, a
 a backend on a database server. Several stores on one `RemoteDatabase` are stateless nodes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Runs of production nodes in virtual time that a test directs step by step."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Sequential specifications of objects, against which linearizability is checked."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Any, Protocol
 

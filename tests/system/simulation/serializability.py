@@ -17,8 +17,6 @@ history is serializable if there is no cycle without rt edges, and strictly seri
 no cycle at all.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@
 healing such a read cannot happen, because every node has dropped its copies of others' keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 
 from somart.cluster.eventual.replica_state import covers

@@ -4,8 +4,6 @@ Requests and responses are delayed and lost, databases crash, and nodes are susp
 Usage for a long campaign: `simulated_shards.py SEEDS`.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from itertools import count

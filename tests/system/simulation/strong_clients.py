@@ -1,7 +1,5 @@
 """Workloads for strong cells, whose responses are checked as a complete history."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from random import Random
 from typing import Any

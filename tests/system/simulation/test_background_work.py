@@ -1,7 +1,5 @@
 """Timers, `each` and `cancel` in clusters: through failovers, upgrades and wrong clocks."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """Jobs and timers on stateless nodes, whose every read waits for a database and may fail."""
 
-from __future__ import annotations
-
 from functools import partial
 from random import Random
 

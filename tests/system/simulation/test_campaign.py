@@ -4,8 +4,6 @@ Each failure prints the command that replays it, and `python -m tests.soak.simul
 shows a minimized trace.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Two clusters of one program on one network, with addresses that are reassigned."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 

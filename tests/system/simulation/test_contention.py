@@ -1,7 +1,5 @@
 """Strong memory under contention: group commit, turns between nodes, readers and mixed commits."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

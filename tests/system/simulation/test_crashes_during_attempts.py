@@ -1,7 +1,5 @@
 """Nodes of a simulated cluster crash while their jobs wait for a provider."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.core.storage.interface import ALL

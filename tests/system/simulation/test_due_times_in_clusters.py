@@ -1,7 +1,5 @@
 """Nodes that are deployed more often than a block is due: each due time has one run."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from pathlib import Path
 

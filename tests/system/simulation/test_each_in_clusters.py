@@ -3,8 +3,6 @@
 An error reports accurately how many items were stored.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The simulated HTTP service: no request leaves the process, whichever builtin sends it."""
 
-from __future__ import annotations
-
 from random import Random
 
 import trio

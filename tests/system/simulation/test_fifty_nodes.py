@@ -1,7 +1,5 @@
 """Fifty nodes of the pricing example stay available with 24 dead, and reject writes with 25."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.sim.client_operations import UNKNOWN

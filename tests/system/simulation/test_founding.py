@@ -4,8 +4,6 @@ Membership, handshakes and the survey's verdict are the production code. The scr
 the process, which restarts the first seed as a founder.
 """
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from itertools import permutations

@@ -3,8 +3,6 @@
 The handlers append to a log, which is in commit order and adds no conflicts.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 

@@ -1,7 +1,5 @@
 """After voters are decommissioned, the rest stay available, however few and whichever led."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Job concurrency limits hold across a cluster, whichever nodes enqueued the jobs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

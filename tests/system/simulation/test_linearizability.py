@@ -1,7 +1,5 @@
 """The checker of linearizability against known histories, a slow reference and faulty stores."""
 
-from __future__ import annotations
-
 from itertools import permutations
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """The serializability checker, on each of Adya's anomalies and on simulated stores."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

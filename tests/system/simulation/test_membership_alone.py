@@ -1,7 +1,5 @@
 """Membership by itself under faults: in the end all see the same members, all alive."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

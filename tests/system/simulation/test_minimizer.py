@@ -1,7 +1,5 @@
 """Delta debugging, and the command that repeats a run."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """Production nodes after a disk fault: which ones halt, and when a replacement is ready."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.cluster.redundancy_gate import RedundancyGate

@@ -1,7 +1,5 @@
 """The ids of strong cells follow time on every node, and none is issued twice."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

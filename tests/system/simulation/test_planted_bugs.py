@@ -1,7 +1,5 @@
 """Planted bugs are found: a sample here, all of them in `simulate_campaign mutants`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

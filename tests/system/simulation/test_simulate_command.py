@@ -1,7 +1,5 @@
 """`soma simulate`: its output, its exit code, and the command that reproduces a failure."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

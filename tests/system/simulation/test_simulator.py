@@ -1,7 +1,5 @@
 """The simulator is exactly reproducible, and finds the bugs in a toy replication protocol."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A leader that was stalled by long work reads its pending messages before stepping down."""
 
-from __future__ import annotations
-
 import pytest
 
 from somart.cluster.replication.version_vector import member_of

@@ -1,7 +1,5 @@
 """The commit across shards is atomic in simulation, and bugs that are planted in it are found."""
 
-from __future__ import annotations
-
 import inspect
 from types import ModuleType
 

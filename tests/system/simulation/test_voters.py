@@ -1,7 +1,5 @@
 """Voters among production nodes: a dead voter is removed only by a committed change."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Checks timers of strong cells: one effect per due time, and none permanently lost."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import pairwise
 from random import Random

@@ -5,8 +5,6 @@ comes up, and acknowledges what it has stored. `Toy` is correct as long as no di
 subclasses in the tests are not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from somart.core.protocols.conflict_resolution import (

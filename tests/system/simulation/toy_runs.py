@@ -1,7 +1,5 @@
 """Simulations of the toy replication protocol, and a variant of it with a bug."""
 
-from __future__ import annotations
-
 from somart.sim.fault_schedule import KINDS
 from somart.sim.machine import ProcessContext
 from somart.sim.simulation import SimulationResult, SimulationSettings, simulate

@@ -1,7 +1,5 @@
 """A toy store that is linearizable, unless it is given one of several faults."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable
 from random import Random

@@ -1,7 +1,5 @@
 """Workloads for the bundled programs, which check the responses that they get."""
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64encode
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence

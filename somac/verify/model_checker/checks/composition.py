@@ -1,7 +1,5 @@
 """Composition checks: signals inside an interior."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ....frontend import nodes as n

@@ -5,8 +5,6 @@ runtime passes if the runtime supports it, or trivially if there is one replica.
 warning with the suffix `NOT_ENFORCED`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from somart.core.base.lazy_dataclass import Frozen

@@ -4,8 +4,6 @@ Counts refer to the declared graph. Deadlocks and liveness are checked on the tr
 handlers take (see `handler_graph`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ..logic.kripke import Kripke, members

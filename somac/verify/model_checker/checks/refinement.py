@@ -1,7 +1,5 @@
 """Checks that handlers refine their state machine."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from ....frontend.diagnostics import Diagnostic, Severity

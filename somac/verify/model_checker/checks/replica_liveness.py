@@ -6,8 +6,6 @@ and those that cannot be checked are reported as such. Convergence is always che
 the user declares.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple, cast
 

@@ -5,8 +5,6 @@ the protocol model, within its bounds. A check passes only if the runtime delive
 consistency level (`somart.core.protocols.capabilities`); otherwise it is reported as not enforced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial

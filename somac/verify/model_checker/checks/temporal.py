@@ -1,7 +1,5 @@
 """Checking of one machine's temporal properties, with counterexamples and witnesses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Reports on termination, which the cost analysis decides (`plan/termination.py`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ....frontend import nodes as n

@@ -6,8 +6,6 @@ a fair one, so fairness does not affect reachability. Only `EG` and the operator
 depend on fairness.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

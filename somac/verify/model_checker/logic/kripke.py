@@ -5,8 +5,6 @@ or in one of `finals`. No function here is recursive, and each is linear in the 
 plus transitions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 

@@ -9,8 +9,6 @@ A persisted cache is valid for only one version of the compiler and the runtime,
 models use. `somac.cli` enforces this.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from typing import Any

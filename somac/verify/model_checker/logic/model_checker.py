@@ -5,8 +5,6 @@ subformulas are cached. Paths are maximal: either infinite and fair, or ending w
 rest (`Kripke.ends`).
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ The system is unfolded into a graph. Propositions are sets of its states, and fa
 named steps, as in "a message that is deliverable infinitely often is eventually delivered".
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Mapping
 

@@ -4,8 +4,6 @@ States are hashable values, usually tuples. The search is breadth-first, so trac
 Only one integer is stored with each state: the number of its predecessor.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from itertools import pairwise
 from typing import Any, NamedTuple

@@ -5,8 +5,6 @@ path, or a lasso (a path that ends in a cycle). A path that must reach a state i
 path that must avoid a state forever takes the first edge that still allows that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

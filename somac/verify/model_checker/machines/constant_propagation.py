@@ -7,10 +7,7 @@ parameter's only values. If the handler's name is used in any other way, the han
 nothing is known.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
-from types import MappingProxyType
 
 from ....frontend import nodes as n
 from ....frontend.ast_walk import walk
@@ -18,7 +15,7 @@ from ....frontend.program import Program, handlers_of
 from ....resolve.code.call_syntax import calls, literal_string
 
 Values = frozenset[str]
-NOTHING: Mapping[str, Values] = MappingProxyType({})
+NOTHING: Mapping[str, Values] = frozendict()
 VALUES_MAX = 64  # Per parameter. Beyond this, the parameter counts as computed.
 
 

@@ -11,8 +11,6 @@ transition. Where this matters, the graph has the state twice: as a resting stat
 transient state within a handler run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -82,7 +80,7 @@ class EffectiveMachine:
 
 def effective_machine(driver: MachineOwner, fsm: MachineGraph) -> EffectiveMachine:
     """Restrict a machine to the transitions of reachable handlers, timers, effects and guards."""
-    sites = [site for _, found in driver.reachable_transitions_of(fsm.name) for site in found]
+    sites = [*found for _, found in driver.reachable_transitions_of(fsm.name)]
     if not sites:
         idle = driver.transitions_of(fsm.name)  # Those of private handlers that are never called.
         reason = (
@@ -96,7 +94,7 @@ def effective_machine(driver: MachineOwner, fsm: MachineGraph) -> EffectiveMachi
         reason = f"`{computed.body.name}` computes its target state"
         return EffectiveMachine(driver, fsm, fsm, fsm.graph, reason)
     sites = _feasible_transitions(sites, fsm)
-    checked = MachineGraph(fsm.machine, fsm.final, {e for m in sites for e in edges_taken(m, fsm)})
+    checked = MachineGraph(fsm.machine, fsm.final, {*edges_taken(m, fsm) for m in sites})
     return EffectiveMachine(driver, fsm, checked, _RunGraphBuilder(checked, sites).graph())
 
 
@@ -168,8 +166,8 @@ class _RunGraphBuilder:
         These are the states where an instance can rest but that have exits available only mid-run,
         and the states where a run fails because its next transition is not declared.
         """
-        free = {e for site in self.sites if not site.follows for e in edges_taken(site, self.fsm)}
-        tied = {e for site in self.sites if site.follows for e in edges_taken(site, self.fsm)}
+        free = {*edges_taken(site, self.fsm) for site in self.sites if not site.follows}
+        tied = {*edges_taken(site, self.fsm) for site in self.sites if site.follows}
         staying, vain = set(), set()
         for site in self.sites:
             for source, target in edges_taken(site, self.fsm):

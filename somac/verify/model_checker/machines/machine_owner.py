@@ -1,7 +1,5 @@
 """A cell's state machines and the `transition` calls that drive them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -107,7 +105,7 @@ class MachineOwner:
     @cached_property
     def _timeout_states(self) -> dict[int, str]:
         """The state in which each state timeout of the first machine finds its instance."""
-        timers = [timer for cell in self.program.live for timer in sections(cell, n.After)]
+        timers = [*sections(cell, n.After) for cell in self.program.live]
         return {id(t.body): t.state for t in timers if t.state and t.state in self._status_values}
 
     @cached_property

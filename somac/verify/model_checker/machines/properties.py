@@ -4,8 +4,6 @@
 types of the values; this module validates the names.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -97,7 +95,7 @@ class VerifyConfig:
     ) -> None:
         self.machines = {name: set(states) for name, states in machines.items()}
         self.inner = frozenset(inner)
-        self.everywhere = {state for states in machines.values() for state in states}
+        self.everywhere = {*states for states in machines.values()}
         self.diagnostics: list[Diagnostic] = []
         self._locations = ManifestLocations(manifest.source)
         self._sections = [_VerifySection("verify", manifest.verify)]

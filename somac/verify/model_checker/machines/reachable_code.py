@@ -5,8 +5,6 @@ else runs only if reachable code calls it: private handlers, interior cells, gua
 invariants. Tests and the developer's shell can call anything, and are ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from ....frontend import nodes as n
@@ -29,9 +27,9 @@ class Reachability:
         entries = [self._bodies[id(root)] for root in _entry_points(program)]
         self._entries = {id(body.root) for body in entries}
         found = graph.reachable(entries, lambda body: self._callees(body) + jobs[id(body.root)])
-        timers = (timer for cell in program.live for timer in sections(cell, n.After))
+        timers = (*sections(cell, n.After) for cell in program.live)
         started = [self._bodies[id(timer.body)] for timer in timers if timer.state]
-        started += (job for body in found for job in jobs[id(body.root)])
+        started += (*jobs[id(body.root)] for body in found)
         self._automatic = {id(body.root) for body in graph.reachable(started)}
         self._unreachable = self._bodies.keys() - {id(body.root) for body in found}
 
@@ -54,7 +52,7 @@ class Reachability:
     def _callees(self, body: Body) -> list[Body]:
         """Return the callees, and all handlers if `body` subscribes, as the peer chooses one."""
         cells = self.program.live if self._effects.own(body, Effect.SUBSCRIBE) else ()
-        return self._effects.graph.callees(body) + [b for c in cells for b in handler_bodies(c)]
+        return self._effects.graph.callees(body) + [*handler_bodies(c) for c in cells]
 
 
 def _entry_points(program: Program) -> Iterator[n.Node]:

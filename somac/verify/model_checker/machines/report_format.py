@@ -1,7 +1,5 @@
 """Formatting of state lists and refinement conditions for the report."""
 
-from __future__ import annotations
-
 from ....frontend import nodes as n
 
 OTHER = "…"

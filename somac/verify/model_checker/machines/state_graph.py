@@ -1,7 +1,5 @@
 """A state machine as a graph, with wildcards expanded and edges in declaration order."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple

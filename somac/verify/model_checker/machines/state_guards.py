@@ -4,8 +4,6 @@ A fact lists the possible values of `get_status(e)`. Comparisons, matches, `requ
 transitions establish facts. Anything that may change an instance's state discards them all.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from ....frontend import nodes as n

@@ -5,8 +5,6 @@ values of their types, including those near the handler's literals, one of which
 desired branch. Running the program shows whether it does.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The steps of a counterexample, each with the handlers that take it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from somart.core.base.lazy_dataclass import Frozen

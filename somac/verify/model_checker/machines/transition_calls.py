@@ -1,7 +1,5 @@
 """Collection of the `transition` calls in a body, with their targets and path conditions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import NamedTuple, assert_never
@@ -322,6 +320,6 @@ def _matched_strings(arm: n.Arm) -> list[str] | None:
 
 def _bound_names(arm: n.Arm) -> list[str]:
     """Return the variables that an arm's patterns bind."""
-    nodes = [node for pattern in arm.patterns for node in walk(pattern)]
+    nodes = [*walk(pattern) for pattern in arm.patterns]
     names = [node.name for node in nodes if isinstance(node, n.Binding)]
     return names + [node.rest for node in nodes if isinstance(node, n.PrefixPattern)]

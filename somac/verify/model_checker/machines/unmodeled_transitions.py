@@ -4,8 +4,6 @@ A guard that calls `transition` changes a state between its check and its write,
 returns an instance to the initial state. An affected property is inconclusive.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from somart.core.base.lazy_dataclass import Frozen

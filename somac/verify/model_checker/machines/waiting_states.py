@@ -1,7 +1,5 @@
 """The states that an entity must leave to satisfy a property, and the routes that it needs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from ....resolve.code.bodies import Body
@@ -36,7 +34,7 @@ def leaving_code(machine: EffectiveMachine, states: Iterable[str]) -> dict[str, 
     owner, fsm = machine.owner, machine.checked
     bodies: dict[str, list[Body]] = {state: [] for state in states}
     for _, sites in owner.reachable_transitions_of(fsm.name):
-        edges = (edge for site in sites for edge in edges_taken(site, fsm))
+        edges = (*edges_taken(site, fsm) for site in sites)
         for source in {fsm.names[source] for source, target in edges if source != target}:
             bodies.get(source, []).append(sites[0].body)
     return {state: owner.running.entries_reaching(own) for state, own in bodies.items()}

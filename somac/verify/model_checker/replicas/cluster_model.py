@@ -10,8 +10,6 @@ The model tracks the writes of one watched node at a time. Under `strong` all wr
 and a write needs a majority that has all earlier writes, as consensus guarantees.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cached_property, lru_cache
 from itertools import combinations

@@ -7,8 +7,6 @@ only on the consistency level, so they are explored once. `replica_instantiation
 substitution.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any

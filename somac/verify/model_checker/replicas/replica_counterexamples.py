@@ -1,7 +1,5 @@
 """Counterexamples of the replica checks, and their conversion to paths and events."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, Protocol

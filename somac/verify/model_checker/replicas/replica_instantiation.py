@@ -6,8 +6,6 @@ and which names can reach which. There are therefore few classes of namings, and
 explored. The counterexamples are those that a search of the whole system would find first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 from math import comb, prod

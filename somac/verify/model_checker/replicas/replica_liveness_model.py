@@ -9,8 +9,6 @@ The model assumes a fair network (a message that is deliverable infinitely often
 cut link always heals eventually) and, as on one node, clients that keep calling.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, cast

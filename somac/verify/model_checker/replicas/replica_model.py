@@ -13,8 +13,6 @@ order without a tie. It is therefore enough for the first replica to take the fi
 reduction).
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple

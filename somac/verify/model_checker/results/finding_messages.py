@@ -4,8 +4,6 @@ Results of one kind about one machine are merged into one finding, and redundant
 Entities are named after their machine: the entities of `order_lifecycle` are orders.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -246,7 +244,7 @@ def _of_lines(
 
 
 def _names(subjects: Iterable[CheckSubject]) -> list[str]:
-    return list(dict.fromkeys(name for about in subjects for name in about.names))
+    return list(dict.fromkeys(*about.names for about in subjects))
 
 
 def _states(subjects: Iterable[CheckSubject]) -> str:

@@ -1,7 +1,5 @@
 """The findings shown to the user: one sentence each, with a location and a counterexample."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, Literal
 

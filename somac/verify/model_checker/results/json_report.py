@@ -4,8 +4,6 @@
 `replicas`, `cluster`, `steps` and `warnings`, are omitted when empty.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from pathlib import Path

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import field, replace
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from somart.core.base.lazy_dataclass import Frozen
 
@@ -20,14 +20,10 @@ from .findings import (
     Status,
     VerdictKind,
 )
-
-if TYPE_CHECKING:
-    from ....check.storage.shard_routing import Routing
-    from ..machines.handler_graph import EffectiveMachine
-    from ..machines.properties import TemporalProperty
-    from ..replicas.replica_counterexamples import (
-        ReplicaCounterexample,  # Imports the runtime, which most reports do not need.
-    )
+lazy from ....check.storage.shard_routing import Routing
+lazy from ..machines.handler_graph import EffectiveMachine
+lazy from ..machines.properties import TemporalProperty
+lazy from ..replicas.replica_counterexamples import ReplicaCounterexample
 
 _GraphProblem = Literal[
     "unreachable", "endless", "no end", "no state", "no transition", "unused", "never entered"
@@ -231,11 +227,11 @@ class VerifyReport(Frozen):
 
     @property
     def checks(self) -> list[CheckResult]:
-        return [check for block in self.blocks for check in block.checks]
+        return [*block.checks for block in self.blocks]
 
     @property
     def verdicts(self) -> list[PropertyVerdict]:
-        return [verdict for machine in self.temporal for verdict in machine.verdicts]
+        return [*machine.verdicts for machine in self.temporal]
 
     @property
     def passed(self) -> bool:

@@ -1,7 +1,5 @@
 """The report as text, in its fixed format. `json_report` is the machine-readable form."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from .findings import UNPROVED, finding_lines
@@ -26,7 +24,7 @@ STEPS_MAX = 100  # Maximum number of steps explained per trace.
 
 def text_report(report: VerifyReport, colour: bool = False) -> str:
     """Return the report for stdout, or "" if there is nothing to report."""
-    lines = [line for block in report.blocks for line in _block(block, colour)]
+    lines = [*_block(block, colour) for block in report.blocks]
     if report.blocks:
         count = count_statuses(report)
         sums = f"{count['pass']} passed, {count['warning']} warnings, {count['fail']} failures"

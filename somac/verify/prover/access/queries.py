@@ -1,7 +1,5 @@
 """Asks the solver about one formula, given what is known of the rows that it reads."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from ..budget import OutOfBudget

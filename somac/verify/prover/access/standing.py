@@ -1,7 +1,5 @@
 """A caller's standing towards a row: what its policies permit, and the role in its tenant."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from ....frontend.declarations.policies import READ

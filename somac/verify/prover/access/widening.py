@@ -3,8 +3,6 @@
 Both versions are evaluated for the same arbitrary caller, row and other data. No rule is assumed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from typing import NamedTuple

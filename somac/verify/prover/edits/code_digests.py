@@ -5,8 +5,6 @@ program have found about them: their types, their rights and their new keys. A d
 results too, but no position in a file. If the translation reads a further analysis, add it here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
@@ -138,9 +136,7 @@ class _Digester:
         return [self._of_body(body) for body in self._reachable(bodies)]
 
     def _literals(self, bodies: Iterable[Body]) -> list[str]:
-        nodes = (
-            x for body in self._reachable(bodies) for x in self._context.resolution.nodes(body)
-        )
+        nodes = (*self._context.resolution.nodes(body) for body in self._reachable(bodies))
         return sorted({repr(x.value) for x in nodes if isinstance(x, n.Str | n.Int | n.Float)})
 
     def _of_body(self, body: Body) -> str:

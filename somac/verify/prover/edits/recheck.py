@@ -4,8 +4,6 @@ Each other step has preserved those facts, and its formulas are the same. If the
 preserve all of them too, and store no further types, every proof that rests on them still holds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -129,7 +127,7 @@ class EditedModel(ProgramModel):
     def _preserves(
         self, edited: list[Step], facts: list[Fact], goals: list[Fact], new_solver: NewSolver
     ) -> bool:
-        tables = {name for goal in goals for name in goal.tables}
+        tables = {*goal.tables for goal in goals}
         writers = [step for step in edited if step.may_write(tables)]
         if not writers:
             return True

@@ -4,8 +4,6 @@ Each group of checks gets a table that exists only in the proof. Such a check wr
 ordinary induction shows that it stays empty. See design/verifier.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from copy import copy
@@ -153,7 +151,7 @@ class AccessProver:
 
     def begin(self) -> dict[int, Proof]:
         """Return the results for all groups without lemmas."""
-        probes = [probe for own in self._probes for probe in own]
+        probes = [*own for own in self._probes]
         duties = [(step, duty) for step in (*self._steps, *probes) for duty in step.obligations]
         prover = self._prover(Lemmas(self._context, duties, ()))
         outcomes = dict(prover.begin(self._claims, {}))
@@ -168,7 +166,7 @@ class AccessProver:
 
         Each proof that is not `required` has the allowance of a rule.
         """
-        probes = [probe for at in numbers for probe in self._probes[at]]
+        probes = [*self._probes[at] for at in numbers]
         lemmas = LemmasWithCopies(self._shared, self._context, self._steps, probes)
         prover = self._prover(lemmas)
         if effort >= Effort.FEW_LEMMAS:
@@ -199,7 +197,7 @@ class AccessProver:
         return None
 
     def tables_read(self, number: int) -> frozenset[str]:
-        return frozenset(name for probe in self._probes[number] for name in probe.run.tables_read)
+        return frozenset(*probe.run.tables_read for probe in self._probes[number])
 
     def proved_groups(self) -> list[list[Fact]]:
         """Return the lemmas that `prove` has found, and then the facts of each of its proofs."""
@@ -313,7 +311,7 @@ class _Watcher(Interpreter):
     def unknown_call(self, what: str, node: n.Node, bodies: Sequence[Body] | None = None) -> Value:
         graph = self.context.graph
         reached = graph.bodies if bodies is None else graph.reachable(bodies)
-        nodes = (one for body in reached for one in self._resolution.nodes(body))
+        nodes = (*self._resolution.nodes(body) for body in reached)
         if self.run.caller is not None and any(id(one) in self._reads for one in nodes):
             raise Unmodelled(what, node)
         return super().unknown_call(what, node, bodies)

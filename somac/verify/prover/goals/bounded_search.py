@@ -4,8 +4,6 @@ This finds arguments that sampling misses, such as one exact amount. The formula
 the runtime does, so the result is only a candidate, which the explorer must replay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from decimal import Decimal

@@ -5,8 +5,6 @@ seen any other transactions. Each write wins or loses by its timestamp, but incr
 records always count. A property survives if every such merge preserves it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
@@ -37,7 +35,7 @@ class Merges:
         self.tables: dict[str, Table] = {}
         """The tables whose merge is modelled."""
         increments = _increments(context.program)
-        writes = [write for step in steps if step.is_transaction for write in step.run.now.writes]
+        writes = [*step.run.now.writes for step in steps if step.is_transaction]
         for table in (table for table in context.tables if table.consistency is not None):
             own = [write for write in writes if write.table is table and write.node is not None]
             added = [increments.get(id(write.node)) for write in own]
@@ -130,8 +128,4 @@ def _increments(program: Program) -> dict[int, Increment]:
     weak = program.with_cells(tuple(map(weakened, program.cells)))
     routines = Routines(weak)
     effects = EffectAnalysis(routines)
-    return {
-        node: increment
-        for routine in routines
-        for node, increment in increments_of(routines, effects, routine).items()
-    }
+    return {**increments_of(routines, effects, routine) for routine in routines}

@@ -1,7 +1,5 @@
 """Reads the rows, the arguments and the caller of an example from the solver's model."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from decimal import Decimal
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Explains a failed induction: the write that it fails at, and a rule that would help."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from ....frontend.program import Program

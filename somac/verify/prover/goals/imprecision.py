@@ -1,7 +1,5 @@
 """Finds what the prover approximates in a step. That need not be why a proof has failed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ....frontend import nodes as n

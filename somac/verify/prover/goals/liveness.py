@@ -4,8 +4,6 @@ It does if a timeout of the state is certain to advance it, or if a job that is 
 pending for as long as it is there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -158,7 +156,7 @@ class LivenessModel:
     def tables_near(self, cell: n.Cell) -> list[str]:
         """Return the tables that the transitions of a cell read, and their cone, without ids."""
         machines = {x.name for x in self.context.tables if x.kind == "machine" and x.cell is cell}
-        read = (x for step in self.steps if step.may_write(machines) for x in step.run.tables_read)
+        read = (*step.run.tables_read for step in self.steps if step.may_write(machines))
         cone = self._cones.near(sorted({*machines, *read}))
         return [name for name in cone if self.context.tables.by_name[name].kind != "ids"]
 
@@ -211,7 +209,7 @@ class LivenessModel:
             choices |= {x for x in choices_in(commits, run) - fixed if not is_given(x)}
             success = t.or_(success, commits)
             waits = t.and_(waits, *(x for x in run.premises if choices.isdisjoint(t.subterms([x]))))
-        ids, sendable = [ENTITY, key_number(ENTITY)], (x for run, _ in calls for x in run.sendable)
+        ids, sendable = [ENTITY, key_number(ENTITY)], (*run.sendable for run, _ in calls)
         witnesses = Witnesses(success, choices, ids, t.and_(*checks), t.and_(*sendable))
         # A term with a sum has no name in a script, so each value is read through an alias.
         aliases = {x: t.pure(f"alias {at}", x.sort) for at, x in enumerate(witnesses.terms)}
@@ -343,7 +341,7 @@ class MachineLiveness:
         movers = (
             run for run in runs if any(x.key and x.table is self._table for x in run.now.writes)
         )
-        read = {name for run in (*movers, *calls) for name in run.tables_read}
+        read = {*run.tables_read for run in (*movers, *calls)}
         level = self._table.consistency
         shared = (x.name for x in self._context.tables if x.persistent and x.consistency == level)
         return read.intersection(shared)
@@ -362,7 +360,7 @@ class MachineLiveness:
             for condition in (has, t.not_(has))
         ]
         is_text = t.not_(t.eq(KEY, t.text(key_number(KEY))))  # `_id` is then no key of type Int
-        formats = formats_in((check for run in calls for check in run.checked), KEY)
+        formats = formats_in((*run.checked for run in calls), KEY)
         guesses += (
             Fact(t.and_(BEFORE.has(self._table.name, KEY), is_unfit), home=self._table.name)
             for is_unfit in (is_text, *map(t.not_, formats))
@@ -499,8 +497,8 @@ class MachineLiveness:
                 text = f"for some data, no call of {names} is known to advance it"
                 return Reason(text, routes[0].root.span)
         over_http = [Attempt(run, t.and_(goal, *run.sendable)) for run, goal in calls]
-        keys = unsendable((x for run, _ in calls for x in run.sendable), KEY)
-        lemmas += (fact for key in keys for fact in self._model.excluded_keys(key))
+        keys = unsendable((*run.sendable for run, _ in calls), KEY)
+        lemmas += (*self._model.excluded_keys(key) for key in keys)
         if over_http == calls or is_proved(over_http, lemmas):
             return None
         filled = [Attempt(run, t.and_(goal, unless_empty(run.sendable))) for run, goal in calls]
@@ -714,7 +712,7 @@ class MachineLiveness:
         for job in awaited:
             if reads_state([job.callee]):
                 continue
-            rivals = [x for other in awaited if other is not job for x in other.outcomes]
+            rivals = [*other.outcomes for other in awaited if other is not job]
             cancelling = [step for step, _ in self._cancelling(job)]
             for step in self._model.entries:
                 body = step.body

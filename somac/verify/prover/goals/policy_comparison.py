@@ -10,8 +10,6 @@ A job or a later step runs in another transaction, where the comparison starts a
 passed to it must therefore be the same on both sides.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple

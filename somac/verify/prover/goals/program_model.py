@@ -1,7 +1,5 @@
 """The translation of a program, which the proofs of liveness, rules and policies share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from ....frontend.program import Program

@@ -1,7 +1,5 @@
 """The proofs of one program, within their budgets and through the cache."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress

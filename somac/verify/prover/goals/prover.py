@@ -5,8 +5,6 @@ Every search for one property has its own solver, and every step its own budget.
 with the help of other properties is also tried without them if it reaches a limit.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -15,7 +13,7 @@ from copy import copy
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from functools import partial
-from itertools import chain, islice
+from itertools import islice
 
 from ..budget import WorkBudget
 from ..invariants.cones import merged
@@ -596,7 +594,7 @@ class Prover:
         while tasks:
             states = search.states() if search else []
             yield from self._round(partial(self._with_counters, states), tasks)
-            tables = {name for prop in tasks if prop.number in self.proved for name in prop.tables}
+            tables = {*prop.tables for prop in tasks if prop.number in self.proved}
             yield from self._with_each_other()
             # A rule may need both a counter and a rule that has just been proved.
             tasks = [prop for prop in self._counter_tasks() if not tables.isdisjoint(prop.tables)]
@@ -624,7 +622,7 @@ class Prover:
                 outcome = self._with_cheap(_stand_in(prop), [*proofs, *helpers], solver)
                 if outcome.obstacle is None:
                     used = (proofs.get(fact, [fact]) for fact in outcome.used)
-                    return Outcome(used=list(chain.from_iterable(used)))
+                    return Outcome(used=[*names for names in used])
                 if not outcome.is_limited:
                     failure = outcome
         return replace(failure, counters=[facts[0] for facts in proofs.values()])

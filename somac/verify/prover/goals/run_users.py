@@ -8,8 +8,6 @@
 The user of a `review` has the role `staff`, and is `asks[id].user` if nothing changes that field.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 

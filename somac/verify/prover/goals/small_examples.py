@@ -5,8 +5,6 @@ loops skip to arbitrary data, and the other rules hold only at the keys that the
 each table has a few rows, all known facts hold for all of them, and loops are unrolled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from copy import copy
 from decimal import Decimal
@@ -120,7 +118,7 @@ def _conditions(step: Step, facts: Sequence[Fact]) -> Iterator[Term]:
 def _excluded(facts: Sequence[Fact], point: Checkpoint) -> Iterator[Term]:
     for fact in facts:
         homes = [fact.home] if fact.home else sorted(fact.keyed)
-        keys = [key for name in homes for key in keys_of_table(name)]
+        keys = [*keys_of_table(name) for name in homes]
         if not fact.home:  # It may be about an id without a row.
             keys.append(GOAL)
         for key in keys:

@@ -1,7 +1,5 @@
 """Finds the proved rules that say nothing, because their condition never applies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from ....frontend.base.spelling import misspelt, nearest
@@ -51,8 +49,8 @@ def vacuity(
 
 def _conjuncts(term: Term) -> list[Term]:
     if term.op == "not" and term.args[0].op == "or":
-        return [x for arg in term.args[0].args for x in _conjuncts(t.not_(arg))]
-    return [x for arg in term.args for x in _conjuncts(arg)] if term.op == "and" else [term]
+        return [*_conjuncts(t.not_(arg)) for arg in term.args[0].args]
+    return [*_conjuncts(arg) for arg in term.args] if term.op == "and" else [term]
 
 
 def _comparisons(term: Term) -> Iterator[tuple[Term, Term]]:

@@ -1,7 +1,5 @@
 """Decides which kind of proof each property needs, and assembles the results."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property
@@ -168,7 +166,7 @@ class Verdicts:
         stored = (fact.term for fact in used if fact.rule is None and fact.scope == "states")
         lemmas = [(labelled(printer.lemma([term])), t.not_(term)) for term in stored]
         unique = [f"`unique` of {fact.home}" for fact in used if fact.scope == "unique"]
-        read = (*tables, *(name for rule in rules for name in rule.run.tables_read))
+        read = (*tables, *(*rule.run.tables_read for rule in rules))
         cone, names = self._model.cones.whole(read), [x.name for x in rules[1:]]
         facts = (
             stored_facts(context, lemmas, names, cone, bool(unique)) if prop.kind == "rule" else ""

@@ -7,8 +7,6 @@
 This decides "in every state, some call succeeds" with quantifier-free queries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from fractions import Fraction
 

@@ -4,8 +4,6 @@ The compiler enqueues a step's job with the transition, and nothing else can can
 to be proved is that each outcome of that job commits and continues the run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import cached_property, partial
 
@@ -111,7 +109,7 @@ class WorkflowLiveness(MachineLiveness):
         if step is None:
             return Exits(reasons=[Reason("the workflow ends there", self._source.span)])
         jobs = [self._named[name] for name in step.handlers.values() if name in self._named]
-        reasons = (reason for job in jobs for reason in self._step_obstacles(step, job, jobs))
+        reasons = (*self._step_obstacles(step, job, jobs) for job in jobs)
         if reason := next(reasons, None):
             return Exits(reasons=[reason])
         if step.kind == UNTIL:

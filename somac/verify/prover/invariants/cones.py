@@ -5,8 +5,6 @@ Lemmas therefore come from the near part of a cone. That can cost a proof but ne
 because each lemma is still checked against all the steps that write its tables.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from ..limits import CONE_TABLES, WIDE_CONE_TABLES
@@ -41,7 +39,7 @@ class Cones:
         cone = dict.fromkeys(tables)
         storing = [x for x in sorted(self._writers_of(cone)) if self._stored[x] & cone.keys()]
         ids = [self._ids[name] for name in cone if self._ids.get(name) in self._writers]
-        jobs = [name for x in storing for name in sorted(self._deleted[x] & self._bookkeeping)]
+        jobs = [*sorted(self._deleted[x] & self._bookkeeping) for x in storing]
         return list(dict.fromkeys((*cone, *ids, *jobs)))
 
     def near(
@@ -83,7 +81,7 @@ class Cones:
         return cone | {name: None for name in self._read_by(writers) if name in self._writers}
 
     def _writers_of(self, tables: Iterable[str]) -> set[int]:
-        return {writer for name in tables for writer in self._writers.get(name, ())}
+        return {*self._writers.get(name, ()) for name in tables}
 
     def _read_by(self, writers: set[int]) -> dict[str, None]:
         return {name: None for writer in sorted(writers) for name in self._reads[writer]}

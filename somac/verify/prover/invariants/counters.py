@@ -8,10 +8,8 @@ A guess combines a total of the rows that refer to the counter with a reading of
 counts up from zero or down from a limit. Like every `Fact`, it is stated as its violation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
-from itertools import chain, combinations, islice, product
+from itertools import combinations, islice, product
 from typing import NamedTuple
 
 from ..limits import COUNTER_ATTEMPTS, COUNTER_GUESSES, RELATED_FIELDS
@@ -111,7 +109,7 @@ class CounterGuesses:
         # The counter may include more than the rule does, such as rows that have expired.
         for total, (reading, guard) in stated:
             yield t.and_(guard, t.lt(reading, total))
-        for total in chain.from_iterable(self._totals(counter, link) for link in links):
+        for total in (*self._totals(counter, link) for link in links):
             for reading, guard in readings:
                 yield t.and_(guard, t.not_(t.eq(reading, total)))
 
@@ -120,10 +118,10 @@ class CounterGuesses:
     def _readings(self, counter: _Counter) -> Iterator[Term]:
         """Yield the amounts that a counter may stand for. Without its row, that is zero."""
         exists = self._flows.defined(counter.column)
-        fields = (x for slot in self._owners(counter) for x in self._flows.numbers(slot))
+        fields = (*self._flows.numbers(slot) for slot in self._owners(counter))
         limits = [x for x in fields if x is not counter.column and x.sort == counter.column.sort]
         limits.sort(key=lambda field: field not in self._read)
-        starts = list(dict.fromkeys(x for number in counter.written for x in _starts(number)))
+        starts = list(dict.fromkeys(*_starts(number) for number in counter.written))
         limits = [*(start for start in starts if start.data > 0), *limits[:RELATED_FIELDS]]
         downwards = [t.sub(limit, counter.column) for limit in limits]
         if any(start.data in (0, 1) for start in starts):
@@ -157,8 +155,8 @@ class CounterGuesses:
 
     def _links(self, counter: _Counter) -> Iterator[_Link]:
         """Yield the ways in which rows that matter to the rule may refer to a counter."""
-        used = {x for step in counter.steps for x in step.run.tables_read}
-        used.update(x for step in counter.steps for x in step.run.tables_written)
+        used = {*step.run.tables_read for step in counter.steps}
+        used.update(*step.run.tables_written for step in counter.steps)
         if counter.column not in self._read:
             used.intersection_update(t.tables_of(self._rule))
         for table in (x for x in self._tables if x.name in used and x.kind in ("slot", "log")):
@@ -175,7 +173,7 @@ class CounterGuesses:
 
         They keep their form, because the solver sees at no cost that such sums are equal.
         """
-        parts = {own: part for link in links for own, part in link.parts.items()}
+        parts = {**link.parts for link in links}
         is_same_key = any(slot.name in self._keyed for slot in self._owners(counter))
         for term in t.subterms([self._rule]):
             is_length = t.has_role(term, "column") and term.data.part == "size"
@@ -209,7 +207,7 @@ class CounterGuesses:
             if machine.kind == "machine"
             if KEY in (*self._flows.keys(table, machine), *self._flows.keys(machine, table))
         ]
-        statuses = [tests for x in (table, *machines) for tests in self._flows.own_statuses(x)]
+        statuses = [*self._flows.own_statuses(x) for x in (table, *machines)]
         statuses += self._flows.null_tests(table)
         for size in range(1, max(map(len, statuses), default=0)):
             for tests in (tests for tests in statuses if size < len(tests)):

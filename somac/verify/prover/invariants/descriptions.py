@@ -1,7 +1,5 @@
 """Renders lemmas and failed inductions in the notation of the language."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Guesses the facts from which lemmas are built. A bad guess costs time, but never soundness."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, product
 from math import gcd
@@ -103,7 +101,7 @@ class FactFinder:
         """Return facts about these tables, the most promising first."""
         tables = [self._tables[name] for name in names if self._types.at(self._tables[name], ())]
         rows = [(table, key) for table in tables for key in self._keys(table)]
-        locations = [location for table, key in rows for location in self._locations(table, key)]
+        locations = [*self._locations(table, key) for table, key in rows]
         conditions = [
             term
             for step in self._steps
@@ -111,14 +109,14 @@ class FactFinder:
             for term in (step.result.condition, *(write.guard for write in step.run.now.writes))
         ]
         pairable = [
-            *(fact for table, key in rows for fact in row_tests(table, key, self._types)),
+            *(*row_tests(table, key, self._types) for table, key in rows),
             *_of_conditions([self._rule]),
-            *(fact for location in locations for fact in self._of_content(location)),
+            *(*self._of_content(location) for location in locations),
             *_of_conditions(conditions),
             *self._of_siblings(locations),
         ]
-        ranges = [fact for location in locations for fact in self._of_range(location)]
-        others = [fact for table in tables for fact in item_signs(self._types, table)]
+        ranges = [*self._of_range(location) for location in locations]
+        others = [*item_signs(self._types, table) for table in tables]
         in_pairs = dict.fromkeys(pairable, True)
         found = {term: False for term in ranges if term not in in_pairs} | in_pairs
         found |= {term: False for term in others if term not in found}

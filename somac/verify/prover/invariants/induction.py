@@ -1,7 +1,5 @@
 """Finds the lemmas that are inductive together (Houdini), and those that a property needs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import cycle
@@ -87,7 +85,7 @@ def _assumption(instances: Iterable[Instance], lemmas: Sequence[Lemma]) -> str:
 def _concerning(duties: Iterable[Duty], facts: Sequence[Fact]) -> Iterator[Duty]:
     """Yield the obligations of the steps and loops that can change a fact which is not given."""
     unproved = [fact for fact in facts if not fact.is_given]
-    tables = {name for fact in unproved if not fact.loop for name in fact.tables}
+    tables = {*fact.tables for fact in unproved if not fact.loop}
     loops = {fact.loop for fact in unproved if fact.loop}
     for step, obligation in duties:
         if not step.is_transaction or obligation.goal.loop in loops or step.may_write(tables):

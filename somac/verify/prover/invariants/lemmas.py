@@ -1,7 +1,5 @@
 """The facts about rows that are proved once, and that rules, policies and liveness all use."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -75,7 +73,7 @@ class Lemmas:
         """Try the guesses that need no other tables. A wider cone tries the refuted ones again."""
         writers = _writers(self.steps, names)
         rows = row_facts(self._context, self.steps, names)
-        guesses = [variant for guess in rows for variant in across_loops(guess, writers)]
+        guesses = [*across_loops(guess, writers) for guess in rows]
         guesses += visit_facts(self._context.types, writers, names)
         refuted = dict(self.refuted)
         with suppress(*FAILURES):
@@ -86,7 +84,7 @@ class Lemmas:
         guesses = row_facts(self._context, self.steps, names)
         guesses += workflow_facts(self._context, self.steps, names)
         writers = _writers(self.steps, names)
-        guesses = [variant for guess in guesses for variant in across_loops(guess, writers)]
+        guesses = [*across_loops(guess, writers) for guess in guesses]
         return [*guesses, *loop_facts(self._context.types, writers)]
 
     def _untried(self, guesses: list[Fact], names: frozenset[str]) -> list[Fact]:
@@ -110,7 +108,7 @@ class Lemmas:
         refuted = self._within(self.refuted.values(), cone)
         retried = [fact for fact in refuted if not fact.tables.isdisjoint(homes)]
         try:
-            variants = [variant for guess in guesses for variant in across_loops(guess, writers)]
+            variants = [*across_loops(guess, writers) for guess in guesses]
             return self._filter([*variants, *retried], cone, new_solver)
         except FAILURES:
             return []

@@ -1,7 +1,5 @@
 """Guesses loop invariants. Like every `Fact`, each is stated as its violation."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import combinations, islice, product
@@ -25,14 +23,14 @@ def loop_facts(types: RowTypes, steps: Sequence[Step]) -> Iterator[Fact]:
     """Yield the guesses about the variables of each loop, and about the rows that it visits."""
     for step in steps:
         for head in step.run.now.loops:
-            rows = (term for table in head.tables for term in _of_visits(types, head, table))
+            rows = (*_of_visits(types, head, table) for table in head.tables)
             guesses = filter(head.is_about_head, (*_of_numbers(head, step), *rows))
             yield from _facts(head, (*head.guesses, *guesses))
 
 
 def visit_facts(types: RowTypes, steps: Sequence[Step], names: Collection[str]) -> Iterator[Fact]:
     """Yield only the guesses about the rows of these tables that loops visit."""
-    for head in (head for step in steps for head in step.run.now.loops):
+    for head in (*step.run.now.loops for step in steps):
         for table in (table for table in head.tables if table.name in names):
             yield from _facts(head, filter(head.is_about_head, _of_visits(types, head, table)))
 

@@ -3,8 +3,6 @@
 Their names and meanings are those of `somac/verify/search/model/properties.py`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -99,7 +97,7 @@ def properties_of(context: Context, manifest: Manifest) -> list[Property]:
             strict=True,
         )
     ]
-    machines = [machine for cell in cells for machine in sections(cell, n.Machine)]
+    machines = [*sections(cell, n.Machine) for cell in cells]
     return [*found, *_MachineProperties(context, machines, manifest).all()]
 
 
@@ -215,7 +213,7 @@ class _MachineProperties:
         def is_in(table: Table, states: list[str]) -> Term:
             return t.or_(*(t.eq(status(code.run, table, KEY), t.string(one)) for one in states))
 
-        partners = (table for other in others for table in self._with(other))
+        partners = (*self._with(other) for other in others)
         return t.implies(
             t.or_(*(is_in(table, [state]) for table in self._with(state))),
             t.and_(*(is_in(table, others) for table in partners)),

@@ -4,8 +4,6 @@ The invariant is assumed at the keys that the step touches, and checked at one a
 of facts are bit masks over their indexes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -146,7 +144,7 @@ class GroundQuery:
     @cached_property
     def facts(self) -> int:
         """The facts that occur in it."""
-        return mask_of({at for one in (*self.assumed, self.goal) for at in one.names})
+        return mask_of({*one.names for one in (*self.assumed, self.goal)})
 
 
 class InductionQuery:
@@ -216,7 +214,7 @@ class InductionQuery:
             for x, terms in points
         ]
         terms = [point.condition for point in (*self._points, self._goal)]
-        terms += (term for facts in (*self._before, self.after) for term in facts.values())
+        terms += (*facts.values() for facts in (*self._before, self.after))
         declared = [x.digest for x in self._facts], _table_digests(terms, self._tables)
         own = term_digest(self._goal.path), self._is_local
         return digest_of(formulas, declared, self.changed, self._rejected, own)
@@ -252,7 +250,7 @@ class InductionQuery:
         read = _fields([*touched, *conditions, *general])
         used = mask_of(at for at in bits(live) if _overlaps(self._facts[at].fields, read))
         rows = self._rows(used, {key: uses[key] for key in islice(keys, INSTANCES)}, near)
-        sums = Sums(touched, [term for _, terms in rows for term in terms.values()])
+        sums = Sums(touched, [*terms.values() for _, terms in rows])
         goal = {at: sums.ground(term) for at, term in goal.items()}
         required = [] if self._is_local else [sums.ground(reaches)]
         required += (t.not_(term) for at, term in goal.items() if self._rejected >> at & 1)
@@ -284,7 +282,7 @@ class InductionQuery:
         rows: list[tuple[int, dict[int, Term]]],
     ) -> GroundQuery:
         """Return the script for terms without sums, with the axioms of their functions."""
-        assumed = [term for _, terms in rows for term in terms.values()]
+        assumed = [*terms.values() for _, terms in rows]
         required += axioms([*required, *goal.values(), *conditions, *assumed], self._tables)
         script = Script()
         for term in required:

@@ -96,11 +96,11 @@ class Relations:
 
     def likely(self) -> list[Fact]:
         """Return what all seen rows satisfy, or else all those in some statuses."""
-        return [fact for slot in self._slots for fact in slot.likely()]
+        return [*slot.likely() for slot in self._slots]
 
     def narrowed(self, is_proved: Callable[[Fact], bool]) -> list[Fact]:
         """Return weaker forms of the likely facts that have no proof, such as for one status."""
-        return [fact for slot in self._slots for fact in slot.narrowed(is_proved)]
+        return [*slot.narrowed(is_proved) for slot in self._slots]
 
 
 class _SlotRelations:
@@ -114,16 +114,16 @@ class _SlotRelations:
         own = list(flows.own_statuses(slot))
         statuses = [*own, *flows.statuses_of_targets(slot)]
         observed = [*numbers, *map(flows.defined, numbers)]
-        observed += (test for status in statuses for test in status)
+        observed += (*status for status in statuses)
         targets = list(flows.targets(slot)) if own else []
-        observed += (term for pair in targets for term in pair)
+        observed += (*pair for pair in targets)
         self._rows = _observe(context, slot, observed, states) if numbers or targets else []
         self._all = mask_of(range(len(self._rows)))
         self._statuses = [[(test, self._where(test)) for test in status] for status in statuses]
         claims = list(self._number_claims(numbers))
         self._spare = [x for x in claims if any(not other.broken for other in x.stronger)]
         guesses = (self._guarded(x, self._statuses) for x in claims if x not in self._spare)
-        self._guesses = _likeliest([guess for some in guesses for guess in some])
+        self._guesses = _likeliest([*some for some in guesses])
         # A reference needs no example: the status that makes it may be one that is hard to reach.
         for claim in (self._exists(*pair) for pair in targets):
             self._guesses += self._guarded(claim, self._statuses[: len(own)])
@@ -208,7 +208,7 @@ class _SlotRelations:
         proved = {guess.claim for guess in self._guesses if is_proved(self._fact(guess))}
         claims = dict.fromkeys(guess.claim for guess in self._guesses if guess.claim not in proved)
         spare = [claim for claim in self._spare if proved.isdisjoint(claim.stronger)]
-        tests = [pair for status in self._statuses for pair in status]
+        tests = [*status for status in self._statuses]
         guesses = [_Guess(claim, TRUE, self._all) for claim in spare if not claim.broken]
         for claim in (*claims, *spare):
             guesses += (_Guess(claim, *pair) for pair in tests if not pair[1] & claim.broken)
@@ -234,7 +234,7 @@ def is_seen(context: Context, fact: Term, states: Sequence[SeenState]) -> bool:
     for state in states:
         rows = {table.name: state.get(context.tables.label(table), {}) for table in tables}
         value = FormulaEvaluator({name: _SeenTable(rows[name]) for name in rows}).value
-        keys = [key for name in keyed for key in rows[name]] if keyed else [""]
+        keys = [*rows[name] for name in keyed] if keyed else [""]
         for key in keys:
             with suppress(*_CANNOT_EVALUATE):
                 if value(formula, {KEY.data: key}):

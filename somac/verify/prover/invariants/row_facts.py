@@ -4,8 +4,6 @@ Like every `Fact`, each is stated as its violation. Even what a declaration prom
 guess until the induction confirms it, and is then validated against stored data like any lemma.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import islice, product
@@ -118,7 +116,7 @@ class Flows:
         self._own_keys: dict[Table, dict[Term, None]] = {table: {} for table in tables}
         self._references: dict[_Reference, None] = {}
         self._places: dict[int, None] = {}
-        copies = [pair for step in steps for pair in self._study(step)]
+        copies = [*self._study(step) for step in steps]
         for table, meanings in copies * 2:  # A copy of a reference is one, too.
             for one in list(self._references):
                 self._refer(table, one.target, one.key, meanings)
@@ -161,7 +159,7 @@ class Flows:
                         self._written[column][at_key(leaf)] = None
                         if leaf.op != "constant":
                             meanings.setdefault(leaf, []).append(column)
-                            compared = (x for test in tests if leaf in test.args for x in test.args)
+                            compared = (*test.args for test in tests if leaf in test.args)
                             self._bounds[column] |= {
                                 x: None for x in compared if x.op == "constant"
                             }
@@ -384,7 +382,7 @@ def _alternatives(key: Term) -> list[Term]:
     if key.op == "text":
         return [t.text(leaf) for leaf in leaves(key.args[0], through=("ite",))]
     options = leaves(key, through=("ite",)) if key.op == "ite" else ()
-    return [x for option in options for x in _alternatives(option)] or [key]
+    return [*_alternatives(option) for option in options] or [key]
 
 
 def _spellings(key: Term, meanings: Mapping[Term, list[Term]]) -> list[Term]:
@@ -393,7 +391,7 @@ def _spellings(key: Term, meanings: Mapping[Term, list[Term]]) -> list[Term]:
         return [key]
     found = [one for one in meanings.get(key, ()) if one.sort == key.sort]
     if key.op == "ite":
-        found += (x for leaf in leaves(key, through=("ite",)) for x in _spellings(leaf, meanings))
+        found += (*_spellings(leaf, meanings) for leaf in leaves(key, through=("ite",)))
     elif key.op == "text" or t.is_call(key, "tuple", *_SPELLING):
         options = product(*(_spellings(arg, meanings) for arg in key.args))
         found += (t.rebuild(key, args) for args in islice(options, SPELLINGS))

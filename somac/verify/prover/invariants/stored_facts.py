@@ -1,7 +1,5 @@
 """Describes what a proof assumes about stored data, for `somart/core/rules/assumptions.py`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from fractions import Fraction

@@ -3,8 +3,6 @@
 Like every `Fact`, each guess is stated as its violation, and counts only once it is proved.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, islice, permutations
@@ -72,9 +70,7 @@ class _RunRows:
             if x.kind in ("slot", "machine") and x.name in names and x is not machine
             if types.at(x, ())
         ]
-        self._locations = [
-            at for x in self._tables for at in locations_of(types, x, types.paths(x), KEY)
-        ]
+        self._locations = [*locations_of(types, x, types.paths(x), KEY) for x in self._tables]
 
     def _is_in(self, table: Table, state: str) -> Term:
         row = stored_row(self._context.types, BEFORE, table, KEY)
@@ -157,7 +153,7 @@ class _RunRows:
                 yield t.and_(defined[column], t.not_(t.eq(column, constant)))
 
     def _sources(self, location: Location) -> Iterator[Term]:
-        for write in (write for now in self._runs for write in now.writes):
+        for write in (*now.writes for now in self._runs):
             if write.table is location.table and write.value:
                 stored = content_of(v.descend(write.value, location.path, ()), location)
                 yield from map(at_key, leaves(stored, through=("ite",)) if stored else ())

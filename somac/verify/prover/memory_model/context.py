@@ -1,7 +1,5 @@
 """What all executions of one program share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ....frontend.catalogue.builtins import Effect
@@ -38,7 +36,7 @@ class Context:
         """Return the tables that these bodies, or any code, may write directly or indirectly."""
         if bodies is None:
             return list(self.tables)
-        found = {table for body in self.graph.reachable(bodies) for table in self._writes(body)}
+        found = {*self._writes(body) for body in self.graph.reachable(bodies)}
         return [table for table in self.tables if table in found]
 
     def written_slots(self, bodies: Sequence[Body]) -> set[int]:

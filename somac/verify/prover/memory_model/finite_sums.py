@@ -5,8 +5,6 @@
 This is only for examples. A proof must hold for any number of rows; see `sums.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from itertools import combinations
 

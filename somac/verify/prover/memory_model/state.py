@@ -1,7 +1,5 @@
 """Symbolic states. Each table is a stack of changes on top of uninterpreted columns."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from functools import cache, cached_property
 

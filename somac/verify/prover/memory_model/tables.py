@@ -1,7 +1,5 @@
 """The tables that make up a program's state, and the types that their rows can have."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """The types at each path inside a value of a declared type."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ....frontend import nodes as n
@@ -97,7 +95,7 @@ def declared_name(program: Program, declared: n.TypeRef | None, path: Path) -> s
 def _parts(program: Program, declared: n.TypeRef) -> list[n.TypeRef]:
     """Return the types of the items, fields and payloads of a type."""
     record, variants = program.records.get(declared.name), variants_of(program, declared)
-    payloads = (part for info in variants.values() for part in payload_types(info).values())
+    payloads = (*payload_types(info).values() for info in variants.values())
     fields = record.fields if record else ()
     return [*declared.args, *(field.type for field in fields), *payloads]
 

@@ -3,8 +3,6 @@
 { held: holds.has(user) }    is a Map, has 1 entry, `.held` is a Bool, `.held` is true
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 

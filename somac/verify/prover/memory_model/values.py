@@ -28,7 +28,7 @@ Types = tuple[str, ...]
 
 def union(*types: Iterable[str]) -> Types:
     """Return the union of sets of types, in the order of `ANY`."""
-    found = {name for some in types for name in some}
+    found = {*some for some in types}
     return tuple(name for name in ANY if name in found)
 
 

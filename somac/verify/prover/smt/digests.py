@@ -1,7 +1,5 @@
 """Digests of data and formulas, which are the same in every process."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import fields
 from typing import Any

@@ -3,8 +3,6 @@
 The keys are digests of formulas, not of code, so no edit can make an entry stale.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable

@@ -1,11 +1,11 @@
 """The connection to z3, which receives quantifier-free linear formulas as SMT-LIB text."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from fractions import Fraction
 from typing import Any, Literal
+
+lazy import z3  # type: ignore[import-untyped]
 
 from ..budget import WorkBudget
 from ..limits import QUERY_RESOURCES
@@ -139,13 +139,12 @@ class Solver:
 
     def _send(self, commands: str) -> str:
         try:
-            import z3  # type: ignore[import-untyped]
+            new_context = z3.Context
         except Exception as error:  # it raises its own type if the shared library does not load
             raise SolverError(f"{UNAVAILABLE}: {error}") from error
         if self._context is None:
-            if z3.get_version() >= (4, 15):  # older versions may lack this parameter
-                z3.set_param("ctrl_c", False)  # z3 would swallow the signal, and answer "unknown"
-            self._context, commands = z3.Context(), f"{_OPTIONS}{_PRELUDE}(push)(push){commands}"
+            z3.set_param("ctrl_c", False)  # z3 would swallow the signal, and answer "unknown"
+            self._context, commands = new_context(), f"{_OPTIONS}{_PRELUDE}(push)(push){commands}"
         try:
             return str(z3.Z3_eval_smtlib2_string(self._context.ref(), commands))
         except z3.Z3Exception as error:

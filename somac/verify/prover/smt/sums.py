@@ -5,8 +5,6 @@ change the rest, so the sums before and after a step share it. Where rests must 
 witness stands for a key at which their summands differ.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import islice, permutations
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Equal terms are the same object. Most type tests of the dynamically typed langua
 constants before the solver sees them, and `is` tells whether a step has changed a formula.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from fractions import Fraction
 from typing import Any, Literal, NamedTuple

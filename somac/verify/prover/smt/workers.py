@@ -1,7 +1,5 @@
 """Runs independent work in forked processes, which inherit the translated program."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import threading

@@ -1,7 +1,5 @@
 """True statements about the uninterpreted functions that occur in a query."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from fractions import Fraction
@@ -213,9 +211,7 @@ def _of_roundings(roundings: list[Term], terms: list[Term]) -> Iterator[Term]:
         unit = t.number(Fraction(1, 10**places.data))
         tests = (x for x in terms if x.op == "<=" and (amount in x.args or term in x.args))
         operands = [x for x in t.subterms([amount]) if x.sort == "Real" and x.op != "constant"]
-        for bound in dict.fromkeys(
-            (ZERO, *operands[:_OPERANDS], *(y for x in tests for y in x.args))
-        ):
+        for bound in dict.fromkeys((ZERO, *operands[:_OPERANDS], *(*x.args for x in tests))):
             apart = t.le(t.add(term, unit), bound), t.le(t.add(bound, unit), term)
             yield t.implies(_is_round(bound, places.data), t.or_(t.eq(term, bound), *apart))
         for other in (x for x in roundings if x.data == term.data and x.args[1] is places):

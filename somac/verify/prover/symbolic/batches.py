@@ -4,8 +4,6 @@ A batch reads and filters its rows again. They are current as long as each item 
 row of that slot, which is guessed and proved like a loop invariant.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ....frontend import nodes as n

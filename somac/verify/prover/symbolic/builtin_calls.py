@@ -1,7 +1,5 @@
 """The builtins on symbolic values. One that is not listed here returns anything, or fails."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The request of an arbitrary caller who passes a handler's guards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ....frontend import nodes as n

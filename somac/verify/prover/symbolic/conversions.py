@@ -1,7 +1,5 @@
 """The codecs of `core/validation` on symbolic values. Where one is not exact, it allows more."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache, partial
 from typing import cast

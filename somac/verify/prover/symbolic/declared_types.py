@@ -1,7 +1,5 @@
 """What declared types guarantee: validated input, checked writes and the defaults of fields."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from fractions import Fraction

@@ -5,8 +5,6 @@ The repetitions are a sum over all values, so they depend only on the content of
     len(distinct(xs)) == len(xs) - sum(value => max(count(xs, x => x == value) - 1, 0))
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

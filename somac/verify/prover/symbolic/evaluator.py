@@ -1,7 +1,5 @@
 """What the parts of the interpreter need from it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol

@@ -4,8 +4,6 @@ All branches are followed at once. A write applies if `path` holds, and the tran
 `failed` does, so nothing needs to stop at a failure: whatever is computed after one is discarded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ The proof of a rule may overlook a failure, because a failed transaction changes
 that an entity advances may not, so here whatever is not modelled exactly may fail.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial
@@ -330,7 +328,7 @@ class FallibleInterpreter(Interpreter):
         pairs = [(row, stored) for row in rows]
         if record := context.program.records.get((row_type(slot) or slot.type).name):
             bodies = context.graph.reachable([policy.body])
-            nodes = (node for body in bodies for node in self._resolution.nodes(body))
+            nodes = (*self._resolution.nodes(body) for body in bodies)
             read = {node.name for node in nodes if isinstance(node, n.Field)}
             names = [field.name for field in record.fields if field.name in read]
             pairs = [(v.field_of(a, x), v.field_of(b, x)) for a, b in pairs for x in names]

@@ -1,7 +1,5 @@
 """The operations that fail for a streamed `File`, which the model takes for a plain record."""
 
-from __future__ import annotations
-
 from ....frontend import nodes as n
 from ....frontend.catalogue.builtins import has_trait
 from ....frontend.program import Program

@@ -1,7 +1,5 @@
 """Builtins as uninterpreted functions, which `axioms.py` constrains."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ....frontend.catalogue.builtins import BUILTINS, has_trait

@@ -6,8 +6,6 @@ The proof of a rule may let more arguments pass than a node does. The proof that
 may not. A format is an uninterpreted predicate, whose value is known for each literal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from fractions import Fraction
@@ -16,6 +14,7 @@ from somart.core.base.byte_sizes import bytes_of
 from somart.core.model.stored_types import HIDDEN, SUBMISSION
 from somart.core.validation.constraints import is_email
 from somart.core.values.dates import parse_uuid
+lazy from somart.core.validation.patterns import pattern_test
 
 from ....frontend import nodes as n
 from ....frontend.expansion.builtin_types import formatted_types
@@ -178,7 +177,5 @@ def format_axioms(terms: list[Term], literals: list[Term]) -> Iterator[Term]:
 
 def _has_format(test: Term, text: str) -> bool:
     if test.data.name == _PATTERN:
-        from somart.core.validation.patterns import pattern_test
-
         return pattern_test(test.args[1].data)(text)
     return is_email(text) if test.data.name == _EMAIL else parse_uuid(text) == text

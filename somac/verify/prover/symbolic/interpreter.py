@@ -1,7 +1,5 @@
 """Evaluates expressions and statements symbolically. It follows `somac/codegen/lowering/`."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """Typed keys. A stored key is a String, of which Ints, variants and components are functions."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ....frontend import nodes as n

@@ -1,7 +1,5 @@
 """The builtins that visit the items of a List, as sums over its positions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial

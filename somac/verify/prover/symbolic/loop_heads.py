@@ -4,8 +4,6 @@ The variables, the written tables and the set of visited items are arbitrary the
 them is a loop invariant if it holds on entry and after each iteration; see `loop_facts.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

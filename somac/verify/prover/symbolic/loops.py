@@ -4,8 +4,6 @@ Iterations that do not depend on each other are summarized exactly, as one itera
 arbitrary position. Any other loop is proved by induction: the invariant must hold at its head.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Operations on slots, state machines and jobs. They follow `somart/core/txn`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 
@@ -261,7 +259,7 @@ class Memory:
             reached = [key] if key.on_delete == SET_NULL else [key, *further]
             run.tables_read |= {self._tables.of("slot", one.slot).name: None for one in reached}
             run.may_fail()  # for `retain` and invariants
-            blocks = (block for one in reached for block in sections(one.cell, n.Memory))
+            blocks = (*sections(one.cell, n.Memory) for one in reached)
             if self._context.may_write([self._body(x) for one in blocks for x in one.invariants]):
                 raise Unmodelled("a guard or an invariant that writes", node)
             refers = self._refers(key, is_deleted)
@@ -297,7 +295,7 @@ class Memory:
             self._run.now.state,
         )
         path = tuple(f".{name}" for name in key.fields or ())
-        owners = {name for at in range(len(path)) for name in types.at(table, path[:at])}
+        owners = {*types.at(table, path[:at]) for at in range(len(path))}
         is_plain = owners <= {v.MAP} and set(types.at(table, path)) <= {STRING, v.INT, UNIT}
         keys = [other for other in foreign_keys(key.cell) if other.slot is key.slot]
         # The runtime finds all rows before it clears a field that another foreign key follows.

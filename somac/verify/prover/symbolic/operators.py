@@ -4,8 +4,6 @@ Each is exact for scalars other than Floats. For other operands the result is ar
 operation may fail.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
@@ -47,7 +45,7 @@ def both(a: Value, b: Value, *types: str) -> Term:
 
 def described(*operands: Value) -> str:
     """Name the type of some operands in a hint, without guessing one that they may not have."""
-    kinds = {name for operand in operands for name in operand.cases} - {UNIT, INT}
+    kinds = {*operand.cases for operand in operands} - {UNIT, INT}
     return f"{kinds.pop()}s" if len(kinds) == 1 else "values of unknown type"
 
 

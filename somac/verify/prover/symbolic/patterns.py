@@ -1,7 +1,5 @@
 """The patterns of `match` on symbolic values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import assert_never
 

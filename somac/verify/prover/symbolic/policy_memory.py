@@ -3,8 +3,6 @@
 A read policy filters each read, and a write policy is a requirement of each write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The obligations for several processes that share a database, each with its own local memory."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ..smt import terms as t

@@ -6,8 +6,6 @@ A body can carry any value, and a query any but `()`, for which the parameter is
 conditions are sufficient, so they may exclude values that would arrive.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
@@ -68,7 +66,7 @@ def fits_path(handler: n.Handler, name: str, value: Value) -> Term:
 def unsendable(conditions: Iterable[Term], key: Term) -> list[Term]:
     """Return the ways in which a key can violate conditions that `can_be_sent` has returned."""
     terms = list(t.subterms(conditions))
-    operands = (x for term in terms if term.op == "=" for x in term.args)
+    operands = (*term.args for term in terms if term.op == "=")
     literals = dict.fromkeys(x for x in operands if x.op == "constant" and x.sort == "String")
     return [*(t.eq(key, x) for x in literals), *map(t.not_, formats_in(terms, key))]
 

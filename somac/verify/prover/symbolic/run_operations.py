@@ -1,7 +1,5 @@
 """Models what the runtime does for a workflow's run (`somart/core/workflows/workflow.py`)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from ....frontend import nodes as n

@@ -1,7 +1,5 @@
 """The steps of a program: everything that can change its state, as formulas."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
@@ -108,12 +106,7 @@ class Step:
 def _interpreter(context: Context, body: Body | None, name: str) -> Interpreter:
     """A workflow compensates where other code only rolls back, so its failures must be exact."""
     reached = context.graph.reachable([body]) if body and context.program.workflows else []
-    nodes = (
-        node
-        for x in reached
-        if context.program.is_generated(x.name)
-        for node in context.resolution.nodes(x)
-    )
+    nodes = (*context.resolution.nodes(x) for x in reached if context.program.is_generated(x.name))
     if any(isinstance(node, n.Try) for node in nodes):
         return FallibleInterpreter(context, WorkflowExecution(name, context.types))
     return Interpreter(context, Execution(name, context.types))
@@ -165,7 +158,7 @@ def translate_steps(context: Context, validates: bool, read: Callable[[], None])
         else:
             break
     context.types.freeze()
-    changing = {name for step in steps for name in step.run.tables_written}
+    changing = {*step.run.tables_written for step in steps}
     local = tuple(name for name in context.tables.per_process() if name in changing)
     for step in steps[2:]:  # The first start and the restart are those of all processes.
         step.local = local
@@ -211,7 +204,7 @@ def _symbol_prefixes(steps: list[Step]) -> Iterator[str]:
 
 def _note_key_fields(context: Context, steps: list[Step]) -> None:
     """Have types inferred for all fields in a key such as "{w}/{d}", even if none reads them."""
-    for write in (write for step in steps for write in step.run.now.writes):
+    for write in (*step.run.now.writes for step in steps):
         if write.key and write.value and t.is_concat(write.key):
             parts = set(t.subterms([write.key])) - {t.ZERO, t.EMPTY}
             for name in write.value.names or ():

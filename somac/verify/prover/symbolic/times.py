@@ -4,8 +4,6 @@ Each `Scale` numbers all Strings one to one, and those of its type get the numbe
 Its axioms therefore also hold for the junk in a missing row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

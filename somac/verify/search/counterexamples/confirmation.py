@@ -5,8 +5,6 @@ could be a fault of the imitation. Each `of_…` method returns how the nodes di
 search has predicted, or "" if they confirm it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -100,7 +98,7 @@ class Confirmation:
             app = nodes[0].app
             if is_at_rest:
                 await nodes[0].run_everything_after(FAR_FUTURE)
-            machines = (machine for cell in app.cells.values() for machine in cell.soma_bound)
+            machines = (*cell.soma_bound for cell in app.cells.values())
             machine = next(machine for machine in machines if machine.table.name == table)
             status = await transact(app, app.top_level[0], lambda: machine.status(entity))
             if status != state:

@@ -1,7 +1,5 @@
 """Conversion of search results to report findings, with shell commands that reproduce them."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections import Counter
@@ -40,7 +38,7 @@ class FindingFormatter:
         self._path = program.source.path
         self._sources = sources
         self._cells = {cell.name: cell for cell in program.live}
-        self._owners = Counter(name for cell in program.live for name in handlers_of(cell))
+        self._owners = Counter(*handlers_of(cell) for cell in program.live)
 
     def all(
         self, results: CombinedResults, props: Sequence[StateProperty]

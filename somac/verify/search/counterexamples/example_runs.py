@@ -1,7 +1,5 @@
 """Runs the example of a hint on the runtime, to see whether its call really breaks the rule."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from random import Random

@@ -1,7 +1,5 @@
 """Generation of pytest files that replay counterexamples."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

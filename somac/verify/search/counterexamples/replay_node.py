@@ -4,8 +4,6 @@ It shares only the stubs with the search. The program is compiled as for `soma s
 calls, jobs and timers commit to the embedded store.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Records a trace of the search as the inputs that an ordinary node needs to repeat it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Evaluates a property on ordinary nodes, with the checks that validate their stored data."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from somart.core.executor.app import App
@@ -55,19 +53,14 @@ class RuntimeRule:
         if of_changes := [check for check in conditions if check.part.over == CHANGES]:
             self._observers.append(app.loop.attach(_ChangeObserver(of_changes)))
         if once := self._once(app):
-            for machine in (machine for cell in app.cells.values() for machine in cell.soma_bound):
+            for machine in (*cell.soma_bound for cell in app.cells.values()):
                 if once.state in machine.decl.states:
                     count_transitions(machine, once.others[0], once.state, _taken(app))
 
     def _checks(self, app: App) -> list[Check]:
         """Return the runtime's checks for the property, which are none unless it knows the rule."""
         declared = app.rules.declared.items() if app.rules else ()
-        return [
-            check
-            for rule, spec in declared
-            if spec.name == self._prop.name
-            for check in rule.checks
-        ]
+        return [*rule.checks for rule, spec in declared if spec.name == self._prop.name]
 
     def _once(self, app: App) -> StateRule | None:
         """Return the property as a `once` rule, or None if it is of another kind."""

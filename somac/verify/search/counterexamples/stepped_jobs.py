@@ -1,7 +1,5 @@
 """Runs the jobs of an ordinary node one at a time, in an order that a replay chooses."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from random import Random
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Random arguments for a guided search, from the program's literals and from stored data."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The inputs of `pay({"amount": 3}, "x")` as user `a` are `{(0, "amount"): 3, (1,)
 "a"}`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from decimal import Decimal

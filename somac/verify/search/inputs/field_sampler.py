@@ -8,8 +8,6 @@ If every call of `pay` that committed had an `account` among the keys of `accoun
 mostly draw it from those keys. A *column* is one field of one table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from random import Random
@@ -109,7 +107,7 @@ class FieldSampler:
     ) -> tuple[object, ...]:
         """Return valid arguments for a call in `state`, preferably from the rows in `focus`."""
         self._load(state)
-        cells = (cell for number in sorted(focus or ()) for cell in self._cells[number])
+        cells = (*self._cells[number] for number in sorted(focus or ()))
         self._focus = {(type(value), column): [value] for column, value in cells}
         self._ids = ids
         self._chosen = []

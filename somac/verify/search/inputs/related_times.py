@@ -1,7 +1,5 @@
 """Dates and DateTimes at the distances from each other that a program tests."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 

@@ -5,8 +5,6 @@ with other strings in that field, and without it. A flow-insensitive analysis fo
 through variables, slots and calls to find such fields.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import replace
@@ -39,7 +37,7 @@ _ITEM = "[]"
 _WRAPPERS = {"#response": "body", "#try": "value"}
 """Path prefixes for Maps that contain a body, with the field that holds it."""
 _RESULT = "return"
-_MISSING = object()
+_MISSING = sentinel("_MISSING")
 _BY_TYPE: dict[str, object] = {"Int": 1, "Float": 1.0, "Bool": True, "String": TEXTS[0]}
 _CONVERSIONS = {"to_int": 1, "to_float": 1.0, "decimal": 1, "from_json": None}
 _OF_UNKNOWN_TYPE = (TEXTS[0], 1, TEXTS[1], 0, -1, 2, True, False)
@@ -90,7 +88,7 @@ class ResponseShape:
         `_MISSING`, which omits the field.
         """
         examples = [*([] if sent is None else [sent]), *self._examples[path]]
-        candidates = [*examples, *(near for value in examples for near in _neighbors(value))]
+        candidates = [*examples, *(*_neighbors(value) for value in examples)]
         values = list({repr(value): value for value in candidates or _OF_UNKNOWN_TYPE}.values())
         return [*values, _MISSING]
 
@@ -138,7 +136,7 @@ class ResponseShape:
                 return self._paths(body, first) | self._paths(body, second)
             case n.Call():
                 callees = (edge.callee.root for edge in self._graph.edges_at(body, node))
-                return {path for root in callees for path in self._flows[id(root), _RESULT]}
+                return {*self._flows[id(root), _RESULT] for root in callees}
         return set()
 
     def _follow(self, body: Body, node: n.Node) -> None:
@@ -181,7 +179,7 @@ class ResponseShape:
                 for operand, other in ((left, right), (right, left)):
                     self._add_example(self._paths(body, operand), _expected(op, other))
             case n.Match(subject, arms):
-                for pattern in (pattern for arm in arms for pattern in arm.patterns):
+                for pattern in (*arm.patterns for arm in arms):
                     self._note_pattern(body, self._paths(body, subject), pattern)
 
     def _note_pattern(self, body: Body, paths: set[FieldPath], pattern: n.Pattern) -> None:

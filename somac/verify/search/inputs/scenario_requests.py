@@ -3,8 +3,6 @@
 Credentials only name the caller and are not verified, since the search calls as any user anyway.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import urlsafe_b64decode
 from collections.abc import Callable, Sequence

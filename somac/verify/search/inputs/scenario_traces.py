@@ -9,15 +9,13 @@ It begins a new trace, whose first step loads the whole state. Searches remove a
 a step for each write would let them build states that no test has had.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property, partial
 from inspect import isawaitable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
 from somart.core.errors import FAILURES
@@ -29,6 +27,7 @@ from somart.core.validation.claims import stated_request
 from somart.core.validation.codecs import TESTED_CODECS
 from somart.core.validation.request_type import request_value
 from somart.core.values.each_steps import Steps
+lazy from somart.core.txn.cell import Cell
 
 from ....frontend import nodes as n
 from ....frontend.program import Program, sections
@@ -41,11 +40,7 @@ from ..model.progress import HandlerTimeout
 from ..model.properties import StateProperty
 from ..model.trace_runner import NodeModel, Trace
 from ..model.trace_step import TEST_DATA, TraceEvent, starts_from_test
-
-if TYPE_CHECKING:
-    from somart.core.txn.cell import Cell
-
-    from .scenario_requests import ModelServer
+lazy from .scenario_requests import ModelServer
 
 STEPS_MAX = 200
 """Maximum number of steps of one test."""
@@ -59,7 +54,7 @@ def with_assertions_as_tests(program: Program) -> Program:
     """
 
     def with_test(cell: n.Cell) -> n.Cell:
-        rules = [rule for block in sections(cell, n.Rules) for rule in block.rules]
+        rules = [*block.rules for block in sections(cell, n.Rules)]
         values = [rule.value for rule in rules if isinstance(rule, n.Assert)]
         if cell.kind != "test" or not values:
             return cell
@@ -151,8 +146,6 @@ class _Recorder:
         world = self._model.world
         world.watchdog.busy = False  # Loading the server can take longer than a call may.
         with world.meter.paused():
-            from .scenario_requests import ModelServer
-
             server = ModelServer(world.app, self._call_as, self.run)
         world.watchdog.busy = True
         return server

@@ -9,8 +9,6 @@ A hidden row in a scoped query, such as a quota per user, needs `[per_user]`. Th
 judged for a *stranger*: a user without roles whom no other user has named. See design/verifier.md.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -152,7 +150,7 @@ class FaultDetector:
     def stores(self, step: AccessStep, secret: object) -> bool:
         """Return whether a step has put a value into a row that policies can hide."""
         added = step.after - step.before
-        rows = (row for policy in self._hiding for row in self._model.rows(added, _slot_of(policy)))
+        rows = (*self._model.rows(added, _slot_of(policy)) for policy in self._hiding)
         return any(_secrets(secret) & _secrets(self._facts[row].entry.value) for row in rows)
 
     # --- A call commits because a row is hidden ---------------------------------------------------
@@ -264,7 +262,7 @@ class FaultDetector:
         step = trace[-1]
         changed = {self._facts[row].table for row in step.before ^ step.after}
         slots = (slot for slot in self._protected.values() if changed & self._model.tables(slot))
-        writes = [write for slot in slots for write in self._writes(step, slot)]
+        writes = [*self._writes(step, slot) for slot in slots]
         own = [write for write in writes if self._may(step, step.call.caller, write)]
         for write in writes:
             _, slot = write.slot
@@ -345,7 +343,7 @@ class FaultDetector:
         own_rows = _own_rows(trace)
         hidden = dict[int, RowPolicy]()
         # A value that two calls have sent may have been published by the other one.
-        sent = Counter(secret for earlier in trace for secret in _secrets(earlier.call.event.args))
+        sent = Counter(*_secrets(earlier.call.event.args) for earlier in trace)
         known: list[object] = [secret for secret, times in sent.items() if times > 1]
         known += (earlier.call.event.args for earlier in _own_steps(trace))
         for policy in self._hiding:

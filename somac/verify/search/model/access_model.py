@@ -1,7 +1,5 @@
 """Runs steps for their callers under row policies, and records what each has done and missed."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple

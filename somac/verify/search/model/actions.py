@@ -1,14 +1,12 @@
 """The actions enabled in a state: client calls and the time-driven events of `timer_actions`."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from somart.core.context.call_context import call_scope
 from somart.core.model.program_spec import HandlerInfo
@@ -18,6 +16,7 @@ from somart.core.validation.declared_types import StringType, Type
 from somart.core.validation.handler_signature import start_hook
 from somart.core.validation.mismatch import TypeMismatch
 from somart.core.validation.request_type import request_value
+lazy from somart.core.txn.cell import Cell
 
 from ....frontend import nodes as n
 from ....frontend.program import Program, handlers_of, slots_of
@@ -26,9 +25,6 @@ from .input_values import TEXTS, ValueGenerator, combinations_simplest_first
 from .program_state import Action, ActionResult, CallMemo, Inspector, ModelWorld, State
 from .timer_actions import TimeActions
 from .trace_step import TraceEvent
-
-if TYPE_CHECKING:
-    from somart.core.txn.cell import Cell
 
 VIA = "http"
 IDS_MAX = 3
@@ -272,7 +268,7 @@ class ActionGenerator:
     @property
     def sampled(self) -> bool:
         """Whether some parameter has more possible values than are tried."""
-        domains = (values for entry_point in self.entry_points for values in entry_point.domains)
+        domains = (*entry_point.domains for entry_point in self.entry_points)
         return any(values not in (None, [True, False]) for values in domains)
 
     def calls(self, state: State) -> Iterator[Action]:
@@ -360,7 +356,7 @@ def _with_request(
 
 def tested_roles(program: Program) -> Iterator[str]:
     """Yield the roles that policies and handlers look for among those of their caller."""
-    for node in (node for cell in program.live for node in resolve(program).written(cell)):
+    for node in (*resolve(program).written(cell) for cell in program.live):
         match node:
             case n.Call(_, (n.Field(_, "roles"), n.Str(role))):
                 yield role
@@ -368,7 +364,7 @@ def tested_roles(program: Program) -> Iterator[str]:
 
 def claim_names(program: Program) -> Iterator[str]:
     """Yield the claims that policies and handlers read from their caller."""
-    for node in (node for cell in program.live for node in resolve(program).written(cell)):
+    for node in (*resolve(program).written(cell) for cell in program.live):
         match node:
             case n.Field(n.Field(_, "claims"), name):
                 yield name

@@ -1,7 +1,5 @@
 """What the last caller of a trace is entitled to: by their relations to others, or by a secret."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -37,9 +35,7 @@ class CallerKnowledge:
     def _literals(self) -> set[str]:
         """The strings in the program's source, without its tests."""
         written = resolve(self._program).written
-        nodes = (
-            node for cell in self._program.cells if cell.kind != "test" for node in written(cell)
-        )
+        nodes = (*written(cell) for cell in self._program.cells if cell.kind != "test")
         return {node.value for node in nodes if isinstance(node, n.Str)}
 
     # --- Strangers --------------------------------------------------------------------------------

@@ -7,8 +7,6 @@ A node checks every rule at commit, but the model must run as if the checks of p
 absent. `ChangeMonitor` therefore leaves only the `[enforced]` rules in `Rules.at_commit`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from somart.core.model.rule_spec import CHANGES
@@ -36,11 +34,7 @@ class ChangeMonitor:
     ) -> None:
         self._scratch = scratch
         self._on_rejection = on_rejection
-        checks = (
-            (check for constraint in rules.constraints for check in constraint.checks)
-            if rules
-            else ()
-        )
+        checks = (*constraint.checks for constraint in rules.constraints) if rules else ()
         self.conditions = [
             check for check in checks if isinstance(check, Condition) and check.part.over == CHANGES
         ]

@@ -1,7 +1,5 @@
 """The settings of an explored program. Each step draws its own, as a restart may change them."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import cached_property
 from random import Random
@@ -67,12 +65,12 @@ class DrawnSettings(Settings):
 def compared_words(program: Program) -> dict[str, list[str]]:
     """Return the strings that each setting is compared with, each followed by a different one."""
     words_by_setting: dict[str, list[str]] = {}
-    for node in (node for cell in program.live if program.settings for node in walk(cell)):
+    for node in (*walk(cell) for cell in program.live if program.settings):
         sides: list[n.Node] = []
         if isinstance(node, n.Binary) and node.op in ("==", "!="):
             sides = [node.left, node.right]
         elif isinstance(node, n.Match):
-            patterns = (pattern for arm in node.arms for pattern in arm.patterns)
+            patterns = (*arm.patterns for arm in node.arms)
             sides = [
                 node.subject,
                 *(pattern.value for pattern in patterns if isinstance(pattern, n.LiteralPattern)),

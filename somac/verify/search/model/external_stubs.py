@@ -7,8 +7,6 @@ For a handler that makes two requests, the script `(0, 1)` lets the first succee
 fail.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence

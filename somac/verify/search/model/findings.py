@@ -1,7 +1,5 @@
 """What an exploration returns. A run that reuses it does not import the searches."""
 
-from __future__ import annotations
-
 from somart.core.base.lazy_dataclass import Frozen
 
 from ....frontend.diagnostics import Diagnostic

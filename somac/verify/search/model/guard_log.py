@@ -6,8 +6,6 @@ It rewrites the generated Python, so that the compiler's analyses see the progra
     if log.branch(1, log.compare(2, lt, a, b) and self.users.has(log.lookup(3, self.users, key))): …
 """
 
-from __future__ import annotations
-
 import ast
 import itertools
 import operator

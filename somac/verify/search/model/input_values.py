@@ -6,8 +6,6 @@ each type. Parameters that are used as slot keys or state machine instances get 
 For `require amount <= 40`, the Int `amount` gets a few small numbers and 40, 41 and 39.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 from collections import Counter
@@ -16,9 +14,24 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from decimal import Decimal
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from somart.core.values import scalars
+lazy from somart.core.errors import SomaError
+lazy from somart.core.model.stored_types import TypeName
+lazy from somart.core.std import regex_test
+lazy from somart.core.validation import declared_types as t
+lazy from somart.core.validation.codecs import Codecs
+lazy from somart.core.validation.constraints import ConstrainedType
+lazy from somart.core.validation.declared_types import MapType, RecordType, StringType, Type
+lazy from somart.core.validation.form_submission import submitted_form
+lazy from somart.core.validation.form_values import filled_form, form_record
+lazy from somart.core.validation.forms import Form
+lazy from somart.core.validation.mismatch import TypeMismatch
+lazy from somart.core.validation.sum_types import SumType
+lazy from somart.core.values import Variant
+lazy from somart.core.values.json_codec import to_json
+lazy from somart.samples.entry import constrained_scalar
 
 from ....frontend import nodes as n
 from ....frontend.ast_walk import walk
@@ -26,12 +39,6 @@ from ....frontend.catalogue.builtins import Effect, builtins_with, has_trait
 from ....frontend.catalogue.operators import COMPARISONS
 from ....frontend.program import Program, sections
 from ....resolve import resolve
-
-if TYPE_CHECKING:
-    from somart.core.validation.codecs import Codecs
-    from somart.core.validation.constraints import ConstrainedType
-    from somart.core.validation.declared_types import Type
-    from somart.core.validation.sum_types import SumType
 
 IDS = ("a", "b", "c", "d")
 TEXTS = scalars.STRING.samples
@@ -110,7 +117,7 @@ class ValueHints:
     @property
     def compared(self) -> list[int]:
         """The integers that the program compares with, then its other ones."""
-        numbers = (*(number for values in self.numbers.values() for number in values), *self.common)
+        numbers = (*(*values for values in self.numbers.values()), *self.common)
         return [number for number in dict.fromkeys(numbers) if isinstance(number, int)]
 
     @property
@@ -153,7 +160,7 @@ def hints_of(program: Program, inside: bool = False) -> ValueHints:
 
 def has_limits(program: Program) -> bool:
     """Return whether an invariant mentions a number that only repeated calls can reach."""
-    blocks = (memory for cell in program.live for memory in sections(cell, n.Memory))
+    blocks = (*sections(cell, n.Memory) for cell in program.live)
     nodes = (node for memory in blocks for rule in memory.invariants for node in walk(rule))
     return any(isinstance(node, n.Int) and 1 < node.value <= LIMIT_MAX for node in nodes)
 
@@ -210,7 +217,7 @@ def _collect_string_hints(node: n.Node, hints: ValueHints) -> None:
         case n.Let(name, n.Call("from_json", (n.Name(text),) | (n.Name(text), n.Str("Any")))):
             hints.parsed[text] = name
         case n.Match(subject, arms):
-            for pattern in (pattern for arm in arms for pattern in arm.patterns):
+            for pattern in (*arm.patterns for arm in arms):
                 named = pattern.fields if isinstance(pattern, n.MapPattern) else ()
                 for name, inner in named or [(_subject(subject) or "", pattern)]:
                     if isinstance(inner, n.PrefixPattern):
@@ -239,9 +246,6 @@ def _collect_formats(node: n.Node, hints: ValueHints) -> None:
 
 def _matching(pattern: str) -> list[str]:
     """Return the strings of `FORMATTED` that match a regular expression."""
-    from somart.core.errors import SomaError
-    from somart.core.std import regex_test
-
     try:
         return [text for text in FORMATTED if regex_test(text, pattern)]
     except SomaError:  # The handler fails on an invalid pattern, whatever its argument is.
@@ -321,16 +325,12 @@ class ValueGenerator:
 
     def is_id(self, name: str, value_type: Type) -> bool:
         """Return whether a parameter takes entity ids."""
-        from somart.core.validation.declared_types import StringType
-
         named = name == "id" or name.endswith("_id")
         is_id = named or (name in self.hints.ids and name not in self.hints.texts)
         return isinstance(value_type, StringType) and is_id and name not in self.hints.formats
 
     def of(self, name: str, value_type: Type) -> list[object]:
         """Return the values to try that the type accepts, simplest first."""
-        from somart.core.validation.declared_types import MapType
-
         values = _accepted(value_type, self._candidates(name, value_type, 0))
         if not self._edges:
             values[1:] = itertools.filterfalse(_is_edge, values[1:])
@@ -339,25 +339,19 @@ class ValueGenerator:
 
     def documents(self, name: str, value_type: Type, codecs: Codecs) -> list[object]:
         """Return the values of a parameter that its calls of `from_json(name, T)` accept."""
-        from somart.core.values.json_codec import to_json
-
         texts = [
             to_json(codecs.to_wire(codecs.to_wire.renamed(value, declared)))
             for declared in dict.fromkeys(self.hints.decoded.get(name, ()))
             for value in self.of(name, codecs.of(declared))
         ]
         forms = ((json.loads(text), text.encode(), text) for text in texts)
-        return [value for candidates in forms for value in _accepted(value_type, candidates)[:1]]
+        return [*_accepted(value_type, candidates)[:1] for candidates in forms]
 
     def _candidates(self, name: str, value_type: Type, depth: int) -> Iterable[object]:
         """Return candidate values of a type, simplest first. Some may be invalid.
 
         `name` is that of the parameter or field, and `depth` its nesting.
         """
-        from somart.core.validation import declared_types as t
-        from somart.core.validation.constraints import ConstrainedType
-        from somart.core.validation.sum_types import SumType
-
         match value_type:
             case t.RecordType() if value_type.options.is_form:
                 return self._forms(value_type, depth)
@@ -405,10 +399,6 @@ class ValueGenerator:
 
     def _forms(self, value_type: Type, depth: int) -> list[object]:
         """Return forms that a request can produce: valid ones, and one that was sent empty."""
-        from somart.core.validation.form_submission import submitted_form
-        from somart.core.validation.form_values import filled_form, form_record
-        from somart.core.validation.forms import Form
-
         record = form_record(value_type)
         assert record is not None
         values: list[Any] = self._records(record, depth)
@@ -417,8 +407,6 @@ class ValueGenerator:
 
     def _variants(self, value_type: SumType, depth: int) -> list[object]:
         """Return each variant with its simplest fields, and then with others."""
-        from somart.core.values import Variant
-
         groups: list[Iterable[Variant]] = []
         for variant in value_type.variants.values():
             empty = Variant(value_type.name, variant.name, () if variant.is_tuple else None)
@@ -442,7 +430,7 @@ class ValueGenerator:
             needs_two = name in hints.distinguished or (self._edges and hints.thorough)
             plain = TEXTS[:2] if needs_two else TEXTS[:1]
             return [*compared[: VALUES_MAX - 1], *plain, *sized[:1]]
-        elsewhere = (text for texts in hints.texts.values() for text in texts)
+        elsewhere = (*texts for texts in hints.texts.values())
         return [
             *dict.fromkeys(
                 (*compared, *TEXTS, *sized, self.ids[0], "", *(() if compared else elsewhere))
@@ -497,7 +485,7 @@ class ValueGenerator:
     def _boundary_numbers(self) -> Iterator[int]:
         """Yield the program's numbers and their neighbors, also divided by its factors."""
         hints = self.hints
-        compared = [value for values in hints.numbers.values() for value in values]
+        compared = [*values for values in hints.numbers.values()]
         numbers = [int(value) for value in dict.fromkeys([*compared, *hints.common])]
         shares = [
             number // factor
@@ -526,8 +514,6 @@ class ValueGenerator:
 
     def _records(self, value_type: Type, depth: int) -> list[object]:
         """Return the simplest record, one whose fields differ, then one-field variations."""
-        from somart.core.validation.declared_types import RecordType
-
         assert isinstance(value_type, RecordType)
         if depth > NESTING_MAX:
             return []
@@ -556,8 +542,6 @@ class ValueGenerator:
 
 def _accepted(value_type: Type, values: Iterable[object]) -> list[object]:
     """Return the distinct values that a type accepts, as it converts them."""
-    from somart.core.validation.mismatch import TypeMismatch
-
     distinct: dict[str, object] = {}
     for value in values:
         with suppress(TypeMismatch):
@@ -567,9 +551,6 @@ def _accepted(value_type: Type, values: Iterable[object]) -> list[object]:
 
 def _at_bounds(value_type: ConstrainedType, plain: list[object]) -> list[object]:
     """Return the two simplest of `plain` that are valid, then candidates at the constraints."""
-    from somart.core.model.stored_types import TypeName
-    from somart.samples.entry import constrained_scalar
-
     simplest = _accepted(value_type, plain)[:2]
     if "max_size" in dict(value_type.constraints):
         return simplest

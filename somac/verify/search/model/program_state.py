@@ -8,8 +8,6 @@ equal when their sets are equal. Neighboring states differ in few facts, so comp
 loading one into the tables are both cheap.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import (
     AsyncIterator,
@@ -24,7 +22,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from decimal import Decimal
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import Any, NamedTuple, cast
 
 from somart.core.backends.exploration import (
     ExplorationStore,
@@ -49,6 +47,7 @@ from somart.core.values import Variant
 from somart.core.values.each_steps import Steps
 from somart.core.values.tuple_keys import decode_key
 from somart.samples.entry import ArgumentGenerator, IdentifierPool
+lazy from somart.core.txn.program import ProgramSpec
 
 from .change_monitor import ChangeMonitor, Committed
 from .drawn_settings import DrawnSettings
@@ -58,9 +57,6 @@ from .progress import CALL_SECONDS_MAX, HandlerTimeout, Watchdog, WorkMeter
 from .rejections import watch_rejections
 from .trace_step import Script, TraceEvent, nth_uuid
 from .work_log import Work
-
-if TYPE_CHECKING:
-    from somart.core.txn.program import ProgramSpec
 
 State = frozenset[int]
 START_TIME = 1_767_225_600_000
@@ -247,7 +243,7 @@ class ModelWorld:
     def _new_job_key(self) -> str:
         """Return an unused job key. States with the same queued jobs produce the same key."""
         hints = self.app.engine.hints()
-        waiting = (key for box in self.app.outboxes.values() for key in hints.keys(box))
+        waiting = (*hints.keys(box) for box in self.app.outboxes.values())
         used = {str(key).rpartition(".")[2] for key in waiting}
         while True:
             self._last_job_key += 1

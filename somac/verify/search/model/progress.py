@@ -1,12 +1,11 @@
 """Progress reporting, cancellation, and the memory and time limits of an exploration."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+lazy import ctypes
 
 from somart.core.base import system
 from somart.core.base.system import cpu_clock
@@ -132,8 +131,6 @@ class Watchdog:
                 call = self.begun
                 since = now
             elif now - since > CALL_SECONDS_MAX:
-                import ctypes  # Rarely needed.
-
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(
                     ctypes.c_ulong(thread), ctypes.py_object(HandlerTimeout)
                 )

@@ -4,12 +4,10 @@ A rule in a cell or in `[verify.rules]` of soma.toml becomes a hidden handler. I
 compiled like any other handler and reads the same data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from inspect import isawaitable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.errors import FAILURES, as_soma_error
@@ -18,6 +16,8 @@ from somart.core.storage.interface import TableHandle
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT, drive
 from somart.core.values import text
+lazy from somart.core.txn.cell import Cell
+lazy from somart.core.txn.machines.entity_state_machine import Machine
 
 from ....frontend import nodes as n
 from ....frontend.ast_walk import rewrite, walk
@@ -38,12 +38,7 @@ from ...model_checker.results.findings import PropertyKind
 from .external_stubs import COMPARED
 from .input_values import TEXTS
 from .rule_memo import RuleMemo
-
-if TYPE_CHECKING:
-    from somart.core.txn.cell import Cell
-    from somart.core.txn.machines.entity_state_machine import Machine
-
-    from .program_state import ModelWorld, State
+lazy from .program_state import ModelWorld, State
 
 RULE_COST = 5
 """The nominal microseconds that it takes to check a property for one id."""
@@ -106,7 +101,7 @@ def decided_by(
 
 def with_stored_values(world: ModelWorld, state: State, ids: Sequence[str]) -> list[str]:
     """Return `ids` and the other strings that a rule may compare with `_id`."""
-    scalars = (scalar for number in sorted(state) for scalar in world.scalars(number))
+    scalars = (*world.scalars(number) for number in sorted(state))
     stored = (str(scalar) for scalar in scalars if isinstance(scalar, str | int))
     return list(dict.fromkeys((*ids, *TEXTS, *stored)))
 
@@ -148,9 +143,7 @@ class StateProperties:
     ) -> None:
         self._world = world
         self._unread = unread
-        self._machines = [
-            machine for cell in world.app.cells.values() for machine in cell.soma_bound
-        ]
+        self._machines = [*cell.soma_bound for cell in world.app.cells.values()]
         self._wanted = manifest.verify
         self._source = manifest.source
         self.all: list[StateProperty] = [*self._rules(rules), *self._state_properties()]
@@ -255,9 +248,7 @@ class StateProperties:
         """Return an error message for the first of `states` that no machine has, or ""."""
         for state in states:
             if not self._machines_with(state):
-                near = nearest(
-                    state, [known for machine in self._machines for known in machine.decl.states]
-                )
+                near = nearest(state, [*machine.decl.states for machine in self._machines])
                 hint = f" (did you mean '{near}'?)" if near else ""
                 return f"no machine has the state '{state}'{hint}"
         return ""
@@ -265,9 +256,7 @@ class StateProperties:
     def _coexistence_test(self, state: str, others: Sequence[str]) -> Test:
         """Return the test that an entity in `state` is in one of `others` in their machines."""
         machines = self._machines_with(state)
-        partners = list(
-            dict.fromkeys(machine for other in others for machine in self._machines_with(other))
-        )
+        partners = list(dict.fromkeys(*self._machines_with(other) for other in others))
 
         def find_violation(ids: Sequence[str]) -> str:
             for entity in ids:

@@ -1,7 +1,5 @@
 """Observes which `[enforced]` rules reject a transaction, on a model and on an ordinary node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@
 both `quote` and `rate`, and the statement `quote(id)` uses neither.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 
@@ -30,8 +28,8 @@ def used_results(program: Program) -> dict[int, list[Body]]:
 
     def used_by(body: Body) -> list[Body]:
         blocks = (node for node in graph.resolution.nodes(body) if isinstance(node, n.Block))
-        discarded = (statement for block in blocks for statement in block.statements[:-1])
-        unused = {result for statement in discarded for result in _results(statement)}
+        discarded = (*block.statements[:-1] for block in blocks)
+        unused = {*_results(statement) for statement in discarded}
         if body.handler:  # Its callers decide whether its own result is used.
             unused.update(_results(body.root))
         callees = [edge.callee for edge in graph.steps(body) if id(edge.node) not in unused]
@@ -62,6 +60,6 @@ def _results(node: n.Node | None) -> Iterator[int]:
         case n.If(_, then, otherwise):
             yield from (*_results(then), *_results(otherwise))
         case n.Match(_, arms):
-            yield from (result for arm in arms for result in _results(arm))
+            yield from (*_results(arm) for arm in arms)
         case n.Node():
             yield id(node)

@@ -1,14 +1,10 @@
 """Remembers the results of a rule. Most steps change no slot that it reads."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from somart.core.txn.transaction import CURRENT
 
-if TYPE_CHECKING:
-    from .program_state import ModelWorld, State
+lazy from .program_state import ModelWorld, State
 
 RESULTS_MAX = 20_000
 """Maximum number of results that are kept for one rule."""

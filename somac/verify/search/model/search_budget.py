@@ -1,7 +1,5 @@
 """The limits of a search. This module is quick to import."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from .progress import ExplorationMonitor

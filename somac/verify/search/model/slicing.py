@@ -4,8 +4,6 @@ If a rule reads `balances`, `pay` writes `balances` and reads `orders`, and `ord
 the rule's slice has `pay` and `order`. It is the fixed point of "writes a slot that is read".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from somart.core.base.lazy_dataclass import Frozen
@@ -97,7 +95,7 @@ class Slicer:
         """Return the names of the slots on which a rule certainly does not depend."""
         if all(body.root.span != rule.value.span for body in self._rules):
             return frozenset()
-        names = frozenset(name for cell in self._graph.program.all_cells for name in slots_of(cell))
+        names = frozenset(*slots_of(cell) for cell in self._graph.program.all_cells)
         return names - self.of_rule(rule).reads
 
     def slice(self, rule: n.DataRule | None) -> Slice:
@@ -119,7 +117,7 @@ class Slicer:
 
         A commit checks the enforced rules and foreign keys, and a deletion cascades along those.
         """
-        rules = (x for cell in self._graph.program.all_cells for x in sections(cell, n.DataRule))
+        rules = (*sections(cell, n.DataRule) for cell in self._graph.program.all_cells)
         checks = [self.of_rule(other).reads for other in rules if other.enforced]
         slots = self.of_rule(rule).reads
         while True:
@@ -171,7 +169,7 @@ class Slicer:
             for operation in operations:
                 policy_bodies += [policy.body for policy in policies_at(graph.program, operation)]
         operations += self._effects.in_bodies(graph.reachable(policy_bodies))
-        python = frozenset(name for body in bodies for name in self._python[id(body.root)])
+        python = frozenset(*self._python[id(body.root)] for body in bodies)
         return Footprint(slots_read(operations), _slots(operations, Effect.WRITE_DATA), python)
 
     def _python_results(self, body: Body) -> list[str]:

@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from inspect import isawaitable
 
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.base.units import TIME_UNITS, format_exactly
@@ -39,6 +40,8 @@ from somart.core.txn.outbox.job_outbox import CALL, WITHDRAWN, Job, decode_job, 
 from somart.core.txn.outbox.job_status import record_end
 from somart.core.txn.transaction import CURRENT
 from somart.core.values.each_steps import Steps
+lazy from somart.core.executor.app import App
+lazy from somart.core.txn.cell import Cell
 
 from ....frontend import nodes as n
 from ....frontend.catalogue.builtins import Effect, builtins_with
@@ -48,10 +51,6 @@ from ....resolve.annotations.slot_annotations import written_annotations
 from .program_state import START_TIME, Action, ActionResult, Inspector, ModelWorld
 from .trace_step import JOB, NO_RESPONSE, TraceEvent
 from .work_log import TimerRun, Work
-
-if TYPE_CHECKING:
-    from somart.core.executor.app import App
-    from somart.core.txn.cell import Cell
 
 EVENTS_COST = 40
 """The nominal microseconds that it takes to list the events of a state."""
@@ -527,7 +526,6 @@ def keeps_job_keys(program: Program) -> bool:
 
 def _then(result: Any, take: Callable[[Any], None]) -> Any:
     """Pass the result of a handler to `take`, after any wait and the batches of any `each`."""
-    from inspect import isawaitable
 
     async def wait() -> Any:
         return _then(await result, take)
@@ -566,7 +564,7 @@ def _depends_on_time(nodes: Iterable[n.Node]) -> bool:
 
 def _uses_time_arithmetic(program: Program) -> bool:
     """Return whether the program compares the time or computes with it, other than by `+`."""
-    nodes = [node for cell in program.live for node in resolve(program).written(cell)]
+    nodes = [*resolve(program).written(cell) for cell in program.live]
 
     def is_clock(node: n.Node) -> bool:
         return isinstance(node, n.Call) and node.name in _CLOCKS

@@ -1,7 +1,5 @@
 """Step-by-step execution of traces on a model of one node or of two."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
@@ -129,7 +127,7 @@ class NodeModel:
         """
         reached = {self.start: 0}
         for title in titles:
-            steps = [step for state in reached for step in self._steps_titled(state, title)]
+            steps = [*self._steps_titled(state, title) for state in reached]
             if not steps and (parse_call(title) or title.startswith(TEST_DATA)):
                 raise ValueError(f"this step is not enabled: {title}")
             reached = {step.state: step.node for step in steps[:BRANCHES_MAX]} or reached

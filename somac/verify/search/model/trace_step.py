@@ -1,7 +1,5 @@
 """One step of a trace, and its textual form."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Sequence

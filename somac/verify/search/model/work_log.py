@@ -1,7 +1,5 @@
 """The timers and jobs that the search runs in a step, which a replay must also run."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from somart.core.txn.outbox.job_outbox import Job

@@ -1,7 +1,5 @@
 """Short traces to each path through a handler, for the search for faults of policies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from random import Random

@@ -4,8 +4,6 @@ A *probe* tries one handler right after a test has stored the first row of a slo
 exposes. Random walks would rarely bring the two together in a large program.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 

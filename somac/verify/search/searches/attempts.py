@@ -1,7 +1,5 @@
 """A call that has been tried, and how far it has got through the guards of its handler."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from ..inputs.call_edits import distance

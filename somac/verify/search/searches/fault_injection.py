@@ -5,8 +5,6 @@ for state machines. A restart that loses nothing is an ordinary step, and so is 
 to its end after calls of other clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator
 from dataclasses import replace
 

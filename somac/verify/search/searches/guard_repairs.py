@@ -7,8 +7,6 @@ If `withdraw(50)` is rejected by `amount <= balance` with the operands 50 and 30
 `withdraw(30)`, and an earlier `deposit` that is larger by 20.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from random import Random

@@ -7,8 +7,6 @@ Paths wait in a priority queue by rank, so that those with a new outcome are fol
 `guard_solver.py` makes each of these calls commit.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -40,7 +38,7 @@ GUARD_COST = 1
 """The nominal microseconds that it takes to record one condition."""
 TURN_COST = 20
 """The nominal microseconds that it takes to choose the next call."""
-_EXHAUSTED = object()
+_EXHAUSTED = sentinel("_EXHAUSTED")
 
 
 @dataclass(eq=False, repr=False, slots=True)

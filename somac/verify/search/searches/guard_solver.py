@@ -8,8 +8,6 @@ Progress is measured by `Attempt.progress`. `nesting` limits the recursion: an i
 itself solved with one level less, and at level 0 nothing more is inserted.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import replace
@@ -134,11 +132,7 @@ class GuardSolver:
         for resampled in self._resampled(start, call):
             yield self._attempt(start, resampled)
         if nesting:
-            writers = {
-                entry: event
-                for of_table in self.writers.values()
-                for entry, event in of_table.items()
-            }
+            writers = {**of_table for of_table in self.writers.values()}
             yield from self._prepared(attempt, writers, list(inputs_of(call).values()), nesting)
 
     def _with_row(self, attempt: Attempt, guard: Guard, nesting: int) -> Iterator[Attempt | None]:
@@ -152,9 +146,7 @@ class GuardSolver:
         A second voter, for example, must first become a member.
         """
         while attempt.reached is None and self.steps <= STEPS_MAX:
-            others = (
-                other for guard in attempt.suspects for other in self._with_row(attempt, guard, 1)
-            )
+            others = (*self._with_row(attempt, guard, 1) for guard in attempt.suspects)
             further = next(
                 (other for other in others if other and other.progress > attempt.progress), None
             )
@@ -180,7 +172,7 @@ class GuardSolver:
         if not call.user:
             return []
         earlier = (event.user for event in reversed(visit.trace()))
-        keys = (part for key in self._world.keys(visit.state) for part in key_parts(key))
+        keys = (*key_parts(key) for key in self._world.keys(visit.state))
         names = [name for name in keys if type(name) is str and not name.isdecimal()]
         stored = self._rng.sample(names, min(len(names), HELPERS))
         users = dict.fromkeys((*earlier, *self._world.tested_roles, *stored))

@@ -9,8 +9,6 @@ handlers in the slice of one undecided property. From time to time, an *epoch* e
 starts afresh.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
@@ -123,7 +121,7 @@ class GuidedSearch:
         self._limits = [size for size in hints.compared if 1 < size <= LIMIT_MAX] or [len(IDS)]
         self._slices = slices
         self._leads = leads
-        self._features.numbers = {number for lead in leads.values() for number in lead.numbers}
+        self._features.numbers = {*lead.numbers for lead in leads.values()}
         self._root = Visit(model.start)
         self._starts = {_ALL: _StartingPoints([self._root], [])}
         """The starting points that have each feature."""
@@ -206,7 +204,7 @@ class GuidedSearch:
         guards = self._guard_search
         begin = meter.work
         if self._credit > 0:
-            names = {name for prop in model.props for name in self._slices[prop.name].handlers}
+            names = {*self._slices[prop.name].handlers for prop in model.props}
             guards.advance(self._entries(names) or model.actions.entry_points)
             self._credit -= meter.work - begin
             self._contested.clear()

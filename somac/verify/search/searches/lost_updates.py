@@ -7,8 +7,6 @@ With a count of 0, two nodes that each run `count = count + 1` merge to 1, while
 give 2.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import product
 

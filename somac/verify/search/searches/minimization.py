@@ -8,8 +8,6 @@ simpler ones, until nothing changes. Invariant: a candidate is adopted only afte
 that it still reaches the goal.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace

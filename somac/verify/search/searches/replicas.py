@@ -8,16 +8,16 @@ A state of the model has each node's facts and the batches in flight to it. A st
 one node, or delivers one batch: in order under `causal`, and in any order under `eventual`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from somart.core.protocols.conflict_resolution import HlcTimestamp, tick
 from somart.core.protocols.key_versions import ABSENT, NEVER, KeyState, Version, increment, merge
 from somart.core.storage.rows import IncrementEntry, TableEntry
 from somart.core.txn.machines.entity_state_machine import SINCE
+lazy from somart.core.txn.cell import Cell
+lazy from somart.core.txn.program import ProgramSpec
 
 from ..model.actions import ActionGenerator
 from ..model.program_state import Action, ActionResult, Location, State
@@ -26,10 +26,6 @@ from ..model.search_budget import SearchBudget
 from ..model.trace_runner import NodeModel, Step, Trace
 from ..model.trace_step import DELIVERY, Script, TraceEvent
 from .search import SearchResult, Violation
-
-if TYPE_CHECKING:
-    from somart.core.txn.cell import Cell
-    from somart.core.txn.program import ProgramSpec
 
 NODE_NAMES = ("n1", "n2")
 _DELIVERIES = tuple(
@@ -115,7 +111,7 @@ class ReplicaModel(NodeModel):
         scales = [cell.soma_scale for cell in spec.all_cells if cell.soma_scale is not None]
         self._in_order = all(scale.consistency != "eventual" for scale in scales)
         strong = [cell for cell in spec.all_cells if _is_strong(cell)]
-        self._synchronous = {name for cell in strong for name in _replicated_tables(cell)}
+        self._synchronous = {*_replicated_tables(cell) for cell in strong}
         """The tables whose writes reach both nodes at once."""
         self._synchronous |= {f"{cell.soma_path}.#next_id" for cell in strong}
         self._synchronous |= {world.taken.name, world.names.name}

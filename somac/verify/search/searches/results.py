@@ -4,17 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from somart.core.base.lazy_dataclass import Frozen
 
 from ....properties.data_rules import ClientCall
 from .search import SearchResult, Violation
 from .search_schedule import EXHAUSTIVE, ONE_NODE, TWO_NODES, SearchRound
-
-if TYPE_CHECKING:
-    from .lost_updates import LostUpdate
-
+lazy from .lost_updates import LostUpdate
 
 Candidates = Sequence[tuple[str, Sequence[ClientCall]]]
 Handlers = Collection[tuple[str, str]]
@@ -95,8 +92,8 @@ def combine_results(
             one_node_searches.append((round_.edges, result))
         elif round_.kind == EXHAUSTIVE and round_.environment == TWO_NODES and result.calls:
             two_node_searches.append((round_.entities > 1, result))
-    failing = [failure for result in results for failure in result.failing]
-    violations = [violation for result in results for violation in result.violations]
+    failing = [*result.failing for result in results]
+    violations = [*result.violations for result in results]
     violations.sort(key=_seriousness)  # The last one of each property is kept below.
     one_node = replace(
         _widest_search(one_node_searches),

@@ -7,8 +7,6 @@ Invariant: `_parents` has each visited state, with the last step of a shortest t
 is not visited if a symmetric one has been.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Hashable, Iterable, Iterator

@@ -4,8 +4,6 @@ Rounds with the simplest counterexamples come first: two entities and ordinary v
 unusual values, two nodes and faults follow. Rounds with more entities get the remaining time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """A sample of the states that a search has reached, from which the prover guesses lemmas."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from somart.core.values import Variant

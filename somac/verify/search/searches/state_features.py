@@ -4,8 +4,6 @@ A feature is a coarse statement such as "an order is paid" or "`used` equals `li
 A set of features is a bit mask. Each feature has three bits, for one, two and more occurrences.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Iterable, Iterator
 from decimal import Decimal
 from itertools import combinations

@@ -5,8 +5,6 @@ depends on data: a `require` may never hold, or an `after` may have run already.
 is small, it is searched in full for such cases.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from functools import partial
 

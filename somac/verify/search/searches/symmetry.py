@@ -7,8 +7,6 @@ For example, `{stock["a"] = 1}` and `{stock["b"] = 1}` are explored once. Ids ar
 words, also inside strings such as "a/b".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from itertools import combinations
@@ -65,7 +63,7 @@ def interchangeable(program: Program, ids: Collection[str]) -> bool:
 
 def words_of(program: Program) -> frozenset[str]:
     """Return all words in the program's source, which are known not to be derived from an id."""
-    return frozenset(word for source in program.sources for word in _WORD.findall(source.text))
+    return frozenset(*_WORD.findall(source.text) for source in program.sources)
 
 
 def id_swaps(world: ModelWorld, ids: Sequence[str], words: frozenset[str]) -> tuple[IdSwap, ...]:

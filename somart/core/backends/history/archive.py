@@ -9,17 +9,13 @@ hash. Reading a history thus touches a few small buckets, regardless of the numb
 A row's key consists of its bucket, the time, a number that makes it unique, and its length.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from zlib import crc32
 
 from ...base import limits
 from .line_codec import join_lines, lines_of
-
-if TYPE_CHECKING:
-    from ..tables.disk_table import RowStore
+lazy from ..tables.disk_table import RowStore
 
 TOP = 3
 """The number of hexadecimal digits in the name of a root bucket."""

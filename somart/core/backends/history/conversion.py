@@ -1,7 +1,5 @@
 """Converts histories between the buckets of the embedded engine and one row per entity."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import count, groupby

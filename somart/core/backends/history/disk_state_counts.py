@@ -8,8 +8,6 @@ Only the oldest entities in each state are tracked. When most of them have left 
 data is queried, the rows are scanned again to find the next oldest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from itertools import islice
 

@@ -5,8 +5,6 @@ commit as the state (see `write_buffer.py`) and is replicated with it. The newes
 entity are retained for a limited time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Protocol, cast
 

@@ -1,7 +1,5 @@
 """Entity histories as one row of lines per entity, for backends that store nothing but rows."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from itertools import pairwise
 from typing import Any

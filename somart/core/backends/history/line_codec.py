@@ -8,8 +8,6 @@ yields histories, and duplicates are harmless: nodes with the same lines have th
 A line with an empty state is an *ending*: the entity was deleted, and its earlier lines are void.
 """
 
-from __future__ import annotations
-
 import re
 from ast import literal_eval
 from bisect import bisect_left

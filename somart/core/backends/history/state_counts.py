@@ -4,19 +4,13 @@ The counts are updated on every change, whichever node wrote it, so no query has
 entities. The overdue threshold is derived from the entities that have already left a state.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
 from itertools import filterfalse, islice
-from typing import TYPE_CHECKING
 
 from ...base import limits
 from ...storage.entities import OverdueEntities, TypicalDuration
-
-if TYPE_CHECKING:
-    from ...storage.rows import Key, TableEntry
-
+lazy from ...storage.rows import Key, TableEntry
 
 _SHORT_MS = limits.LATE_LEAST_MS // limits.LATE_FACTOR
 """Durations up to this length cannot raise the overdue threshold."""
@@ -128,7 +122,7 @@ class StateCounts:
 
     def sample(self) -> set[Key]:
         """Return some of the newest entities of each state, however many are stuck in any one."""
-        return {key for keys in self._newest.values() for key in keys}
+        return {*keys for keys in self._newest.values()}
 
     def learn(self, state: str, samples: Iterable[int]) -> None:
         """Seed a state's typical durations, unless enough have been observed since the start."""

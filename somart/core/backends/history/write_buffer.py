@@ -9,8 +9,6 @@ of entities.
 Without a database, the lines stay in memory.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -258,7 +256,7 @@ class HistoryBuffer:
         """Encode the pending transitions, as one batch if none has a later ticket than `ticket`."""
         waiting, self._transitions = self._transitions, []
         if waiting and waiting[-1][0] <= ticket:
-            waiting = [(ticket, [move for _, transitions in waiting for move in transitions])]
+            waiting = [(ticket, [*transitions for _, transitions in waiting])]
         self._own += [(own, self.encode_transitions(transitions)) for own, transitions in waiting]
 
     def hear(self, lines: str) -> None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Generator, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
+lazy from pathlib import Path
 
 from ...errors import SomaError
 from ...storage.hints import pages
@@ -11,11 +12,7 @@ from ...storage.rows import Item
 from ..staged_rows import BulkLoader, StagedRows
 from ..tables.durable_table import StoredTable
 from .staging_tables import NEXT, STEPS, Step, staging_step
-
-if TYPE_CHECKING:
-    from pathlib import Path
-
-    from .database import Changes, Storage
+lazy from .database import Changes, Storage
 
 
 class LoadedEngine(Protocol):

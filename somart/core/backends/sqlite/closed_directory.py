@@ -1,7 +1,5 @@
 """Looks into a data directory that no engine has open, without counting as a start."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -8,8 +8,6 @@ program's tables also have checksums (`row_checksums.py`). Large tables have the
 too (`index_tables.py`).
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -17,7 +15,7 @@ from contextlib import suppress
 from functools import lru_cache, partial
 from itertools import chain, repeat
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, Protocol
+from typing import Any, Literal, Protocol
 
 import apsw
 
@@ -43,11 +41,10 @@ from .row_checksums import (
     companion,
     query,
 )
-
-if TYPE_CHECKING:
-    from ..tables.disk_table import RowStore
-    from ..tables.indexes import IndexStorage
-    from .index_tables import IndexTables
+lazy from ..tables.disk_table import RowStore
+lazy from ..tables.indexes import IndexStorage
+lazy from .index_tables import IndexTables
+lazy from .table_rows import SqlRows, row_count_script
 
 Row = tuple[Any, ...] | None
 Changes = StoredRows
@@ -321,8 +318,6 @@ class Database:
 
     def _add_staging_table(self, sql: dict[str, str], table: str, numbered: bool) -> None:
         """Create a staging table that counts its rows from the start, since it may grow large."""
-        from .table_rows import row_count_script
-
         name = self._add(sql, table, numbered)
         self._checksums.protect(name)
         self._connection.execute(row_count_script(name, ends=True))
@@ -364,8 +359,6 @@ class Database:
     def index_storage(self) -> IndexTables:
         """Return the stored indexes. A write before the first call invalidates those it affects."""
         if self._indexes is None:
-            from .index_tables import IndexTables
-
             load = partial(IndexTables, self._connection, self._lock, self)
             with self._lock:
                 self._indexes = _guarded(load, f"cannot read '{self.path}'")
@@ -399,8 +392,6 @@ class Database:
         name = self._sql.get(table.name + staging_tables.NEXT if successor else table.name)
         if name is None:
             return None
-        from .table_rows import SqlRows
-
         return SqlRows(table, name, self, self._value, self._values)
 
     def _values(

@@ -1,7 +1,5 @@
 """Describes the faults of a data directory for clients, health probes and the log."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from errno import EDQUOT, ENOSPC
 from pathlib import Path

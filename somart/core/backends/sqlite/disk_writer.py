@@ -5,22 +5,18 @@ stores all queued commits in one SQLite transaction with one fsync. On a fast di
 the event loop, and otherwise in a thread so that the loop is not blocked.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
+
+lazy import trio
 
 from ...base import limits
 from ...errors import SomaError
 from .group_commit import CommitQueue
-
-if TYPE_CHECKING:
-    import trio
-
-    from .database import Changes, DatabaseFactory, Role, Storage
+lazy from .database import Changes, Database, DatabaseFactory, Role, Storage
 
 RETRY_SECONDS = 1
 """The delay before a cluster node retries a failed background write."""
@@ -73,8 +69,6 @@ class LocalDisk:
         """See `Disk.open`."""
         if self._factory is not None:
             return self._factory(folder, key_file)
-        from .database import Database
-
         return Database(folder, key_file, self._role)
 
     def queued(self, commits: CommitQueue) -> None:
@@ -89,8 +83,6 @@ class LocalDisk:
 
         On a cluster node, these are batches from peers, Raft entries and acknowledgements.
         """
-        import trio
-
         self.eager = True
         while True:
             self._queued, ticket = trio.Event(), commits.last
@@ -118,8 +110,6 @@ class LocalDisk:
 
     async def settle(self, commits: CommitQueue, ticket: int) -> None:
         """See `Disk.settle`. The first waiter writes for all."""
-        import trio
-
         if self._parked is None:
             self._parked = trio.lowlevel.ParkingLot()
         while ticket > commits.settled:
@@ -136,8 +126,6 @@ class LocalDisk:
     @asynccontextmanager
     async def paused(self) -> AsyncIterator[None]:
         """Write no commit during the block."""
-        import trio
-
         if self._parked is None:
             self._parked = trio.lowlevel.ParkingLot()
         while self.busy:
@@ -150,8 +138,6 @@ class LocalDisk:
             self._parked.unpark_all()
 
     async def _write_group(self, commits: CommitQueue) -> None:
-        import trio
-
         waiting = 0
         for _ in range(limits.JOIN_TURNS):  # let more commits join while they keep arriving
             if len(commits.waiting) == waiting:

@@ -4,11 +4,12 @@ A record's slot and key are its associated data, so a record that was moved fail
 like one that was modified.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path
+
+lazy from cryptography.exceptions import InvalidTag
+lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from ...base.atomic_files import write_atomic
 from ...errors import SomaError, type_error
@@ -27,8 +28,6 @@ class Cipher:
     """Encrypts and decrypts records with one key."""
 
     def __init__(self, key: bytes) -> None:
-        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
         self._aead = AESGCM(key)
 
     def seal(self, plain: str, context: str) -> bytes:
@@ -44,8 +43,6 @@ class Cipher:
 
     def open_bytes(self, sealed: bytes, context: str) -> bytes:
         """Decrypt a record. Raises SomaError if the key is wrong or it was modified or moved."""
-        from cryptography.exceptions import InvalidTag
-
         nonce, body = sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:]
         table = context.partition("\0")[0]
         for name in (table, _OTHER_NAME.get(table, table)):

@@ -5,13 +5,14 @@ on disk. If the write fails, memory is rolled back to the stored state. A cluste
 this engine for its local storage (`cluster/engine.py`).
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol, cast
+from typing import Protocol, cast
+lazy from dataclasses import replace
+
+lazy import trio
 
 from ...base import limits
 from ...errors import SomaError
@@ -42,11 +43,13 @@ from .group_commit import (
     apply_undo,
     merge_commit_rows,
 )
-
-if TYPE_CHECKING:
-    from ..staged_rows import BulkLoader
-    from ..tables.disk_table import DiskTable
-    from .database import Changes, Database, DatabaseFactory, Row, Storage
+lazy from ...protocols.record_keys import later_record_key
+lazy from ..staged_rows import BulkLoader
+lazy from ..tables.disk_table import DiskTable
+lazy from .bulk_loader import EmbeddedLoader
+lazy from .database import Changes, Database, DatabaseFactory, Row, Storage
+lazy from .old_rows import encrypt_old_rows
+lazy from .unstored_counters import unstored_counters
 
 _DURABLE_RULES = SlotRules(persistent=True)
 _OWN_REVISIONS = 1 << 48
@@ -196,7 +199,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
     def drop_unused_indexes(self) -> None:
         """Drop the stored indexes of other programs, and of tables that are in memory again."""
         if self._indexes and (storage := self.index_storage()) is not None:
-            storage.keep_only([one for indexes in self._indexes for one in indexes.stored()])
+            storage.keep_only([*indexes.stored() for indexes in self._indexes])
 
     def watch(self, table: Table, listener: Callable[[Table, Key | None], None]) -> None:
         """See `Store.watch`."""
@@ -213,8 +216,6 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
 
     def bulk_loader(self) -> BulkLoader | None:
         """Return this store's part of a bulk load, if it has a data directory."""
-        from .bulk_loader import EmbeddedLoader
-
         return None if self.database is None else EmbeddedLoader(self)
 
     def known(self, name: str) -> Table | None:
@@ -262,8 +263,6 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
 
     def _key_after(self, table: Table) -> Key:
         """Continue a log with timestamp keys, left by a cluster node that used this directory."""
-        from ...protocols.record_keys import later_record_key
-
         table.next_key = later_record_key(str(table.next_key), self.clock())
         return table.next_key
 
@@ -299,16 +298,12 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         # Without a key check the data is in memory, simulated, or on a disk that is full.
         if not any(table.rules.encrypted for table in tables) or self.proof() is None:
             return
-        from .old_rows import encrypt_old_rows
-
         try:
             encrypt_old_rows(cast("Database", self.database), tables)
         except SomaError as error:  # the node must start on a full or damaged disk
             self.notify(f"warning: older rows may stay unencrypted until the next start: {error}")
 
     def _skip_allocated_ids(self, database: Storage) -> None:
-        from .unstored_counters import unstored_counters  # lazy: an app in memory has none
-
         with suppress(SomaError):  # a damaged table is reported when it is used
             for name, highest in unstored_counters(database).items():
                 if name in self._tables:
@@ -329,8 +324,6 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
 
         Await this before the node is ready. Corrupt tables are skipped: see `health_problem`.
         """
-        import trio
-
         for table in self.stored():  # the first rows show which of them stay on disk
             with suppress(SomaError):
                 table.load_some(limits.ROWS_PER_TURN)
@@ -674,6 +667,4 @@ def _ignore_line(_line: str) -> None:
 
 
 def _in_memory(rules: SlotRules) -> SlotRules:
-    from dataclasses import replace
-
     return replace(rules, persistent=False)

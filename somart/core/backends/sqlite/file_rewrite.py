@@ -1,9 +1,7 @@
 """Rewrites the files of a data directory without what was deleted from them (design/schemas.md)."""
 
-from __future__ import annotations
-
 from contextlib import suppress
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 import trio
 
@@ -11,11 +9,9 @@ from ...base import limits
 from ...errors import SomaError
 from ...model.slot_properties import PLAIN
 from ..tables.table import Table
-
-if TYPE_CHECKING:
-    from .database import Database
-    from .disk_writer import LocalDisk
-    from .engine import StandaloneEngine
+lazy from .database import Database
+lazy from .disk_writer import LocalDisk
+lazy from .engine import StandaloneEngine
 
 
 def size_on_disk(engine: StandaloneEngine) -> int:

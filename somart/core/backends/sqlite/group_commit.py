@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from heapq import heappop, heappush
 from itertools import count
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from ...base import limits
 from ...errors import SomaError
@@ -21,9 +21,7 @@ from ...storage.rows import Key, TableEntry
 from ..tables.eviction import EvictionOrder
 from ..tables.table import Table
 from .disk_health import storage_error
-
-if TYPE_CHECKING:
-    from .database import Changes
+lazy from .database import Changes
 
 DurableCallback = Callable[[bool], None]
 """Called with True if a commit is stored, or False if it and all later ones are lost."""

@@ -4,8 +4,6 @@ The entries of a few rows are spread over the whole index. Writing them at once 
 of its pages in every step.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterator
 from heapq import merge

@@ -109,7 +109,7 @@ class SqlIndex:
             else:
                 sql = f"SELECT count(*) FROM {source}"
                 ((total,),) = self.file.run(sql, (wanted.low, wanted.high))
-            hidden = (entry for key in without for entry in self.entries_of(key, self.file.row))
+            hidden = (*self.entries_of(key, self.file.row) for key in without)
             return int(total) - sum(map(wanted.has, hidden))
 
     def _passing(self, source: str, wanted: IndexRange) -> Generator[bytes]:
@@ -201,8 +201,8 @@ class IndexTables:
                     key for key in remaining if not is_unaffected(old(rows, key), new(rows, key))
                 }
                 keys.update(written.get(index.states, ()))
-                before = {entry for key in keys for entry in index.entries_of(key, old)}
-                after = {entry for key in keys for entry in index.entries_of(key, new)}
+                before = {*index.entries_of(key, old) for key in keys}
+                after = {*index.entries_of(key, new) for key in keys}
                 self._write(f"DELETE FROM soma_index_{number} WHERE entry = ?", before - after)
                 self._insert(number, after - before)
                 if index in self._batches:

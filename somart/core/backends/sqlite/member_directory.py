@@ -5,16 +5,13 @@ between nodes. Eventual and causal memory need no such guard: a member gives ver
 written without it (`cluster/eventual/standalone_import.py`).
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING
+
+lazy import apsw
+lazy from msgspec.msgpack import decode
 
 from .disk_health import storage_error
-
-if TYPE_CHECKING:
-    import apsw
 
 MEMBERS = "#cluster.members"
 RAFT_META = "#raft.meta"
@@ -70,8 +67,6 @@ def reject_unapplied_log(connection: apsw.Connection, folder: Path) -> None:
     tables = catalogue(connection)
     if _RAFT_LOG not in tables:
         return
-    from msgspec.msgpack import decode  # lazy, since most directories have no log
-
     state = connection.execute(
         f"""SELECT value FROM "{tables[RAFT_META]}" WHERE key = 'applied'"""
     ).get

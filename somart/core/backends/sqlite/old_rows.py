@@ -4,8 +4,6 @@
 there was another start since, a release that encrypts less may have written to them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Any

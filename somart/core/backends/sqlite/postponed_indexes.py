@@ -3,8 +3,6 @@
 The words of one batch are spread over the whole index, so each commit would rewrite most of it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import trio

@@ -9,18 +9,14 @@ Older versions write the file without maintaining any of this. `soma_meta.checks
 of the last start that did; if there was another start since, all checksums are dropped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 from zlib import crc32
 
 from msgspec.msgpack import Encoder
-
-if TYPE_CHECKING:
-    import apsw
+lazy import apsw
 
 Rows = Sequence[Sequence[Any]]
 """Stored rows that begin with key, value, type, written and expires."""

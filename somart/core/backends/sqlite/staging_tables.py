@@ -5,18 +5,14 @@ transaction. In the catalog, the staging table for `NAME` is `NAME#next`. A repl
 table is listed as `#gone.SQLNAME` until its rows have been deleted in batches.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
+
+lazy import apsw
 
 from ...base import limits
-
-if TYPE_CHECKING:
-    import apsw
-
-    from .row_checksums import RowChecksums
+lazy from .row_checksums import RowChecksums
 
 NEXT = "#next"
 """The suffix of a staging table's name."""

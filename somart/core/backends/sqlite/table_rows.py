@@ -6,22 +6,18 @@ recreates the table, the triggers are lost and the rows are recounted. Tables wh
 get an index on the expiry time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import cached_property, lru_cache
-from typing import TYPE_CHECKING, Any, Protocol
+from functools import lru_cache
+from typing import Any, Protocol
 
 from ...errors import SomaError
 from ..tables.row_cache import size_of
 from .row_checksums import ADDED_OR_MISSING, CheckedSelect, companion, query
-
-if TYPE_CHECKING:
-    from ...storage.rows import Key
-    from ..tables.cached_row import CachedRow
-    from ..tables.disk_table import Items, StoredCounts
-    from ..tables.table import Table
+lazy from ...storage.rows import Key
+lazy from ..tables.cached_row import CachedRow
+lazy from ..tables.disk_table import Items, StoredCounts
+lazy from ..tables.table import Table
 
 Reveal = Callable[["Table", "Key", str, Any], Any]
 """Decodes a row's value, given its table, key, type tag and stored form."""
@@ -139,13 +135,6 @@ class SqlRows:
 
     # --- rows ------------------------------------------------------------------------------------
 
-    @cached_property
-    def _cached_row_class(self) -> type[CachedRow]:
-        """The class of cached rows, imported lazily: see `cached_row.py`."""
-        from ..tables.cached_row import CachedRow
-
-        return CachedRow
-
     def read(self, key: Key) -> CachedRow | None:
         """See `RowStore`."""
         table = self._table
@@ -157,7 +146,7 @@ class SqlRows:
             return None
         _, stored, tag, written, expires = found[0]
         value = self._reveal(table, key, tag, stored)
-        return self._cached_row_class(value, written, expires, size_of(tag, stored))
+        return CachedRow(value, written, expires, size_of(tag, stored))
 
     def some(self, keys: Sequence[Key]) -> Items:
         """See `RowStore`."""
@@ -174,7 +163,7 @@ class SqlRows:
             return []
         keys, stored, tags, written, expires = zip(*rows, strict=True)
         values = self._reveal_all(self._table, keys, tags, stored)
-        entries = map(self._cached_row_class, values, written, expires, map(size_of, tags, stored))
+        entries = map(CachedRow, values, written, expires, map(size_of, tags, stored))
         return list(zip(keys, entries, strict=True))
 
     def has(self, key: Key, now: int = 0) -> bool:

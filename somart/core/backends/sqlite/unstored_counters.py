@@ -3,15 +3,9 @@
 Soma 0.8 has stored strong rows, but not their counter, if no slot said `persistent`.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ...model.slot_properties import SlotRules
 from ..tables.table import Table
-
-if TYPE_CHECKING:
-    from .database import Storage
+lazy from .database import Storage
 
 _IDS = "#cluster.ids"
 _FRONTIER = "frontier/"

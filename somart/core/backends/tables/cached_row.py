@@ -8,9 +8,7 @@ This module is imported only with the first disk-backed table. Most programs hav
 faster without msgspec.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any  # noqa: TID251 (mypy gets another class, not an import)
 
 import msgspec
 

@@ -9,8 +9,6 @@ revision always differs if the row has changed, and is otherwise the same except
 collisions.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from operator import attrgetter, itemgetter
@@ -31,11 +29,11 @@ Fetch = Callable[[Key | None, int, bool, int], Items]
 """`RowStore.page` or `RowStore.keys`."""
 
 _BUCKETS = 4_096
-_UNKNOWN: Any = object()
+_UNKNOWN: Any = sentinel("_UNKNOWN")
 _FIRST_PAGE = 8
 """The number of rows in the first page, before their size is known."""
 
-_END: Any = object()
+_END: Any = sentinel("_END")
 _ALL = 1 << 62
 
 

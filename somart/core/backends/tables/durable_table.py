@@ -4,12 +4,9 @@ large.
 Slots with eviction are bounded and examine all their entries, so they always stay in memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from ...base import limits
 from ...errors import SomaError
@@ -17,12 +14,9 @@ from ...storage.rows import Key, TableEntry, is_reserved_key
 from ...storage.table_writes import Changed
 from ...storage.value_codec import encode
 from .row_cache import RowCache, Unstored, size_of
-from .table import Table
-
-if TYPE_CHECKING:
-    from ...model.slot_properties import SlotRules
-    from .disk_table import DiskTable, RowStore, StoredCounts
-    from .table import Loader
+from .table import Loader, Table
+lazy from ...model.slot_properties import SlotRules
+lazy from .disk_table import DiskTable, RowStore, StoredCounts
 
 _SAMPLE = 16
 """The number of rows sampled at each end of a table to estimate its size."""
@@ -169,8 +163,6 @@ class StoredTable(Table):
         self._move(rows, disk, same=numbers is not None)
 
     def _stored_counts(self, unstored: list[Key]) -> StoredCounts:
-        from .disk_table import StoredCounts
-
         here = [is_reserved_key(key) for key in unstored if key in self._entries]
         return StoredCounts(self.visible() - here.count(False), self._hidden - sum(here), unstored)
 
@@ -182,8 +174,6 @@ class StoredTable(Table):
         unstored: Unstored | None = None,
         numbers: tuple[int, int] | None = None,
     ) -> DiskTable:
-        from .disk_table import DiskTable  # imported lazily: see `cached_row.py`
-
         # Otherwise its rows would count twice, and half of the cache would be evicted at once.
         self._cache.update_resident_size(self)
         share = self._cache.share_of(self)

@@ -4,8 +4,6 @@ A table keeps its entries in eviction order, so a write examines only the entrie
 regardless of the size of the slot.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
 from heapq import heapify, heappop, heappush

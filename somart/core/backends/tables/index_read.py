@@ -1,7 +1,5 @@
 """Reads a page of a local index, and records it for validation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from decimal import Decimal
 

@@ -5,8 +5,6 @@ table on disk has them in the database, which writes them together with the rows
 not stored yet are overlaid. An index is built a page at a time, and is used once it is complete.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, Protocol
 
@@ -329,6 +327,6 @@ class TableIndexes[Indexed: IndexedTable](dict[str, TableIndex[Indexed]]):
 
     def size_of_items(self, row: TableEntry) -> int:
         """Estimate the memory for the entries of a row's items, which can exceed the row's own."""
-        columns = (column for one in self.values() for column in one.index.columns)
+        columns = (*one.index.columns for one in self.values())
         lists = [index_of(str(column.spec)) for column in columns if column.has_items]
         return _ENTRY_BYTES * sum(len(index.entries("", row)) for index in lists)

@@ -1,7 +1,5 @@
 """Reads the entries of a local index that occur in several ranges (`storage/narrowing.py`)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import islice
 

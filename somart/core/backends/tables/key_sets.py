@@ -1,7 +1,5 @@
 """Reads sets of keys from a local index, and the entries of such a set (design/storage.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import chain
 

@@ -4,8 +4,6 @@ A new record has a provisional key, above all others, until its commit numbers i
 keys of an eventual log are final from the start, and promise no order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 

@@ -1,17 +1,13 @@
 """What a transaction has read from this node's tables, and whether that is still unchanged."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from ...storage.interface import Busy, Conflict, KeyRange
 from ...storage.rows import Key
 from ...storage.table_writes import TableWrites
 from .table import Table
-
-if TYPE_CHECKING:
-    from ...storage.range_reads import RangeRead
+lazy from ...storage.range_reads import RangeRead
 
 
 class PartialRead(Protocol):
@@ -55,8 +51,6 @@ class PageRead:
         return self.tables[0].version == self._version or self._summary(self._read()) == self._seen
 
     def span(self) -> RangeRead:
-        from ...storage.range_reads import RangeRead
-
         after, before, limit, backwards, *_ = self._wanted
         if backwards:
             after, before = before, after

@@ -4,8 +4,6 @@ Reading never writes to a strong table. Its expired rows are hidden by this node
 leader deletes them. Other tables drop their expired rows when they are read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from functools import partial
 from operator import gt, itemgetter, lt

@@ -7,14 +7,12 @@ from the stored form, since Python does not report the size of a value.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from ...base import limits
 from ...base.gc_tuning import collect_young
-
-if TYPE_CHECKING:
-    from ...model.slot_properties import SlotRules
-    from ...storage.rows import Key
+lazy from ...model.slot_properties import SlotRules
+lazy from ...storage.rows import Key
 
 _LOOK_BYTES = 64 * 1024
 """Sizes are checked every `bound // _LOOK_BYTES` written rows, and at least every 1,000."""

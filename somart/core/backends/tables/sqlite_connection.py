@@ -3,8 +3,6 @@
 This module is imported with the first connection, since a program that stores nothing needs no SQL.
 """
 
-from __future__ import annotations
-
 import apsw
 
 from ...base import limits

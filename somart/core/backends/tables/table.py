@@ -15,18 +15,15 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import heapify, heappop, heappush
 from itertools import compress, islice
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from ...base import limits
 from ...model.slot_properties import PLAIN, SlotRules
-from ...storage.rows import Key, TableEntry, is_reserved_key
+from ...storage.rows import Key, Move, TableEntry, is_reserved_key
 from ...storage.table_writes import Changed
 from .eviction import EvictionOrder
-
-if TYPE_CHECKING:
-    from ...storage.rows import Move
-    from .disk_table import RowStore
-    from .indexes import TableIndexes
+lazy from .disk_table import RowStore
+lazy from .indexes import TableIndexes
 
 Loader = Callable[[], Iterable[tuple[Key, "TableEntry"]]]
 Watcher = Callable[["Table", Key, "TableEntry | None", "TableEntry | None"], None]

@@ -1,7 +1,5 @@
 """The stored records of operators' writes: who changed which fields of a row, when and how."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterator, Mapping
 from functools import cached_property, partial

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from ...txn.host import Host
 from ...txn.transaction import CURRENT
 from .edit_log import Author, EditLog
-
-if TYPE_CHECKING:
-    from ...rules.registry import Rules
+lazy from ...rules.registry import Rules
 
 
 class EditedHost(Host, Protocol):

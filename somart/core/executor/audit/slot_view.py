@@ -1,7 +1,5 @@
 """A slot as operators see it: keys as strings, and rows as named fields without secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """What a running Python function can know about its call, in a thread or in a worker process."""
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -1,7 +1,5 @@
 """The node's side of the files that a Python function gets and returns (design/files.md)."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import cast
 

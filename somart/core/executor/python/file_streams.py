@@ -3,8 +3,6 @@
 The function has no access to the store, so it sends each read and write to its node.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterator
 from contextlib import closing, nullcontext

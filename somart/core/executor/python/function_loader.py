@@ -6,8 +6,6 @@ Async functions run on one asyncio loop. It lasts as long as the process, so tha
 connections and locks between calls.
 """
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import os

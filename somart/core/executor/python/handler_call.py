@@ -1,11 +1,9 @@
 """Calls from handlers to Python functions: type validation, streaming and errors."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 from weakref import WeakKeyDictionary
 
 import trio
@@ -29,10 +27,8 @@ from .file_requests import with_file_arguments
 from .function_loader import AllValues, InvalidResult, PythonFailure, Stopped
 from .supervised_call import CallRequest, CallTimeout, HandlerShare, SupervisedCall
 from .worker_pool import WorkerExited, WorkerPool
-
-if TYPE_CHECKING:
-    from ...txn.cell import Cell
-    from ..app import App
+lazy from ...txn.cell import Cell
+lazy from ..app import App
 
 Outcome = dict[str, Value]
 """`{"yielded": value}` or `{"failed": reason}`, a form that a replay recording can store."""

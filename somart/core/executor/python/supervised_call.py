@@ -1,7 +1,5 @@
 """One call of a Python function from start to end: admission, loading, deadline and cleanup."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext, suppress

@@ -1,7 +1,5 @@
 """The node's side of the worker processes that run `process` handlers (design/jobs.md)."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

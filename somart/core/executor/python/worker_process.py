@@ -4,8 +4,6 @@ Messages are lines on a socket, in the encoding that slots use for values. `work
 node's side. See design/jobs.md.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import signal
@@ -15,6 +13,7 @@ from datetime import date, datetime
 from functools import partial
 from typing import Any, BinaryIO
 from uuid import UUID
+lazy import fcntl
 
 from ...base.system import IS_LINUX
 from ...errors import SomaError
@@ -122,8 +121,6 @@ def _end_with_node(lifeline: int) -> None:
     Unlike a watching thread, this also works while a C extension holds the GIL.
     """
     if IS_LINUX:
-        import fcntl
-
         fcntl.fcntl(lifeline, fcntl.F_SETOWN, -os.getpgrp())
         fcntl.fcntl(lifeline, fcntl.F_SETSIG, signal.SIGKILL)
         fcntl.fcntl(lifeline, fcntl.F_SETFL, os.O_ASYNC)

@@ -7,8 +7,6 @@ cookies to requests that other sites trigger, so a cookie counts only for reques
 can have made.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Mapping, Sequence

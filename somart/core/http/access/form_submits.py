@@ -4,15 +4,13 @@ Its record is stored like that of an `Idempotency-Key`. But a person cannot choo
 only a success with effects is stored, and a misuse is a rejection that a page can show.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import secrets
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from inspect import isawaitable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...errors import SomaError
 from ...executor.transaction_loop import memory_only
@@ -36,9 +34,7 @@ from .idempotency import (
     protected_rows,
     replay,
 )
-
-if TYPE_CHECKING:
-    from ...policies.registry import Policies
+lazy from ...policies.registry import Policies
 
 _CHANGED = "This form was already sent with other values. Check them, and send it again."
 _OTHER_USER = "This form was opened for another account. Check it, and send it again."

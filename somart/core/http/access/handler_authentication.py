@@ -1,9 +1,5 @@
 """Runs a program's `[authenticate]` handlers (design/access-control.md)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 import trio
 
 from ...base import limits
@@ -23,9 +19,7 @@ from ..messages.message import Caller, Request
 from ..routes.dry_run import with_rollback
 from ..routes.routing import path_of
 from .authenticator import NOBODY, Authenticator, opens_socket
-
-if TYPE_CHECKING:
-    from ...executor.app import App, BoundHandler
+lazy from ...executor.app import App, BoundHandler
 
 
 class HandlerAuthentication:

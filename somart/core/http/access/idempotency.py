@@ -11,8 +11,6 @@ A key belongs to a user together with the claims that policies read. Its first r
 under the user's name alone, where version 0.4 finds it too. Namesakes get derived rows.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json
@@ -20,7 +18,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from inspect import isawaitable
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ...backends.placement import ANSWERS, has_durable_data, strong_tables_of
 from ...base.key_digest import key_digest
@@ -29,7 +27,7 @@ from ...model.program_spec import HandlerInfo
 from ...model.slot_properties import SlotRules, rules_of
 from ...policies.claim_digests import are_alike
 from ...storage.fetching import gather
-from ...storage.interface import TableHandle
+from ...storage.interface import AnyStore, Store, TableHandle
 from ...storage.rows import TableEntry
 from ...txn.sessions import Session
 from ...txn.transaction import CURRENT, SESSION, Transaction, fetched
@@ -41,11 +39,8 @@ from ..messages.message import JSON_TYPE, Request, RequestRejected, Response
 from ..routes.response_builder import reply
 from ..routes.streamed_body import StreamedResponse
 from .authenticator import Caller
-
-if TYPE_CHECKING:
-    from ...policies.registry import Policies
-    from ...storage.interface import AnyStore, Store
-    from ...txn.program import ProgramSpec
+lazy from ...policies.registry import Policies
+lazy from ...txn.program import ProgramSpec
 
 HEADER = b"idempotency-key"
 NEAR = f"{ANSWERS}.near"
@@ -154,7 +149,7 @@ class IdempotencyStore:
     ) -> None:
         """With `shared`, all responses are stored in `#answers`."""
         persistent = any(map(has_durable_data, spec.all_cells))
-        slots = (slot for cell in spec.all_cells for slot in cell.soma_slots.values())
+        slots = (*cell.soma_slots.values() for cell in spec.all_cells)
         encrypted = any(rules_of(slot.props).encrypted for slot in slots)  # a response may quote it
         rules = SlotRules(persistent=persistent, encrypted=encrypted, ttl=RETENTION_MS)
         self._engine: Store = engine
@@ -287,7 +282,7 @@ def has_effects(transaction: Transaction) -> bool:
 
 
 def protected_rows(record: Sequence[Any]) -> list[list[str]]:
-    return [row for name, value in record[3] if name == _ROWS for row in json.loads(value)]
+    return [*json.loads(value) for name, value in record[3] if name == _ROWS]
 
 
 def _claims_of(record: Sequence[Any]) -> str:

@@ -1,20 +1,15 @@
 """The text under which a rate limit counts a call, and under which a handler resets it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from decimal import Decimal
 from fractions import Fraction
 from ipaddress import IPv6Network
-from typing import TYPE_CHECKING
 
 from ...model.rate_limits import BY_ADDRESS, BY_CLAIM, BY_USER, RateLimit
 from ...values import Value, text
 from ...values.file_references import described_text
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 
 def counted_key(

@@ -1,12 +1,10 @@
 """Enforces `[rate_limit(…)]` for requests and WebSocket messages (design/serving.md)."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 from weakref import WeakValueDictionary
 
 import trio
@@ -23,9 +21,7 @@ from ...validation.handler_signature import ValidationError
 from ...values import Value
 from ..messages.message import Caller, RequestRejected
 from .rate_keys import address_key, counted_key
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 
 class RateLimited(RequestRejected):

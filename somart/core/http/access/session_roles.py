@@ -1,9 +1,6 @@
 """Runs a program's `[session_roles]` handler (design/access-control.md)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from ...context.call_context import Identity, fields_of
 from ...errors import SomaError, error_status
@@ -16,9 +13,7 @@ from ...values import Value
 from ...values.json_codec import parse_json
 from ..auth.credential_cache import CredentialCache
 from ..messages.message import Request
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 Roles = tuple[str, ...]
 

@@ -1,7 +1,5 @@
 """Ends a stream once the handler that opened it would no longer do so (design/serving.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 import trio

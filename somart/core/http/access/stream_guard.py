@@ -1,11 +1,8 @@
 """Decides what the clients of event streams and WebSockets may send and receive."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 from functools import cached_property, partial
-from typing import TYPE_CHECKING
 
 from ...base.log_escaping import printable
 from ...context.call_context import call_scope
@@ -26,9 +23,7 @@ from ..routes.streamed_body import StreamedResponse
 from .admission import Admission
 from .authenticator import NOBODY, Caller
 from .stream_access import StreamAccess, digest_of
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 
 class StreamGuard:

@@ -1,7 +1,5 @@
 """Serves the OpenAPI document and the page that shows it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ...txn.program import ProgramSpec
@@ -9,12 +7,12 @@ from ...validation.dispatcher import Dispatcher
 from ...values.json_codec import to_json
 from ..messages.message import Request, Response
 from ..routes.routing import DOCS, DOCUMENT, Router
+lazy from .api_docs_page import docs_reply
+lazy from .openapi import document, mounted_at
 
 
 def document_of(spec: ProgramSpec, dispatcher: Dispatcher, router: Router) -> dict[str, Any]:
     """Return the OpenAPI document of the handlers that `router` serves."""
-    from .openapi import document  # lazy: rarely requested
-
     handlers = dispatcher.handlers
     public = {path: (cell, handlers[cell, name]) for path, (cell, name) in router.paths.items()}
     public |= {
@@ -38,9 +36,6 @@ class ApiDocs:
         """Serve the OpenAPI document or the docs page, unless `[serve] docs` is off."""
         if not self._spec.manifest.serve.docs:
             return self._router.not_found(request)
-        from .api_docs_page import docs_reply  # lazy: rarely requested
-        from .openapi import mounted_at
-
         if self._document is None:
             self._document = document_of(self._spec, self._dispatcher, self._router)
         if name == DOCUMENT:

@@ -5,8 +5,6 @@ inserted as text. The Content-Security-Policy allows only the page's own script,
 requests to this server.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from base64 import b64encode

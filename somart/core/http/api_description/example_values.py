@@ -1,7 +1,5 @@
 """Example values for the schemas of an OpenAPI document, which `/docs` offers as request bodies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from math import inf
 from typing import Any

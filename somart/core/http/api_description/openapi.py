@@ -7,8 +7,6 @@ instead. The server accepts forms everywhere, but the document lists them only f
 endpoints and `form` routes.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The responses in an OpenAPI document, as `response_builder` produces them. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from http import HTTPStatus
 from typing import Any

@@ -1,7 +1,5 @@
 """The named schemas of an OpenAPI document: those in use, and their forms for requests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -44,7 +42,7 @@ def _separate_inputs(document: Json, schemas: Json) -> Json:
     response. So a `Card` that is both sent and returned gets a second schema, `CardInput`. So
     does one with a Decimal, which only a request may give as a number.
     """
-    operations = [item for methods in document["paths"].values() for item in methods.values()]
+    operations = [*methods.values() for methods in document["paths"].values()]
     requests = [
         {key: operation[key] for key in ("parameters", "requestBody") if key in operation}
         for operation in operations

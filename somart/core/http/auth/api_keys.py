@@ -5,8 +5,6 @@ the claims, are percent-encoded. Keys are long and random, so a fast hash is eno
 user-chosen passwords need a slow one.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re

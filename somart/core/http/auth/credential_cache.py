@@ -1,7 +1,5 @@
 """A bounded cache of what verified tokens and cookies contain."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from hashlib import sha256
 

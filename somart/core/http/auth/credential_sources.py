@@ -1,7 +1,5 @@
 """Where each `[authenticate]` handler finds its credential, and how OpenAPI says so. No I/O."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Mapping

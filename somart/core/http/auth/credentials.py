@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ... import parts
 from ...base.atomic_files import make_folder, write_atomic
@@ -23,9 +23,7 @@ from .secrets import SHORTEST, MissingSecret, environment_of, file_of, secret_of
 from .session_keys import SESSION_KEY
 from .sessions import SessionSigner
 from .webhook_signatures import WINDOW, WebhookVerifier
-
-if TYPE_CHECKING:
-    from .token_interface import TokenVerifier
+lazy from .token_interface import TokenVerifier
 
 _SECRET_BYTES = 32
 
@@ -40,10 +38,10 @@ class Credentials:
 
     sessions: SessionSigner
     keys: ApiKeyStore | None = None
-    webhooks: Mapping[str, WebhookVerifier] = field(default_factory=dict)
+    webhooks: Mapping[str, WebhookVerifier] = frozendict()
     secret: bytes = field(default=b"", repr=False)
     tokens: TokenVerifier | None = None
-    logins: Mapping[str, Any] = field(default_factory=dict)
+    logins: Mapping[str, Any] = frozendict()
     """The code flow of each provider, which only the `login` part uses."""
     clock: Callable[[], float] | None = None
     """The clock of a test, by which tokens expire."""
@@ -144,7 +142,7 @@ def _given_secret(
 
 def needs_sessions(spec: ProgramSpec) -> bool:
     """Return whether any handler could read a session."""
-    handlers = (info for cell in spec.live for info in cell.soma_handlers.values())
+    handlers = (*cell.soma_handlers.values() for cell in spec.live)
     return any(info.access is not None or info.identifies_caller for info in handlers)
 
 
@@ -185,7 +183,7 @@ def _keys(
 
 def _used_webhooks(spec: ProgramSpec, manifest: ManifestSpec) -> dict[str, Mapping[str, Any]]:
     """Return the webhook sections that handlers use. Raises MissingSecret if one is missing."""
-    handlers = (info for cell in spec.live for info in cell.soma_handlers.values())
+    handlers = (*cell.soma_handlers.values() for cell in spec.live)
     wanted = {
         name: info.name
         for info in handlers

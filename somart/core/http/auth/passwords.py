@@ -4,8 +4,6 @@ A hash is `scrypt$n$r$p$salt$hash`. It includes the parameters so that they can 
 without invalidating existing hashes.
 """
 
-from __future__ import annotations
-
 import hashlib
 import unicodedata
 from base64 import b64encode

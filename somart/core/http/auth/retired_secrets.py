@@ -4,25 +4,23 @@ They verify the sessions from before the change, and sign no more. They are stor
 encrypted by their successor, so a copy forges nothing, and rotating the successor voids them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
+lazy from cryptography.exceptions import InvalidTag
+lazy from cryptography.hazmat.primitives.ciphers.aead import AESSIV
+lazy from cryptography.hazmat.primitives.hashes import SHA256
+lazy from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from ...base.atomic_files import write_atomic
 from ...protocols.wire.messages import SESSION_KEYS_MAX, SessionKey
 from .secrets import SHORTEST
 from .session_keys import SESSION_KEY, learned_keys
 from .sessions import SessionSigner
-
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 
 RETIRED_KEYS = "session.keys.retired"
 """The file in the data directory that holds the sealed secrets."""
@@ -49,17 +47,10 @@ def unseal(sealed: Iterable[SessionKey], successor: bytes) -> dict[SessionKey, S
 
 
 def _cipher(successor: bytes) -> AESSIV:
-    # Lazy, because most nodes have no retired secret.
-    from cryptography.hazmat.primitives.ciphers.aead import AESSIV
-    from cryptography.hazmat.primitives.hashes import SHA256
-    from cryptography.hazmat.primitives.kdf.hkdf import HKDF
-
     return AESSIV(HKDF(SHA256(), _KEY_BYTES, salt=None, info=_KEY_LABEL).derive(successor))
 
 
 def _opened(item: SessionKey, successor: bytes) -> bytes | None:
-    from cryptography.exceptions import InvalidTag
-
     with suppress(InvalidTag):
         return _cipher(successor).decrypt(item.secret, [b"%d" % item.since])
     return None

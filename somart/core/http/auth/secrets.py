@@ -1,17 +1,13 @@
 """Secret references, `env:NAME` or `file:PATH`. The manifest never holds a secret itself."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ...base.text_decoding import TextDecodingError, decode_text
 from ...errors import SomaError
-
-if TYPE_CHECKING:
-    from ...txn.program import ProgramSpec
+lazy from ...txn.program import ProgramSpec
+lazy from ...validation.settings import secret_variable
 
 ENVIRONMENT = "env:"
 FILE = "file:"
@@ -29,8 +25,6 @@ def environment_of(spec: ProgramSpec) -> Mapping[str, str]:
     sections = (manifest.auth, *manifest.webhooks.values(), *manifest.bearer_tokens.values())
     sections += tuple(manifest.login_providers.values())
     for name in (name for name in variables_in(sections) if not found.get(name)):
-        from ...validation.settings import secret_variable
-
         try:
             found[name] = secret_variable(spec, name)
         except SomaError as error:

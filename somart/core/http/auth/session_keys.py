@@ -4,8 +4,6 @@ Each node generates a secret, and learns those of the others. All nodes sign wit
 accept every one, so the sessions from before a join or an upgrade stay valid.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable
 from contextlib import suppress

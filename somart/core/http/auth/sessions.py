@@ -1,7 +1,5 @@
 """Session cookies: signed tokens that every node with the secret accepts."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json
@@ -10,13 +8,11 @@ import time
 import zlib
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ...txn.sessions import Session, SessionToken
 from .credential_cache import CredentialCache
-
-if TYPE_CHECKING:
-    from ...protocols.wire.messages import SessionKey
+lazy from ...protocols.wire.messages import SessionKey
 
 _RENEWED_AFTER = 0.25
 """The share of the idle lifetime after which the cookie of an active session is renewed."""

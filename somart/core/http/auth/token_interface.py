@@ -1,7 +1,5 @@
 """What the server needs from the `tokens` part."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 

@@ -4,8 +4,6 @@ If a scheme also signs a timestamp, messages outside the time window are rejecte
 intercepted message cannot be replayed later.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import time

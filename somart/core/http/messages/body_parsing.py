@@ -1,7 +1,5 @@
 """Parsing of request bodies and query strings into Soma values."""
 
-from __future__ import annotations
-
 import binascii
 import re
 from codecs import BOM_UTF8
@@ -15,6 +13,7 @@ from ...values import Value
 from ...values.json_codec import MAX_DEPTH, TOO_DEEP, InvalidJSON, keeps_digits, parse_json
 from ...values.media_types import essence, is_json
 from .message import Request, RequestRejected
+lazy from .multipart import parse_multipart
 
 FORM = "application/x-www-form-urlencoded"
 MULTIPART = "multipart/form-data"
@@ -94,8 +93,6 @@ def content_of(request: Request, binary: Container[str] = ()) -> Value | Form | 
         raw = raw.removeprefix(BOM_UTF8)
         kind = media_type(request)
         if kind == MULTIPART:
-            from .multipart import parse_multipart  # lazy: few programs receive files
-
             return parse_multipart(request, binary)
         if b"content-encoding" in request.headers:
             _check_coding(request)

@@ -1,7 +1,5 @@
 """Tells a browser's requests from those of JSON clients, and reads the fields of its forms."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from ...validation.forms import Form

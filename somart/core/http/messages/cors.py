@@ -5,8 +5,6 @@ cross-origin request that may write is rejected (see the Fetch Standard; a page 
 `Origin` or `Sec-Fetch-Site`).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from urllib.parse import urlsplit

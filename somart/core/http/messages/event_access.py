@@ -4,8 +4,6 @@ A handler that can return `sse(…)` offers those channels under its guards. The
 channel most precisely decide who gets it, so a broader stream or a WebSocket cannot bypass them.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Mapping
 from functools import cache, lru_cache

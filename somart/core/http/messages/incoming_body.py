@@ -1,7 +1,5 @@
 """A request body that is read only once its route and its caller are known."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Awaitable, Callable
 from io import BytesIO

@@ -1,7 +1,5 @@
 """The limits of the servers, with the reason for each."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

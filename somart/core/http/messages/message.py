@@ -8,19 +8,17 @@ from dataclasses import dataclass
 from email.utils import formatdate
 from functools import lru_cache
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from ...model.header_syntax import CONTROL_CHARACTER, FRAMING, BadHeader, check_header
 from .request_head_cache import FastPath
-
-if TYPE_CHECKING:
-    from ...context.call_context import CallContext
-    from ...context.trace_context import TraceContext, TraceSpan
-    from ...executor.call_queue import Permit
-    from ...txn.sessions import SessionToken
-    from ...validation.forms import Form
-    from .asgi_types import Application
-    from .event_access import EventFilter, EventScreen
+lazy from ...context.call_context import CallContext
+lazy from ...context.trace_context import TraceContext, TraceSpan
+lazy from ...executor.call_queue import Permit
+lazy from ...txn.sessions import SessionToken
+lazy from ...validation.forms import Form
+lazy from .asgi_types import Application
+lazy from .event_access import EventFilter, EventScreen
 
 JSON_TYPE = "application/json"
 TEXT_TYPE = "text/plain; charset=utf-8"

@@ -1,7 +1,5 @@
 """Parsing of forms with files (multipart/form-data, RFC 7578), using python-multipart."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Callable, Container
 from io import BytesIO

@@ -1,7 +1,5 @@
 """Token requests of OAuth 2 (RFC 6749). No I/O."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from urllib.parse import unquote_plus
 

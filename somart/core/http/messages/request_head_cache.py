@@ -3,13 +3,8 @@
 Keep-alive clients repeat the same head, and most checks before a handler runs depend only on it.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from ...executor.app import BoundHandler
-    from ...validation.handler_signature import HandlerContract
+lazy from ...executor.app import BoundHandler
+lazy from ...validation.handler_signature import HandlerContract
 
 
 class FastPath:

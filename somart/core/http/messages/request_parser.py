@@ -4,8 +4,6 @@ It has no I/O and no clock: the caller feeds bytes and takes complete requests. 
 chained servers could interpret differently (RFC 9112 §11.2) is rejected and ends the connection.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from io import BytesIO

@@ -1,7 +1,5 @@
 """What serving requests needs of a log. `operations/access_log.py` implements it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 

@@ -1,7 +1,5 @@
 """The clock by which a transfer's repeated checks judge expiry (design/files.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from datetime import UTC, datetime

@@ -5,8 +5,6 @@ trusted_proxies` or `SOMA_TRUSTED_PROXIES`. It is read from the right, because e
 the address of its peer.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """Words the runtime's rejections for clients, who do not know a program's slots and constructs."""
 
-from __future__ import annotations
-
 from ...errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError
 from ...values import text
 

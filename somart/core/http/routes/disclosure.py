@@ -1,7 +1,5 @@
 """What a client may learn about the node and its errors (design/serving.md)."""
 
-from __future__ import annotations
-
 import hmac
 import secrets
 from ipaddress import ip_address

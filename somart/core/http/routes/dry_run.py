@@ -1,7 +1,5 @@
 """Runs a handler without keeping its effects, or without allowing any."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -15,7 +13,7 @@ from ...txn.transaction import CURRENT
 from ...values import Value
 from ...values.each_steps import Steps, within_async
 
-GRANTED = object()
+GRANTED = sentinel("GRANTED")
 """The result of a handler that would go on to compute its download."""
 
 

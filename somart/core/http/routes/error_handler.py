@@ -1,7 +1,5 @@
 """The call of a program's `[error_handler]`, which shapes its error responses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Keeps an error value from being sent as a successful page (design/web-pages.md)."""
 
-from __future__ import annotations
-
 from ...txn.outcomes.error_values import unhandled_error
 from ...txn.transaction import CURRENT
 from ...validation.results import is_response

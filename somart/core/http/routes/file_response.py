@@ -1,19 +1,14 @@
 """Conditional and range requests for `send_file` and for Bytes (RFC 9110 §13, §14)."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from ...executor.file_transfer import FileReader
 from ...values.file_references import FileReference, size_of
 from ..messages.message import Request, Response
 from .streamed_body import StreamedResponse
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 _RANGE = re.compile(r"bytes=([0-9]{0,18})-([0-9]{0,18})", re.IGNORECASE)
 _OWN_HEADERS = ("etag", "accept-ranges", "content-range")

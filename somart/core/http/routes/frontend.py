@@ -1,7 +1,5 @@
 """Serves the directory of `[serve] frontend` at `/` (design/web-pages.md)."""
 
-from __future__ import annotations
-
 import os
 import re
 import string

@@ -1,7 +1,5 @@
 """Requests whose response a browser shows to its user. No I/O."""
 
-from __future__ import annotations
-
 from ...values.markup import escaped
 from ..messages.message import Request, Response
 from .response_builder import page

@@ -1,7 +1,5 @@
 """The built-in page that shows a browser an error, and keeps what was typed. No I/O."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 
@@ -60,7 +58,7 @@ def _declared_inputs(info: HandlerInfo, codecs: Codecs) -> tuple[set[str], list[
     wires = {wire for name, (_, wire) in info.sources.items() if is_secret_field(name)}
     kinds = (form_record(kind) or kind for kind in map(codecs.of, info.given.types))
     records = filter(None, map(nested_record, kinds))
-    return wires, [control for record in records for control in controls_of(record)]
+    return wires, [*controls_of(record) for record in records]
 
 
 def _is_secret(name: str, controls: list[Control]) -> bool:

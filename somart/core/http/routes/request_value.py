@@ -1,7 +1,5 @@
 """The request as the value of a parameter `req: Request`. No I/O."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 from ...validation.forms import Form

@@ -1,7 +1,5 @@
 """Conversion of handler results and errors to HTTP responses. No I/O."""
 
-from __future__ import annotations
-
 import re
 from urllib.parse import quote
 

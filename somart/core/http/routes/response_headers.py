@@ -5,8 +5,6 @@ from a default. Only a handler can let shared caches store a response for a user
 See design/serving.md.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from itertools import filterfalse

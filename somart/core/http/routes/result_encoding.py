@@ -1,7 +1,5 @@
 """Prepares a handler's result for its client before the commit, so a wrong one changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial, wraps
 from inspect import iscoroutinefunction

@@ -1,7 +1,5 @@
 """The parameters of a route, by the part of the request that each is read from. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The routes that a program declares, `[GET "/articles/{slug}"]`, matched by path. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Sequence
@@ -110,7 +108,7 @@ class RouteTable:
 
     def allowed(self, path: str) -> str:
         """Return the `Allow` header for a path, or "" if no route has that path."""
-        found = {name for node, _ in self._root.matches(_segments(path)) for name in node.endpoints}
+        found = {*node.endpoints for node, _ in self._root.matches(_segments(path))}
         if "GET" in found:
             found.add("HEAD")
         return ", ".join([*sorted(found), "OPTIONS"]) if found else ""

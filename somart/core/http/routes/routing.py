@@ -1,12 +1,9 @@
 """Routing of requests to handlers, and binding of their arguments. No I/O."""
 
-from __future__ import annotations
-
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ...errors import wrong_arity
 from ...model.parameter_sources import BODY, FIELD
@@ -53,9 +50,6 @@ from ..messages.oauth import token_form
 from .request_value import body_text
 from .route_parameters import RouteParameters
 from .route_table import RouteMatch, RouteTable
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 Pairs = Sequence[tuple[str, str]]
 

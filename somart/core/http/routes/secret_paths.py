@@ -1,7 +1,5 @@
 """Hides the path parameters that have a secret's name from logs and traces."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 

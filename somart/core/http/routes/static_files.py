@@ -3,8 +3,6 @@
 Starlette handles conditional and range requests (RFC 9110 §13 and §14) and streaming.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re
@@ -12,6 +10,12 @@ import stat
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, NamedTuple
+
+lazy from anyio import to_thread
+lazy from starlette.datastructures import Headers
+lazy from starlette.middleware.gzip import GZipMiddleware
+lazy from starlette.responses import FileResponse
+lazy from starlette.staticfiles import NotModifiedResponse, StaticFiles
 
 from ...values.media_types import content_type_of
 from ..messages.message import Request, Response
@@ -37,8 +41,6 @@ class ServedFile(NamedTuple):
 
     async def digest(self) -> str:
         """Return a hash of the content for an ETag, on which all nodes agree."""
-        from anyio import to_thread  # lazy: many programs serve no files
-
         # Two builds of index.html have one size, and in a reproducible image also one mtime.
         version = self.status.st_size, self.status.st_mtime_ns, self.status.st_ctime_ns
         return await to_thread.run_sync(_digest, self.path, version)
@@ -82,11 +84,6 @@ def file_response(
     file: ServedFile, caching: str, vary: str = "", compresses: bool = False, status: int = 200
 ) -> Response:
     """Return the response that sends a file, honoring conditional and range requests."""
-    from starlette.datastructures import Headers  # lazy: many programs serve no files
-    from starlette.middleware.gzip import GZipMiddleware
-    from starlette.responses import FileResponse
-    from starlette.staticfiles import NotModifiedResponse, StaticFiles
-
     content_type = content_type_of(file.path)
     headers = {"vary": vary} if vary else {}
 

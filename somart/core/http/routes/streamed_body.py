@@ -1,7 +1,5 @@
 """Sends the bodies of `stream_csv`, `stream_jsonl` and `send_file`, as fast as clients read."""
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Awaitable, Callable
 

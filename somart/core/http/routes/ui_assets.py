@@ -1,7 +1,5 @@
 """Serves the stylesheet and the script of the `ui` library, which built-in pages use too."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ..messages.message import Request, Response

@@ -5,8 +5,6 @@ to libraries, such as files with range and conditional requests. See the ASGI HT
 version 2.4.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 from urllib.parse import unquote

@@ -4,8 +4,6 @@ trio accepts one per turn. Turns are slow while handlers compute, so clients of 
 would fill the kernel's backlog, where probes wait behind them and an overflow resets connections.
 """
 
-from __future__ import annotations
-
 import socket
 from collections import deque
 from contextlib import suppress

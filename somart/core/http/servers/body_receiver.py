@@ -1,7 +1,5 @@
 """Reads a deferred request body from its connection, with the limits on time."""
 
-from __future__ import annotations
-
 import trio
 
 from ...base.limits import UPLOAD_STEP_BYTES

@@ -1,11 +1,8 @@
 """What a browser gets in place of a JSON error: its form again, the login page, or a message."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from ...errors import Blame, SomaError, as_soma_error
@@ -26,9 +23,7 @@ from ..routes.rejection_pages import Submission, error_page
 from ..routes.routing import GuardedRoute, HandlerCall, path_of
 from .site_routing import SiteRouting
 from .uploads import Uploads
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 Draw = Callable[[HandlerCall, Request, Caller], Awaitable[Response]]
 """Runs a read-only handler for a caller, and returns its response."""

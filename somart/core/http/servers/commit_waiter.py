@@ -6,19 +6,15 @@ down and must not delay other responses. A node's only client gains nothing from
 bypasses this task.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 import trio
 
 from ...base import limits
 from ...errors import SomaError
-
-if TYPE_CHECKING:
-    from ...storage.interface import Durability
+lazy from ...storage.interface import Durability
 
 
 class WaitingConnection(Protocol):

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import math
 import time
+from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
+lazy from collections import OrderedDict
 
 import trio
 
@@ -31,19 +33,14 @@ from .asgi_adapter import HostedResponse
 from .body_receiver import CONTINUE, BodyReceiver
 from .socket_streams import HOLD, LEAVE, LINGER_SECONDS, MORE, Disconnected, Pipe
 from .sse import EventStream
-
-if TYPE_CHECKING:
-    from collections import OrderedDict
-    from collections.abc import Sequence
-
-    from ...base.byte_budget import Lease
-    from ...executor.app import BoundHandler
-    from ...executor.transaction_loop import Ended
-    from ...values import Value
-    from ..access.authenticator import Caller
-    from ..messages.limits import ServeLimits
-    from .application import Postpone, ProgramSite
-    from .commit_waiter import CommitWaiter
+lazy from ...base.byte_budget import Lease
+lazy from ...executor.app import BoundHandler
+lazy from ...executor.transaction_loop import Ended
+lazy from ...values import Value
+lazy from ..access.authenticator import Caller
+lazy from ..messages.limits import ServeLimits
+lazy from .application import Postpone, ProgramSite
+lazy from .commit_waiter import CommitWaiter
 
 _LATE_LINGER_SECONDS = 1.0
 """A shorter linger time for a client that has already timed out."""

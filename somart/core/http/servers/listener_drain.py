@@ -6,8 +6,6 @@ last `accept` and the close. On Linux, a socket filter drops SYN packets as if t
 client retransmits a second later and finds either a closed port or the next process.
 """
 
-from __future__ import annotations
-
 import ctypes
 import socket
 import struct

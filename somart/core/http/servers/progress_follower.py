@@ -1,11 +1,8 @@
 """Follows a progress stream for one client, as server-sent events (design/jobs.md)."""
 
-from __future__ import annotations
-
 import math
 import re
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -15,9 +12,7 @@ from ...storage.interface import Conflict
 from ...txn.event_hub import GAP, NOBODY, Event
 from ...txn.outbox.progress_log import ProgressEvent
 from ..messages.event_access import EventScreen
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 _POSITION = re.compile(r"(\w{0,8})-([0-9]{1,18})", re.ASCII)
 """One part of an event id: a segment and a number."""

@@ -1,7 +1,5 @@
 """The HTTP/1.1 server: listeners, connection limits, deadlines and shutdown."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections import OrderedDict

@@ -1,7 +1,5 @@
 """The responses to failed requests, and their reports to the log and to error trackers."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 
 import trio

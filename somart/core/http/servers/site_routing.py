@@ -1,10 +1,7 @@
 """Where a request goes: to a handler, a page, a static file or the front end."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ...model.program_spec import FRONTEND_FOLDER, HandlerInfo, HttpRoute
 from ...validation.dispatcher import Dispatcher
@@ -19,10 +16,7 @@ from ..routes.route_table import Endpoint, RouteTable
 from ..routes.routing import DOCS, GuardedRoute, HandlerCall, Route, Router, StaticFile, SystemPage
 from ..routes.static_files import StaticFolder
 from ..routes.ui_assets import ui_asset
-
-if TYPE_CHECKING:
-    from ...executor.app import App
-
+lazy from ...executor.app import App
 
 CALLS = (HandlerCall, GuardedRoute)
 SOCKET = "ws"

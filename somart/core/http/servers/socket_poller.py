@@ -6,8 +6,6 @@ task, which sleeps until something requires waiting. Requests that arrive togeth
 together and share a group commit.
 """
 
-from __future__ import annotations
-
 import os
 import select
 

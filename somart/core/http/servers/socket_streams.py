@@ -4,8 +4,6 @@ Two system calls and one wait make up most of the cost of a small request, so pl
 the overhead of a generic stream.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import socket

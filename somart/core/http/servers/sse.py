@@ -1,7 +1,5 @@
 """Server-sent events: streams events, or a progress stream, as `text/event-stream`."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

@@ -1,12 +1,9 @@
 """Reads a request's body after its authentication, and streams its files into the store."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator, Callable, Container, Mapping
 from contextlib import asynccontextmanager, suppress
 from io import BytesIO
-from typing import TYPE_CHECKING
 
 import trio
 
@@ -28,9 +25,8 @@ from ..messages.stopped_clock import clock_stopped_at
 from ..routes.route_parameters import RouteParameters
 from ..routes.routing import GuardedRoute, Router
 from ..routes.streamed_body import keep_for_download
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
+lazy from ..messages.multipart import FormReader, raw_file_value
 
 _LARGE_FORM_BYTES = 1024 * 1024
 
@@ -138,8 +134,6 @@ class Uploads:
         """Read a form that was rejected before its body, so that a page can keep its texts."""
         if (body := request.incoming) is None:
             return
-        from ..messages.multipart import FormReader  # lazy: few programs receive files
-
         request.incoming = None
         with suppress(RequestRejected):
             if media_type(request) != MULTIPART:
@@ -170,8 +164,6 @@ class Uploads:
         parameters: RouteParameters,
         files: _ReceivedFiles | None,
     ) -> None:
-        from ..messages.multipart import FormReader  # lazy: few programs receive files
-
         reader = FormReader(request, parameters.contract.binary_fields, files)
         if files is not None and _shows_errors(parameters, request):
             reader.most = body.most - limits.FORM_OVERRUN_BYTES
@@ -192,8 +184,6 @@ class Uploads:
         files: _ReceivedFiles,
     ) -> None:
         """Set the request's `upload`, or its `body` if that is neither a form nor a file."""
-        from ..messages.multipart import raw_file_value
-
         if media_type(request) == MULTIPART:
             await self._read_form(request, body, parameters, files)
             return

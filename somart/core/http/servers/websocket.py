@@ -1,7 +1,5 @@
 """The WebSocket server (RFC 6455): passes messages to `on ws(message)` and sends events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 

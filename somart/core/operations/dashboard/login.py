@@ -4,8 +4,6 @@ The key is in a cookie that scripts cannot read, and that only `/__soma` gets. S
 it without shared state, and revoking the key ends the login.
 """
 
-from __future__ import annotations
-
 import re
 
 from ...http.messages.message import Headers, Request, RequestRejected

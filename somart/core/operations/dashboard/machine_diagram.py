@@ -1,7 +1,5 @@
 """The dashboard's diagram of a state machine."""
 
-from __future__ import annotations
-
 from html import escape
 from math import cos, pi, sin
 

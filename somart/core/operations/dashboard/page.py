@@ -3,8 +3,6 @@
 The program's structure is rendered here; `assets/page.js` renders the live state.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64encode
 from functools import cache

@@ -1,7 +1,5 @@
 """Reports from the other nodes of a cluster, fetched only while the dashboard is in use."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from time import monotonic
 from typing import Any

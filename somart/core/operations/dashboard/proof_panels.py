@@ -4,8 +4,6 @@ A program served from source carries the checker's results in `ProgramSpec.evide
 package has a certificate instead, so its panels show only what its classes declare.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from html import escape

@@ -6,15 +6,13 @@ operator, because a proxy on this machine makes every client appear local.
 The pages are imported on first use, so that a node starts without them.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from time import monotonic
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import trio
 
@@ -55,10 +53,12 @@ from .login import adopt_body, adopt_cookie, login_cookie
 from .peer_reports import PeerReports
 from .proof_panels import on_stored_data, proofs_line
 from .signed_commands import SignedCommands, command_of
-
-if TYPE_CHECKING:
-    from ...executor.app import App
-    from ...txn.cell import Cell
+lazy from ...executor.app import App
+lazy from ...txn.cell import Cell
+lazy from ..status.entity_view import describe_entity
+lazy from ..status.slot_browser import browse
+lazy from . import support_api
+lazy from .page import dashboard_page, support_page
 
 Json = dict[str, Any]
 
@@ -128,8 +128,6 @@ class Dashboard:
 
     async def respond(self, name: str, request: Request, local: bool, sender: str) -> Response:
         """Handle a request to the route `name`. Raises RequestRejected."""
-        from .page import support_page
-
         if name == SUPPORT_PAGE:
             return support_page()
         if name == LOGIN:
@@ -157,8 +155,6 @@ class Dashboard:
 
     async def _page(self, request: Request, local: bool, sender: str, has_login: bool) -> Response:
         """Return the dashboard. A browser that may not see it gets the form for a key."""
-        from .page import dashboard_page, support_page
-
         try:
             self._authorize(PAGE, request, local, sender)
         except RequestRejected:
@@ -176,8 +172,6 @@ class Dashboard:
 
     async def _details(self, name: str, request: Request, sender: str) -> Json:
         """Return an entity, or the jobs of a handler. Raises RequestRejected."""
-        from ..status.entity_view import describe_entity
-
         if name.startswith(ENTITY):
             wanted = decode_percent(name.removeprefix(ENTITY))
             self._audit("entity view", request, sender, wanted)
@@ -340,8 +334,6 @@ class Dashboard:
 
     async def _browse(self, request: Request, sender: str) -> Response:
         """Return a page of a slot. Raises RequestRejected unless the caller is an operator."""
-        from ..status.slot_browser import browse
-
         self._operator(_READERS, request, sender)
         query = dict(parse_query(request.query))
         try:
@@ -354,7 +346,6 @@ class Dashboard:
 
     async def _handle_support(self, request: Request, sender: str, has_login: bool) -> Response:
         """Handle a request of the support page. Raises RequestRejected."""
-        from . import support_api
 
         def audit(action: str, subject: str) -> None:
             self._audit(action, request, sender, subject)

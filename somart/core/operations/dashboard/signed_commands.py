@@ -5,8 +5,6 @@ data there. The key itself is never sent, and a signature is valid for a minute.
 the key, which ends with its expiry, so the one in a dump is useless.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 from collections.abc import Awaitable, Callable

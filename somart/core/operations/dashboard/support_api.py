@@ -1,9 +1,7 @@
 """The requests of the support page, which are all sent to `POST /__soma/rows`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
+from typing import Annotated, Any, NamedTuple
 
 import msgspec
 
@@ -31,9 +29,7 @@ from ..support.row_history import row_history
 from ..support.row_names import row_name, user_names
 from ..support.row_search import Match, Search, search_rows
 from ..support.type_labels import type_label
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 Json = dict[str, Any]
 
@@ -174,7 +170,7 @@ async def _list_rows(app: App, view: SlotView, search: Search) -> Json:
         await _adopt_log(app, view)
     page = await search_rows(app, view, search)
     references = ForeignKeys(app, view)
-    names = [name for row in page.rows for name in row.fields]
+    names = [*row.fields for row in page.rows]
     if view.record and not view.slot.rules.encrypted:
         names = [*(field.name for field in view.record.fields), *names]
     if search.deleted:

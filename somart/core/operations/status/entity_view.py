@@ -1,8 +1,6 @@
 """An entity's state, data, history and valid transitions, for `/__soma/entity/ID`."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...base import limits
 from ...base.secret_text import is_secret_name, mask_text
@@ -19,10 +17,8 @@ from ...values.json_codec import to_json
 from ...values.slot_keys import escaped
 from .node_overview import machines_of
 from .run_view import describe_run
-
-if TYPE_CHECKING:
-    from ...executor.app import App
-    from ...txn.cell import Cell
+lazy from ...executor.app import App
+lazy from ...txn.cell import Cell
 
 Json = dict[str, Any]
 

@@ -4,20 +4,16 @@ Entities and jobs are replicated, so every node knows them. Errors are counted o
 occur, and a timer may run only on the leader, so the dashboard must query the other nodes.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ...base import limits
 from ...base.version import VERSION
 from ...txn.outcomes.call_metrics import HandlerName, to_wall
 from .waiting_work import Delay, node_delays
-
-if TYPE_CHECKING:
-    from ...executor.app import App
-    from ...txn.cell import Cell
+lazy from ...executor.app import App
+lazy from ...txn.cell import Cell
 
 TROUBLES = "troubles"
 """The bus command that requests a node's report."""

@@ -4,11 +4,11 @@ This module scans no tables. States and calls are counted as they change, so a r
 same for ten entities as for a million.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import trio
 
 from ...base import limits
 from ...base.loop_health import LoopFailure
@@ -26,11 +26,9 @@ from ...txn.transaction import fetched
 from ...values.slot_keys import unescaped
 from .error_stats import NodeReport, faults, is_timer, report_of, urgent_errors
 from .waiting_work import BAD, OK, WARN, Delay, late_jobs
-
-if TYPE_CHECKING:
-    from ...executor.app import App
-    from ...txn.cell import Cell
-    from ...txn.machines.entity_state_machine import Machine
+lazy from ...executor.app import App
+lazy from ...txn.cell import Cell
+lazy from ...txn.machines.entity_state_machine import Machine
 
 Json = dict[str, Any]
 
@@ -63,7 +61,7 @@ def state_of(
     lifecycles = machine_summaries(app, starting=unready == "") if stored else []
     paused = _readable(_paused(app, hints)) if stored else []
     kinds = (True, False) if stored else ()
-    failing = [alert for dead in kinds for alert in _readable(_failing_jobs(app, hints, dead))]
+    failing = [*_readable(_failing_jobs(app, hints, dead)) for dead in kinds]
     actions = _readable(app.operator_actions.actions(hints)) if stored else []
     updates = _readable(app.node_events.steps(hints)) if stored else []
     migrations = [*app.migrations.status.values()] if app.migrations else []
@@ -121,8 +119,6 @@ async def read_briefly[T](app: App, read: Callable[[Reader], T]) -> T | None:
 
     Metrics and the dashboard are needed most while the store is down.
     """
-    import trio
-
     with trio.move_on_after(limits.OVERVIEW_SECONDS), suppress(SomaError):
         return await fetched(read, app.engine.hints())
     return None

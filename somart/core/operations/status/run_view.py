@@ -1,9 +1,7 @@
 """The step, variables and failing jobs of a workflow's run, for `/__soma/entity/ID`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...base import limits
 from ...base.secret_text import MASK, mask_text
@@ -13,11 +11,9 @@ from ...model.workflow_spec import ABORTING, UNTIL, WorkflowSpec, in_steps, is_g
 from ...txn.outbox.job_outbox import Job
 from ...values.json_codec import to_json
 from ...values.masking import mask, secrets_in
-
-if TYPE_CHECKING:
-    from ...executor.app import App
-    from ...txn.cell import Cell
-    from ...workflows.run_table import RunRecord
+lazy from ...executor.app import App
+lazy from ...txn.cell import Cell
+lazy from ...workflows.run_table import RunRecord
 
 Json = dict[str, Any]
 

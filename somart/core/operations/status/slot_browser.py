@@ -1,9 +1,7 @@
 """Pages of a slot's rows, for operators, at `/__soma/slots`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...base import limits
 from ...errors import type_error
@@ -11,11 +9,9 @@ from ...storage.interface import KeyRange
 from ...txn.transaction import CURRENT
 from ...values import text
 from ...values.json_codec import to_json
-
-if TYPE_CHECKING:
-    from ...executor.app import App
-    from ...executor.audit.slot_view import SlotView
-    from ...storage.rows import TableEntry
+lazy from ...executor.app import App
+lazy from ...executor.audit.slot_view import SlotView
+lazy from ...storage.rows import TableEntry
 
 
 async def browse(app: App, query: Mapping[str, str]) -> dict[str, Any]:

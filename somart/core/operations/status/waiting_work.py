@@ -3,12 +3,10 @@
 The dashboard and the metrics both read it here, so that they agree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from time import perf_counter
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ...base import limits
 from ...context.call_context import LATER, TIMER, CallContext
@@ -28,9 +26,7 @@ from ...txn.outbox.job_outbox import (
 )
 from ...txn.outbox.ledger_records import RATE, limit_row
 from ...txn.outcomes.call_metrics import HandlerName, to_wall
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 BAD, WARN, OK = "bad", "warn", "ok"
 CALL_KINDS = ("request", "job", "timer")

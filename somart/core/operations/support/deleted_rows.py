@@ -1,7 +1,5 @@
 """Finds the deleted rows of a `versioned` slot, from the newest version of each row."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from ...base import limits

@@ -1,16 +1,12 @@
 """The links between rows that a program's foreign keys define, in both directions."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ...base.secret_text import MASK
 from ...executor.audit.slot_view import KEY, Fields, SlotView, display_text, value_at
 from ...model.rule_spec import FOREIGN_KEY
 from ...values import Value
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 Link = dict[str, Any]
 """A `slot`, with the `key` of one row or the `filters` that select some."""

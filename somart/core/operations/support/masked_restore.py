@@ -5,8 +5,6 @@ current   {plan: "free", secret: "b"}
 restored  {plan: "pro", secret: "b"}
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 

@@ -1,11 +1,9 @@
 """Writes one row for an operator, unless it has changed since they read it."""
 
-from __future__ import annotations
-
 import hmac
 from collections import Counter
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ...base.secret_text import MASK
 from ...context.call_context import BY_HAND, SYSTEM, call_scope
@@ -26,9 +24,7 @@ from .foreign_keys import ForeignKeys
 from .row_form import InvalidFields, RowForm
 from .row_history import restore_warning, restored_value
 from .waiting_runs import WaitingRun, waiting_runs
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 Effects = list[tuple[str, str, int]]
 """Each slot that a write reaches, whether rows are changed or deleted there, and how many."""
@@ -45,7 +41,7 @@ class Rejection(NamedTuple):
 
     status: int
     error: str
-    fields: Mapping[str, str] = {}
+    fields: Mapping[str, str] = frozendict()
     foreign_key: str = ""
     """The title of the violated rule, which may be a foreign key."""
 

@@ -1,7 +1,5 @@
 """The filters of the support page, which compare a field by its declared type."""
 
-from __future__ import annotations
-
 import operator
 import re
 from collections.abc import Callable

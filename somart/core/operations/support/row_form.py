@@ -1,9 +1,7 @@
 """The form of a row, generated from its type. Each control holds a string, or None for `()`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...base import limits
 from ...base.secret_text import MASK
@@ -17,9 +15,7 @@ from ...values import Value, Variant, equals_strictly
 from ...values.json_codec import to_json
 from ...values.scalars import PRIMITIVES, SCALARS
 from .type_labels import type_label
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 _SCALAR_NAMES = {SCALARS[name].representation: name for name in PRIMITIVES}
 

@@ -1,9 +1,7 @@
 """The history of a row: operators' edits, and all changes if its slot is `versioned`."""
 
-from __future__ import annotations
-
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...base import limits
 from ...base.secret_text import MASK
@@ -17,9 +15,7 @@ from ...txn.transaction import CURRENT
 from ...values import Value
 from ...values.slot_keys import unescaped
 from .masked_restore import MaskedRestore
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 
 def row_history(app: App, view: SlotView, key: str) -> dict[str, Any]:

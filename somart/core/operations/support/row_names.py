@@ -1,18 +1,13 @@
 """Names rows and users in words, since their keys often mean nothing to an operator."""
 
-from __future__ import annotations
-
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from ...base.secret_text import MASK
 from ...errors import SomaError
 from ...executor.audit.slot_view import Fields
 from ...txn.transaction import CURRENT
 from ...values.dates import parse_datetime, parse_uuid
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 _OF_USERS = ("email", "username")
 _OF_ROWS = ("name", "title", "subject", "label", *_OF_USERS)

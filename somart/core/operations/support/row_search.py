@@ -1,13 +1,11 @@
 """Filters, searches, sorts and pages a slot, with a bounded scan for each request."""
 
-from __future__ import annotations
-
 import operator
 from datetime import UTC, datetime
 from decimal import Decimal
 from functools import partial
 from time import monotonic
-from typing import TYPE_CHECKING, Annotated, NamedTuple
+from typing import Annotated, NamedTuple
 
 import msgspec
 
@@ -24,9 +22,7 @@ from ...values.slot_keys import escaped
 from .deleted_rows import deletions_among, newest_versions
 from .row_filters import DELETED_AT, DELETED_BY, NUMBERS, Filter, filter_test, number_in
 from .row_history import replaced_row
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 _SORTED_CHARS = 200
 

@@ -1,7 +1,5 @@
 """Describes types to people who do not read Soma: `Int [ge(1)]` is "whole number, at least 1"."""
 
-from __future__ import annotations
-
 from ...model.stored_types import TypeName
 
 _NOUNS = {

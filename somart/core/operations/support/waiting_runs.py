@@ -1,10 +1,8 @@
 """The unfinished workflow runs of the rows that an operator deletes. Those runs continue."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ...executor.audit.slot_view import SlotView
 from ...model.workflow_spec import POSITION, WorkflowSpec, step_at
@@ -12,9 +10,7 @@ from ...storage.fetching import gather
 from ...txn.cell import Cell
 from ...txn.transaction import CURRENT
 from ...values.slot_keys import unescaped
-
-if TYPE_CHECKING:
-    from ...executor.app import App
+lazy from ...executor.app import App
 
 
 class WaitingRun(NamedTuple):

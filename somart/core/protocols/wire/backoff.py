@@ -1,7 +1,5 @@
 """Backoff between connection attempts."""
 
-from __future__ import annotations
-
 from random import Random
 
 from .cluster_config import ClusterConfig

@@ -1,7 +1,5 @@
 """A node's monotonic clock and wall clock."""
 
-from __future__ import annotations
-
 import time
 from typing import Protocol
 

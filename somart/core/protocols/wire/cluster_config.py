@@ -1,7 +1,5 @@
 """The intervals, timeouts and limits of a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
 

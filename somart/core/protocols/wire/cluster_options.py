@@ -1,7 +1,5 @@
 """A node's cluster options, from the command line, the environment and `soma.toml`."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from collections.abc import Mapping

@@ -6,8 +6,6 @@ an attacker cannot insert, modify, drop or replay a frame undetected. The MAC pr
 confidentiality; TLS does.
 """
 
-from __future__ import annotations
-
 import hmac
 from struct import Struct
 

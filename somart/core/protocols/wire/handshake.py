@@ -14,8 +14,6 @@ loopback, or where TLS has authenticated both ends), proofs are empty.
 The MAC keys for the link's frames are derived from the secret and the transcript (HKDF, RFC 5869).
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Callable, Sequence
@@ -23,6 +21,8 @@ from typing import Annotated, Literal, NamedTuple
 
 from msgspec import Meta, MsgspecError, Struct, msgpack
 from msgspec.structs import replace
+lazy from cryptography.hazmat.primitives.hashes import SHA256
+lazy from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from ...base.version import VERSION
 from .messages import Name, Text
@@ -283,9 +283,6 @@ class Handshake:
         return "the peer does not know the cluster secret"
 
     def _key(self, secret: bytes, side: bytes) -> bytes:
-        from cryptography.hazmat.primitives.hashes import SHA256  # lazy: one node needs no link
-        from cryptography.hazmat.primitives.kdf.hkdf import HKDF
-
         return HKDF(SHA256(), SHA256.digest_size, self._salt, self._transcript() + side).derive(
             secret
         )

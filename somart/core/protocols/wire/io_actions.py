@@ -1,7 +1,5 @@
 """The I/O actions that the sans-I/O cluster components request from their driver."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from .messages import Message

@@ -5,8 +5,6 @@ with these; otherwise a large transaction on a slow network would make its node 
 other messages keep their order.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from .frames import MESSAGE_BYTES, FrameWriter

@@ -1,7 +1,5 @@
 """Rate-limited logging, so that remote peers cannot flood the log."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from .clocks import Clock

@@ -5,8 +5,6 @@ defines one (`CLUSTER JOIN`, `EVENT _cluster_set` and so on). A frame body is `[
 message]`; see `frames.py`.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from msgspec import Meta, MsgspecError, Struct, msgpack

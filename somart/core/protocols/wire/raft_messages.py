@@ -4,8 +4,6 @@
 the term that the candidate would start.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 from zlib import crc32
 

@@ -1,7 +1,5 @@
 """Files with cluster secrets or certificates, which may be replaced while the node runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path

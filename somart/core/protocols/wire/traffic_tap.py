@@ -1,7 +1,5 @@
 """Bounded summaries of a node's traffic for `bus tail`, which never block the traffic itself."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,17 +1,12 @@
 """Bus security: a shared secret, TLS, or listening on loopback only."""
 
-from __future__ import annotations
-
 import ssl
 from contextlib import suppress
 from dataclasses import dataclass, field
 from ipaddress import ip_address
-from typing import TYPE_CHECKING
 
 from .secret_files import LEAST_BYTES, SecretFile, file_signatures
-
-if TYPE_CHECKING:
-    from .cluster_options import ClusterOptions, TlsFiles
+lazy from .cluster_options import ClusterOptions, TlsFiles
 
 
 class BusSecurityError(Exception):

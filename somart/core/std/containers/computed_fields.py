@@ -1,7 +1,5 @@
 """Validates a field name that a program computes for declared records, such as a sort column."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ...errors import invalid_value

@@ -4,8 +4,6 @@ The compiler proves that no alias of a copy is made while the `CopyOnWrite` is i
 `somac/codegen/analysis/ownership.py`.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Collection
 from copy import deepcopy

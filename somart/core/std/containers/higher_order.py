@@ -7,8 +7,6 @@ These are explicit loops because a lambda may recurse into its own handler. Pyth
 `next` are C functions, and from Python 3.12 only a few hundred of those may be nested.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import islice
 from types import GeneratorType

@@ -1,7 +1,5 @@
 """List builtins. None of them modifies its arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from decimal import Decimal
 from typing import Any

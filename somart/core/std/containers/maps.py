@@ -1,7 +1,5 @@
 """Map builtins. None of them modifies its arguments, but the functions that they share do."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ...base.pacing import walked

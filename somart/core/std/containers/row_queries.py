@@ -1,7 +1,5 @@
 """Query builtins over Lists of Maps. Apart from sorting, they preserve the order of rows."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable
 from decimal import Decimal

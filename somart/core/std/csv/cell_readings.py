@@ -4,8 +4,6 @@
 "01/02/2024"  →  1 February if the order is "dmy", and 2 January if it is "mdy"
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from ...base.lazy_pattern import lazy_pattern

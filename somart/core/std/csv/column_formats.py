@@ -1,7 +1,5 @@
 """Infers the notation of a column of numbers or dates from all its cells (design/bulk.md)."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -142,14 +140,14 @@ class NumberColumn:
     @cached_property
     def proven_signs(self) -> set[str]:
         """The decimal signs that are the only possible one for some cell."""
-        return {sign for signs in self._evidence.cells if len(signs) == 1 for sign in signs}
+        return {*signs for signs in self._evidence.cells if len(signs) == 1}
 
     def _signs(self, cell: str) -> set[str]:
         """Return the decimal signs that the column may have."""
         own = self._evidence.best
         if self.proven_signs:
             return own
-        shown = {sign for column in self._table.numbers.values() for sign in column.proven_signs}
+        shown = {*column.proven_signs for column in self._table.numbers.values()}
         usual = _USUAL_SIGNS.get(self._table.separator)
         if self._is_whole and shown:
             return shown
@@ -190,7 +188,7 @@ class DateColumn:
             self._table.survey(self._table.dates)
             candidates = self._evidence.candidates(cell, readings, self._orders(cell))
         try:
-            first, *others = (moment for text in candidates for moment in moments_of(text))
+            first, *others = (*moments_of(text) for text in candidates)
         except ValueError:
             return None
         if others:
@@ -206,7 +204,7 @@ class DateColumn:
         similar = (
             x._evidence.best for x in self._table.dates.values() if x._layout == self._layout
         )
-        return own & {order for best in similar if len(best) == 1 for order in best} or own
+        return own & {*best for best in similar if len(best) == 1} or own
 
 
 def _layout_of(cell: str) -> str:

@@ -3,12 +3,9 @@
 The readers and the writer are imported on first use, because they compile many patterns.
 """
 
-from __future__ import annotations
-
 import binascii
 from base64 import b64decode
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from ...base.text_decoding import TextDecodingError, codec_name
 from ...errors import invalid_value, type_error
@@ -17,10 +14,10 @@ from ...validation.codecs import current_codecs
 from ...values.string_format import excerpt
 from ...values.value_types import Value
 from .csv_records import SEPARATORS, CSVError
-
-if TYPE_CHECKING:
-    from .csv_sheet import CSVOptions
-    from .csv_writer import Dialect
+lazy from .csv_reader import decode_csv, read_rows
+lazy from .csv_sheet import CSVOptions
+lazy from .csv_typed_rows import read_typed_rows, report_rows
+lazy from .csv_writer import Dialect, excel_dialect, write_rows
 
 _FREE_LINES, _CHARS_PER_LINE = 500_000, 16
 """A row takes hundreds of bytes in memory, so a file with more lines must have longer ones."""
@@ -73,8 +70,6 @@ _WRITING_OPTIONS: _Rules = {
 
 def from_csv(*args: Value) -> list[Value]:
     """Parse a String, Bytes or an uploaded file into rows: `from_csv(source, options)`."""
-    from .csv_reader import read_rows
-
     options = csv_options("from_csv", args[1:])
     try:
         return read_rows(_content("from_csv", args[0], options)[0], options)
@@ -92,8 +87,6 @@ def _content(name: str, source: Value, options: CSVOptions) -> tuple[str, str]:
 
 
 def _decoded(name: str, source: Value, options: CSVOptions) -> tuple[str, str]:
-    from .csv_reader import decode_csv
-
     if type(source) is dict and type(source.get("base64")) is str:
         try:
             source = b64decode(source["base64"].encode())
@@ -113,8 +106,6 @@ def _decoded(name: str, source: Value, options: CSVOptions) -> tuple[str, str]:
 
 def typed_from_csv(source: Value, row: str, *rest: Value) -> list[Value]:
     """Evaluate `from_csv(source, Row, options)`."""
-    from .csv_typed_rows import read_typed_rows
-
     options, codecs = csv_options("from_csv", rest), current_codecs().with_decimals
     row_type = codecs.of(row)
     try:
@@ -131,8 +122,6 @@ def csv_report(_source: Value, _row: Value, *_: Value) -> Value:
 
 def typed_csv_report(source: Value, row: str, *rest: Value) -> dict[str, Value]:
     """Evaluate `csv_report(source, Row, options)`. A file that cannot be read gives an `error`."""
-    from .csv_typed_rows import report_rows
-
     given = rest[0] if rest else None
     # The label comes from the person who uploads the file, so a wrong one is their error.
     if type(given) is dict and type(label := given.get("encoding")) is str:
@@ -154,8 +143,6 @@ def typed_csv_report(source: Value, row: str, *rest: Value) -> dict[str, Value]:
 
 def to_csv(*args: Value, columns: Sequence[str] = ()) -> str:
     """Format rows as CSV: `to_csv(rows, options)`. Without rows, the header has the `columns`."""
-    from .csv_writer import write_rows
-
     if type(args[0]) is not list:
         raise type_error("to_csv(rows, separator) takes a List of Maps")
     dialect = csv_dialect("to_csv", args[1] if len(args) > 1 else None)
@@ -164,8 +151,6 @@ def to_csv(*args: Value, columns: Sequence[str] = ()) -> str:
 
 def csv_dialect(name: str, given: Value) -> Dialect:
     """Read the options for writing: a Map, or a separator."""
-    from .csv_writer import Dialect, excel_dialect
-
     if type(given) is not dict and given not in (None, *SEPARATORS):
         raise type_error(f"{name}: {_SEPARATED_BY}")
     options = _checked(name, given, _WRITING_OPTIONS)
@@ -178,8 +163,6 @@ def csv_dialect(name: str, given: Value) -> Dialect:
 
 def csv_options(name: str, rest: Sequence[Value]) -> CSVOptions:
     """Read the optional last argument of a builtin: a Map of options, or a separator."""
-    from .csv_sheet import CSVOptions
-
     checked = _checked(name, rest[0] if rest else None, _OPTIONS)
     if type(checked.get("strings")) is list:
         checked["strings"] = frozenset(checked["strings"])

@@ -1,7 +1,5 @@
 """Read CSV into rows: Maps keyed by the column names. Data that would be lost is an error."""
 
-from __future__ import annotations
-
 import io
 import math
 import re

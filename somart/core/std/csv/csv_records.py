@@ -1,12 +1,11 @@
 """Split CSV into records with Python's `csv` module, and detect its separator."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
+lazy import csv
 
 from ...base import limits
 from ...base.lazy_pattern import lazy_pattern
@@ -47,8 +46,6 @@ def records(
     It `trims` the fields that are not quoted. `line` and `row` are the numbers of the first record.
     Raises CSVError.
     """
-    import csv  # this module is loaded at every start
-
     # The limit is global, so it is never lowered. It bounds what an unclosed quote can consume.
     csv.field_size_limit(max(csv.field_size_limit(), limits.IMPORT_RECORD_CHARS))
     consumed: list[str] = []
@@ -81,8 +78,6 @@ def records(
 
 def bare_rows(lines: Iterable[str], separator: str) -> Iterator[list[str]]:
     """Yield the fields of every row, for a quick look. `records` reports what is malformed."""
-    import csv
-
     with suppress(csv.Error):
         yield from csv.reader(lines, delimiter=separator, skipinitialspace=True)
 

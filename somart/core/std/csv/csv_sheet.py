@@ -1,7 +1,5 @@
 """Finds the table in a CSV file: its encoding, its separator, and its header below any titles."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import dataclass

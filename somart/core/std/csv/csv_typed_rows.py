@@ -1,7 +1,5 @@
 """The rows of `from_csv(file, Row)` and `csv_report`, whose columns fill the fields of a type."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import closing

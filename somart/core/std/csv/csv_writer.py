@@ -1,7 +1,5 @@
 """Write rows as CSV that spreadsheets open safely and that `csv_reader` reads back unchanged."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
@@ -127,7 +125,7 @@ def write_rows(
     codecs = current_codecs()
     maps = [_fields(name, n, row) for n, row in enumerate(paced(rows), 1) if row is not None]
     maps = codecs.to_wire(maps)
-    names = dict.fromkeys(column for row in paced(maps) for column in row)
+    names = dict.fromkeys(*row for row in paced(maps))
     if header and (unknown := names.keys() - header):
         raise invalid_value(f"{name}: the first rows have no column {excerpt(min(unknown))}")
     if not (names := header or names or dict.fromkeys(columns)):

@@ -7,8 +7,6 @@ and `as_bool` convert a value to the type of a variable or result.
 Read `arguments` first, then `numeric` and `collections`.
 """
 
-from __future__ import annotations
-
 from ..containers.higher_order import filter_ as filter
 from ..containers.higher_order import map_ as map
 from ..part_builtins import regex_count, regex_match, regex_replace

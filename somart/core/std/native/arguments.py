@@ -1,7 +1,5 @@
 """Conversion of a `[native]` handler's arguments to the declared parameter types."""
 
-from __future__ import annotations
-
 from ...errors import type_error
 from ...values.debug_format import debug
 from ...values.string_format import text

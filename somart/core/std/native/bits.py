@@ -1,7 +1,5 @@
 """Bit operations and number theory on integers of any size."""
 
-from __future__ import annotations
-
 import math
 
 from ...errors import type_error

@@ -1,7 +1,5 @@
 """The mutable collections of `[native]` handlers: arrays, hash maps and string buffers."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from ...errors import type_error

@@ -1,7 +1,5 @@
 """Memoization tables for recursive `[native]` handlers: dicts from arguments to results."""
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Numeric builtins for `[native]` handlers, where types are static and integers unbounded."""
 
-from __future__ import annotations
-
 import math
 
 from ...errors import type_error

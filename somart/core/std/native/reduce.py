@@ -1,7 +1,5 @@
 """A `reduce` whose result has the static type of its initial value."""
 
-from __future__ import annotations
-
 from typing import overload
 
 from ...values import Value

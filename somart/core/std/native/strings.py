@@ -1,7 +1,5 @@
 """String and I/O builtins for `[native]` handlers."""
 
-from __future__ import annotations
-
 import sys
 
 from ...base.text_decoding import TextDecodingError

@@ -4,8 +4,6 @@ Functions that take a bit position work on 64-bit integers, with the position mo
 counterparts for `[native]` handlers, in `somart.core.std.native`, work on integers of any size.
 """
 
-from __future__ import annotations
-
 import math
 
 from ...errors import invalid_value, type_error

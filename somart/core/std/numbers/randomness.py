@@ -1,8 +1,7 @@
 """Random number builtins. Programs cannot seed the generator."""
 
-from __future__ import annotations
-
 import random as _random
+lazy from uuid import uuid4
 
 from ...base.system import after_fork
 from ...errors import type_error
@@ -47,8 +46,6 @@ def unit() -> float:
 
 def uuid(*_: Value) -> str:
     """Return a random (version 4) UUID."""
-    from uuid import uuid4  # slow to import and rarely needed
-
     return str(observe("uuid", lambda: str(uuid4())))
 
 

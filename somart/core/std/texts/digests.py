@@ -1,7 +1,5 @@
 """Builtins for hashes, HMACs and Base64. Strings are encoded as UTF-8."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac as _hmac
 from base64 import b64encode, urlsafe_b64encode

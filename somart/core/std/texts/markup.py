@@ -5,8 +5,6 @@ The compiler wraps each interpolation in the function for its HTML context
 text or attribute that contains it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from urllib.parse import quote

@@ -1,12 +1,12 @@
 """Regular expressions on RE2, which does not backtrack, so no input makes a search exponential."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import lru_cache
 from time import thread_time
 from typing import Any
+
+lazy import re2  # type: ignore[import-untyped]
 
 from ...base import limits
 from ...base.lazy_pattern import lazy_pattern
@@ -25,8 +25,6 @@ def _compiled(pattern: str) -> tuple[Any, int, bool]:
 
     Raises `re.error` if the pattern is invalid.
     """
-    import re2  # type: ignore[import-untyped]  # lazy: many programs have no pattern
-
     options = re2.Options()
     options.log_errors = False
     try:

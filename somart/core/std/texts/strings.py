@@ -1,7 +1,5 @@
 """String builtins. Positions count code points, except in `str_…` functions, which count bytes."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from ...base import limits

@@ -1,7 +1,5 @@
 """The builtins `format_number`, `normalize` and `collation_key`."""
 
-from __future__ import annotations
-
 import math
 import unicodedata
 from decimal import Decimal

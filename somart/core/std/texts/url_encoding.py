@@ -1,7 +1,5 @@
 """The builtins for URLs."""
 
-from __future__ import annotations
-
 from functools import partial
 from urllib.parse import quote, unquote_to_bytes
 

@@ -1,7 +1,5 @@
 """Word counting builtins."""
 
-from __future__ import annotations
-
 import re
 
 from ...base.lazy_pattern import lazy_pattern

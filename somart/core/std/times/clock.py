@@ -1,10 +1,10 @@
 """Clock builtins. Instants are Unix time, and dates are in UTC."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Any
+
+lazy import trio
 
 from ...txn.transaction import waiting
 from ...txn.value_sources import ValueSource, observe
@@ -77,8 +77,6 @@ def civil_date(days: int) -> tuple[int, int, int]:
 
 async def sleep(*args: Value) -> None:
     """Wait for the given milliseconds. A missing or negative argument means no wait."""
-    import trio
-
     if args:
         async with waiting():
             await trio.sleep(max(as_int(args[0], "sleep"), 0) / 1000)

@@ -1,7 +1,5 @@
 """The builtins for `Date`, `DateTime` and `UUID`, whose values are canonical Strings."""
 
-from __future__ import annotations
-
 from calendar import monthrange
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The builtins `format_time` and `parse_time`. Instants are Unix time in milliseconds."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, tzinfo
 
 from ...errors import invalid_value, type_error

@@ -1,7 +1,5 @@
 """Read a date and time from a String. Every part of the String must be understood."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 

@@ -4,8 +4,6 @@ A session starts with the response to a request, so `sign_in` has no effect in a
 command line. Password hashes are slow on purpose and run in a thread.
 """
 
-from __future__ import annotations
-
 import os
 from base64 import b64decode, b64encode
 from collections.abc import Callable

@@ -1,19 +1,20 @@
 """Client sockets under trio: TCP with readable errors, and WebSockets (wsproto)."""
 
-from __future__ import annotations
-
 import os
 from collections import deque
 from collections.abc import AsyncGenerator
-from typing import TYPE_CHECKING, TypeGuard
+from typing import TypeGuard
 from urllib.parse import SplitResult, urlsplit
+lazy import ssl
+
+lazy import trio
+lazy from wsproto import ConnectionType, WSConnection
+lazy from wsproto.connection import ConnectionState
+lazy from wsproto.events import AcceptConnection, CloseConnection, Event, Ping, Request, TextMessage
+lazy from wsproto.utilities import LocalProtocolError, RemoteProtocolError
 
 from ...base.url_credentials import redacted
-
-if TYPE_CHECKING:
-    import trio
-    from wsproto import WSConnection
-    from wsproto.events import CloseConnection, Event
+lazy from ...base.name_lookups import use_lookup_threads
 
 CONNECT_SECONDS = 10.0  # a handler must not hang on a peer that never responds
 MAX_LINE = 1024 * 1024  # per event or message, so that a peer cannot exhaust memory
@@ -25,8 +26,6 @@ class ConnectionFailed(Exception):
 
 def reason(error: BaseException) -> str:
     """Describe the innermost cause of `error`; trio wraps the errors of all addresses it tried."""
-    import ssl
-
     while True:
         inner = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
         cause = inner[0] if inner else error.__cause__
@@ -44,12 +43,6 @@ def reason(error: BaseException) -> str:
 
 async def open_tcp(host: str, port: int, tls: bool = False) -> trio.abc.Stream:
     """Return a connected stream. Raises ConnectionFailed, including on timeout."""
-    import ssl
-
-    import trio
-
-    from ...base.name_lookups import use_lookup_threads
-
     use_lookup_threads()
     try:
         with trio.fail_after(CONNECT_SECONDS):
@@ -71,8 +64,6 @@ class WebSocket:
     """The client side of a WebSocket, for text messages."""
 
     def __init__(self, stream: trio.abc.Stream, connection: WSConnection) -> None:
-        import trio
-
         self.stream = stream
         self._connection = connection
         self._waiting: deque[Event] = deque()
@@ -81,10 +72,6 @@ class WebSocket:
     @classmethod
     async def connect(cls, url: str) -> WebSocket:
         """Connect to a `ws://` or `wss://` URL. Raises ConnectionFailed."""
-        import trio
-        from wsproto import ConnectionType, WSConnection
-        from wsproto.events import AcceptConnection, Request
-
         target = _target(url)
         tls = target.scheme == "wss"
         host = target.hostname or ""
@@ -104,14 +91,10 @@ class WebSocket:
 
     async def send(self, message: str) -> bool:
         """Send a text message. Return False if the connection is closed."""
-        from wsproto.events import TextMessage
-
         return await self._try_to_send(TextMessage(data=message))
 
     async def messages(self) -> AsyncGenerator[str]:
         """Yield text messages until the peer closes or exceeds `MAX_LINE`, and respond to pings."""
-        from wsproto.events import CloseConnection, Ping, TextMessage
-
         parts: list[str] = []
         length = 0
         while (event := await self._next_event()) is not None:
@@ -130,16 +113,10 @@ class WebSocket:
                 return
 
     def _is_clean_close(self, event: Event) -> TypeGuard[CloseConnection]:
-        from wsproto.connection import ConnectionState
-        from wsproto.events import CloseConnection
-
         request = self._connection.state is ConnectionState.REMOTE_CLOSING
         return isinstance(event, CloseConnection) and request
 
     async def _try_to_send(self, event: Event) -> bool:
-        import trio
-        from wsproto.utilities import LocalProtocolError
-
         try:
             await self._send_event(event)
         except trio.BrokenResourceError, trio.ClosedResourceError, LocalProtocolError:
@@ -153,9 +130,6 @@ class WebSocket:
 
     async def _next_event(self) -> Event | None:
         """Return the next event, or None when the connection has ended."""
-        import trio
-        from wsproto.utilities import RemoteProtocolError
-
         while not self._waiting:
             try:
                 data = await self.stream.receive_some()

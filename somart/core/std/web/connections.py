@@ -5,31 +5,36 @@ own transaction. Subscriptions reconnect when they break, as links do
 (`somart/core/bus/program_links.py`). A `ws_connect` socket does not, and `ws_send` then fails.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from functools import wraps
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from weakref import WeakKeyDictionary
+lazy import random
+lazy import secrets
+
+lazy import trio
 
 from ...base.log_escaping import printable
 from ...base.url_credentials import redacted
 from ...context.call_context import BUS
 from ...context.external_effects import begin_effect
 from ...errors import SomaError, type_error
-from ...executor.app import current_app
+from ...executor.app import App, current_app
 from ...ops import text
 from ...txn.transaction import CURRENT, check_final, reject_in_dry_run
 from ...values.json_codec import keeping_digits, parse_if_json
 from ...values.value_types import Value
 from .client_sockets import CONNECT_SECONDS, ConnectionFailed, WebSocket
-
-if TYPE_CHECKING:
-    from ...bus.program_links import Links
-    from ...executor.app import App
-    from ...validation.dispatcher import Dispatcher
+lazy from ...bus.channel import LinkError
+lazy from ...bus.program_links import Links
+lazy from ...protocols.wire.cluster_config import ClusterConfig
+lazy from ...protocols.wire.cluster_options import split_address
+lazy from ...protocols.wire.handshake import Hello
+lazy from ...protocols.wire.transport_security import BusSecurity
+lazy from ...validation.dispatcher import Dispatcher, Principal
+lazy from ...validation.handler_signature import ValidationError
 
 _FIRST_BACKOFF_SECONDS, _MAX_BACKOFF_SECONDS = 0.1, 5.0
 
@@ -53,9 +58,6 @@ async def link(*args: Value) -> dict[str, Value]:
 
     The link reconnects when it breaks, for as long as the event loop runs.
     """
-    from ...bus.channel import LinkError
-    from ...protocols.wire.cluster_options import split_address
-
     if not args or type(args[0]) is not str or split_address(args[0]) is None:
         raise type_error('connect("host:port")')
     reject_in_dry_run("link")
@@ -70,8 +72,6 @@ async def link(*args: Value) -> dict[str, Value]:
 
 def _links_of(app: App) -> Links:
     """Return the app's links, starting them if necessary. They run until the event loop ends."""
-    import trio
-
     if app.links is None:
         app.links = _unprotected_links(app)
     if not app.links.running:
@@ -82,14 +82,6 @@ def _links_of(app: App) -> Links:
 
 
 def _unprotected_links(app: App) -> Links:
-    import random
-    import secrets
-
-    from ...bus.program_links import Links
-    from ...protocols.wire.cluster_config import ClusterConfig
-    from ...protocols.wire.handshake import Hello
-    from ...protocols.wire.transport_security import BusSecurity
-
     instance = f"{app.spec.name}-{secrets.token_hex(8)}"
     return Links(
         app,
@@ -109,8 +101,6 @@ def _note(line: str) -> None:
 async def subscribe(*args: Value) -> dict[str, Value]:
     """Subscribe to a WebSocket: `{"event": n, "data": d}` calls n(d); other text calls ws(text)."""
     check_final("subscribe")
-    import trio
-
     socket = await _open_socket(args, "subscribe(url)")
     trio.lowlevel.spawn_system_task(
         _stay_subscribed, current_app(), args[0], socket, name="subscribe"
@@ -120,8 +110,6 @@ async def subscribe(*args: Value) -> dict[str, Value]:
 
 async def _stay_subscribed(app: App, url: str, first: WebSocket) -> None:
     """Listen, and reconnect with exponential backoff whenever the connection ends."""
-    import trio
-
     socket: WebSocket | None = first
     backoff = _FIRST_BACKOFF_SECONDS
     while True:
@@ -142,8 +130,6 @@ async def _stay_subscribed(app: App, url: str, first: WebSocket) -> None:
 
 async def _listen(app: App, socket: WebSocket) -> None:
     """Call a handler for each message. The feed is anonymous, and errors keep it open."""
-    from ...validation.dispatcher import Dispatcher
-
     dispatcher = Dispatcher(app.spec)
     async with socket.stream, aclosing(socket.messages()) as messages:
         async for message in messages:
@@ -151,9 +137,6 @@ async def _listen(app: App, socket: WebSocket) -> None:
 
 
 async def _handle(app: App, dispatcher: Dispatcher, message: str) -> None:
-    from ...validation.dispatcher import Principal
-    from ...validation.handler_signature import ValidationError
-
     try:
         with keeping_digits():
             value = parse_if_json(message)
@@ -178,8 +161,6 @@ def _visibility_hint(app: App, name: str) -> str:
 @_stubbable
 async def ws_connect(*args: Value) -> dict[str, Value]:
     """Open the WebSocket that `ws_send` writes to."""
-    import trio
-
     reject_in_dry_run("ws_connect")
     socket = await _open_socket(args, "ws_connect(url)")
     app = current_app()
@@ -189,8 +170,6 @@ async def ws_connect(*args: Value) -> dict[str, Value]:
 
 
 async def _open_socket(args: tuple[Value, ...], usage: str) -> WebSocket:
-    import trio
-
     if not args or type(args[0]) is not str:
         raise type_error(usage)
     try:

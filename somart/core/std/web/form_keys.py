@@ -1,7 +1,5 @@
 """The key with which a form takes effect once (design/web-pages.md)."""
 
-from __future__ import annotations
-
 import secrets
 
 from ...context.call_context import CAUSE

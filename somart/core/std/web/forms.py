@@ -1,7 +1,5 @@
 """The builtins for forms (design/web-pages.md)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, tzinfo
 from decimal import Decimal
 from functools import lru_cache

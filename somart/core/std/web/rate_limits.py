@@ -1,7 +1,5 @@
 """The builtin `reset_rate_limit`."""
 
-from __future__ import annotations
-
 from ...errors import SomaError, type_error
 from ...executor.app import current_app
 from ...http.access.rate_keys import counted_key

@@ -1,7 +1,5 @@
 """Builtins that build HTTP responses, as Maps that the server interprets."""
 
-from __future__ import annotations
-
 import re
 
 from ...base.pacing import paced_sub

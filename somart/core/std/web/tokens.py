@@ -1,7 +1,5 @@
 """The `issue_token` builtin, which creates a bearer token as `[auth.jwt]` configures it."""
 
-from __future__ import annotations
-
 from ... import parts
 from ...base.pacing import walked
 from ...context.call_context import UNDER_TEST

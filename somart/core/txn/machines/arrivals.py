@@ -1,7 +1,5 @@
 """The table that records when entities entered states that have a state timeout."""
 
-from __future__ import annotations
-
 from ...storage.rows import is_reserved_key
 
 BY_ARRIVAL = ".since:Int"

@@ -1,7 +1,5 @@
 """State machines, whose entities change state only through declared transitions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, cast, overload
@@ -25,6 +23,7 @@ from ..outcomes.caught_failures import result_of, unless_failed
 from ..owner import Owner, RowGuard
 from ..transaction import CURRENT, Transaction, fetched
 from .arrivals import BY_ARRIVAL, arrival_key
+lazy from .renamed_states import RenamedEntities
 
 SINCE = ".#since"
 """The name suffix of the tables that record when entities entered their states."""
@@ -55,8 +54,6 @@ class Machine:
         layout = MachineLayout(cell.soma_path, states[0], states, final, home, history)
         self.entities = engine.entities(self.table, layout)
         if decl.stored_states:
-            from .renamed_states import RenamedEntities
-
             self.entities = cast("Entities", RenamedEntities(self.entities, decl.stored_states))
         self._limit = _max_instances(decl.props)
         self.policy: RowGuard | None = None

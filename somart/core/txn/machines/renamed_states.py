@@ -1,7 +1,5 @@
 """The histories and statistics of a state machine whose states are stored under former names."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

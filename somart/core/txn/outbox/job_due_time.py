@@ -1,7 +1,5 @@
 """The due time of a job, from the `in` and `at` options of `later`."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from ...base import limits

@@ -1,7 +1,5 @@
 """Decides whether the result of a job's handler is a failure, and whether to retry it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 

@@ -4,8 +4,6 @@ A job gets a sequence number just before its transaction commits. The index on i
 finds the job before it, which a claim requires to have started.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import partial

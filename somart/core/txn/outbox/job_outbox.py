@@ -5,12 +5,10 @@ other writes. The dispatcher (`jobs/dispatcher.py`) deletes the row in the trans
 the result, or updates it for the next attempt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from hashlib import blake2b
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ...base import limits
 from ...base.key_digest import key_digest
@@ -41,10 +39,8 @@ from .job_ranks import (
     order_position,
     rank_of,
 )
-
-if TYPE_CHECKING:
-    from ..stored_callers import StoredCallers
-    from ..transaction import Transaction
+lazy from ..stored_callers import StoredCallers
+lazy from ..transaction import Transaction
 
 OUTBOX = "#outbox"
 ATTEMPTS, OWN_ATTEMPTS = "#attempts", "#own_attempts"

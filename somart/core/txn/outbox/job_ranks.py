@@ -5,8 +5,6 @@ limited together, so if its first job cannot start, the others need not be read.
 family are paused and owned together.
 """
 
-from __future__ import annotations
-
 from hashlib import blake2b
 
 RANK = "rank"

@@ -1,7 +1,5 @@
 """The stored position and items of a job's `each`, in the status table of its outbox."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple

@@ -10,10 +10,8 @@ is no longer the latest then moves under its key and handler, and is deleted wit
 In a program with policies, a second row names the job's owner (`policies/owned_keys.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ...base import limits
 from ...base.key_digest import key_digest
@@ -37,9 +35,7 @@ from .job_outbox import (
 )
 from .job_runs import JobRun
 from .ledger_records import attempt_of
-
-if TYPE_CHECKING:
-    from ..owner import StorageHost
+lazy from ..owner import StorageHost
 
 STATUSES = "#job_status"
 
@@ -108,7 +104,7 @@ def _rows_of(app: StorageHost, job: Job) -> list[str]:
 
 def is_key_taken(app: StorageHost, job: Job) -> bool:
     """Return whether a job that is waiting or running, in any cell, excludes this one."""
-    rows = [latest for row in _rows_of(app, job) for latest in _latest(app, row)]
+    rows = [*_latest(app, row) for row in _rows_of(app, job)]
     pending = {_handler_row(one.job) for one in rows if one.job is not None and one.is_pending}
     return _handler_row(job) in pending
 

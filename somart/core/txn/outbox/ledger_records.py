@@ -1,7 +1,5 @@
 """The stored records of attempts and runners (`jobs/attempt_ledger.py`)."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from ...base.key_digest import key_digest

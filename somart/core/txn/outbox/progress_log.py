@@ -9,13 +9,11 @@ stream share a prefix, the digest of its name:
 * `.job.KEY`: the job's latest attempt, the id of its publisher, and how many events that stored.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from operator import attrgetter
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ...base import limits
 from ...base.key_digest import key_digest
@@ -23,9 +21,7 @@ from ...storage.interface import HintSource, KeyRange, Reader, TableHandle
 from ...storage.rows import Key, TableEntry
 from ...values import Value
 from ...values.json_codec import to_json
-
-if TYPE_CHECKING:
-    from ..transaction import Transaction
+lazy from ..transaction import Transaction
 
 PROGRESS = ".#progress"
 """The suffix of the table's name."""

@@ -1,7 +1,5 @@
 """What cells need of an app's workflows, which `somart/core/workflows` implements."""
 
-from __future__ import annotations
-
 from typing import Any, Protocol
 
 from ...storage.interface import TableHandle

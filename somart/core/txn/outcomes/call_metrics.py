@@ -4,8 +4,6 @@ The dashboard, the metrics endpoint and `soma top` read this data. Its size is b
 handlers is fixed, latencies go into a few buckets, and errors are grouped by source location.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from bisect import bisect_right

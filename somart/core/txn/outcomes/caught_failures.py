@@ -7,8 +7,6 @@ batches, and the guards and effects of transitions. The receivers of a signal ar
 `emit` discards their results, and released programs may rely on that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import wraps
 from inspect import isawaitable

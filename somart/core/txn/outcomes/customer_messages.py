@@ -3,8 +3,6 @@
 A page translates by looking up a whole sentence, so none of these has a varying part.
 """
 
-from __future__ import annotations
-
 from ...errors import CONFLICT, SomaError, error_status
 from ...values import Value
 

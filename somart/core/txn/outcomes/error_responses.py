@@ -4,8 +4,6 @@ The rollback happens inside the transaction, which then commits. So the response
 the reads behind it are validated, and the record of an idempotency key is still stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import wraps
 from inspect import iscoroutinefunction

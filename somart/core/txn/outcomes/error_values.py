@@ -1,7 +1,5 @@
 """The errors that builtins such as `read_file` return as Maps (design/web-pages.md)."""
 
-from __future__ import annotations
-
 from ...errors import SomaError, type_error
 from ...values import Value
 from ..transaction import CURRENT

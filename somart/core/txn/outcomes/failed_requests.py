@@ -4,8 +4,6 @@ A response is a plain Map, so generated code calls `tested` wherever a job reads
 `error`. An attempt that ends with an untested failure has failed (design/jobs.md).
 """
 
-from __future__ import annotations
-
 from ...context.external_effects import is_in_job
 from ...model.http_options import OUTCOME_FIELDS
 from ...values import Value

@@ -1,7 +1,5 @@
 """Reports a failure of the program to Python's `logging`, and to the span in which it happened."""
 
-from __future__ import annotations
-
 import re
 import traceback
 

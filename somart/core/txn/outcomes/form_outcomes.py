@@ -1,7 +1,5 @@
 """`form?`, and the form that a rejected request shows again (design/web-pages.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ...errors import Blame, SomaError

@@ -5,8 +5,6 @@ here instead of waiting, and one fetch serves all suspended items. Nothing is ev
 See design/execution.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Iterable
 from typing import Any
 
@@ -23,7 +21,7 @@ from . import read_ahead
 Test = Callable[[Value], bool]
 Running = Coroutine[NotFetched, None, Value]
 
-_END: Any = object()
+_END: Any = sentinel("_END")
 
 
 def is_batched(function: Lambda) -> bool:

@@ -1,7 +1,5 @@
 """What one statement has fetched for a run that writes nothing (design/postgres.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple, Protocol
 

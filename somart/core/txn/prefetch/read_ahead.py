@@ -6,8 +6,6 @@ used after all are not validated, so a wrong or missing key can only cost time. 
 depend on each other is also rehearsed (`rehearsal.py`). See design/execution.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any, cast

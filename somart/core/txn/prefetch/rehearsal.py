@@ -6,8 +6,6 @@ missing read, which joins that round trip. The loop itself then runs as if nothi
 finds its data at hand. See design/execution.md.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence

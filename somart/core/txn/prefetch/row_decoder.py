@@ -1,10 +1,10 @@
 """Decodes the stored rows of a slot in one call, if they have exactly their declared type."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from functools import cached_property
 from typing import Any, TypedDict
+
+lazy import msgspec
 
 from ...model.normalizer import Convert, unchanged
 from ...model.stored_types import ANY, StoredTypes, TypeName
@@ -52,8 +52,6 @@ class RowDecoder:
 
     @cached_property
     def _decode(self) -> Callable[[bytes], list[Value]] | None:
-        import msgspec
-
         try:
             row = self._record(self._row.name, dict.fromkeys(self._enums, Any), ())
         except _NoExactForm:

@@ -4,17 +4,13 @@ An operation runs as on a local slot. If one of its reads needs remote data, inc
 invariant, the operation is undone, waits for the data and runs again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...values import Value
 from ..transaction import Transaction, fetched
 from .slot import Keys, Slot, Values
-
-if TYPE_CHECKING:
-    from ..machines.entity_state_machine import Machine
+lazy from ..machines.entity_state_machine import Machine
 
 
 class SharedSlot:

@@ -1,20 +1,18 @@
 """The tables of streamed files, and the record of which rows hold each (design/files.md)."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable, Container, Iterable, Sequence
 from contextvars import ContextVar
 from functools import partial
 from hashlib import blake2b
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ...base import limits
 from ...errors import SomaError, UnreadFile, invalid_value, type_error
 from ...model.slot_properties import SlotRules
 from ...model.stored_types import StoredTypes
 from ...storage.fetching import gather
-from ...storage.interface import NotFetched, TableHandle
+from ...storage.interface import NotFetched, Store, TableHandle
 from ...storage.rows import Key, TableEntry, slot_of
 from ...values import Value
 from ...values.file_references import (
@@ -26,10 +24,7 @@ from ...values.file_references import (
 )
 from ..loop_extension import LoopExtension, Stage
 from ..transaction import CURRENT, Transaction, fetched
-
-if TYPE_CHECKING:
-    from ...storage.interface import Store
-    from ..owner import SlotSpec
+lazy from ..owner import SlotSpec
 
 FILES, CHUNKS = "#files", "#chunks"
 CHUNK_BYTES = 128 * 1024

@@ -4,8 +4,6 @@ The keys are stored as decimal text, as in every release. Stores
 order them as text, so queries take the numeric order from an index.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

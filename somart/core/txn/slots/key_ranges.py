@@ -3,8 +3,6 @@
 A range only skips keys. The program's own condition still tests each key that is returned.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Every read may raise `IndexUnusable`, and can be repeated after `NotFetched`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import cached_property, partial
 from operator import attrgetter
@@ -224,7 +222,7 @@ class PreparedQuery:
             raise IndexUnusable
         if not ranges or (packing := ranges[0].index.packing) is None:
             return None, []
-        totals = [match for page in pages for match in page.matches]
+        totals = [*page.matches for page in pages]
         if are_partial:
             totals = packing.merge(
                 (packing.without_keys(total, len(tested)), size)

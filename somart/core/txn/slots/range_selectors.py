@@ -1,7 +1,5 @@
 """Specialises each route of a plan, once, to a function from operands to the ranges to read."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple
@@ -139,7 +137,7 @@ def _union(alternatives: list[Ranges]) -> Ranges:
     if not alternatives:
         return Ranges([], True)
     parts, exact, may_fail = zip(*alternatives, strict=True)
-    return Ranges([part for several in parts for part in several], all(exact), any(may_fail))
+    return Ranges([*several for several in parts], all(exact), any(may_fail))
 
 
 def _is_key_bound(comparison: q.Comparison[int]) -> bool:

@@ -1,12 +1,11 @@
 """Slot operations such as `slot.get(k)`, with enforcement of properties and invariants."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cached_property, partial
 from types import NoneType
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from dis import get_instructions
 
 from ... import ops
 from ...errors import (
@@ -46,10 +45,8 @@ from .slot_history import SlotHistory
 from .slot_index import SlotIndex
 from .slot_queries import SlotQueries
 from .unique_fields import UniqueFields
-
-if TYPE_CHECKING:
-    from ..machines.entity_state_machine import Machine
-    from ..translation import RowTranslation
+lazy from ..machines.entity_state_machine import Machine
+lazy from ..translation import RowTranslation
 
 _UNDONE: tuple[type[BaseException], ...] = (*FAILURES, NotFetched)
 """The exceptions after which an operation must have had no effect."""
@@ -130,8 +127,6 @@ class Slot:
         types, row = self._spec.types, parse_type(self._type).row
         self._stores_unchanged = not (self.rules.encrypted or types.is_translated(row, reads=False))
         if types.is_translated(row) or types.has_older_forms(row):
-            from ..translation import RowTranslation
-
             found = RowTranslation(types, row)
             self._translation, self.view = found, found.view
         self._machine = machine
@@ -154,8 +149,6 @@ class Slot:
 
     def convert_reads(self, convert: Callable[[Value], Value]) -> None:
         """Pass each stored row through a function before the program sees it."""
-        from ..translation import RowTranslation
-
         if (translation := self._translation) is None:
             translation = RowTranslation(self._spec.types, parse_type(self._type).row)
             self._translation, self.view = translation, translation.view
@@ -730,8 +723,6 @@ def _eviction_cursor(transaction: Transaction, table: TableHandle) -> EvictionCu
 
 def _uses_slot_length(invariant: Callable[..., Any]) -> bool:
     """Return whether a compiled invariant uses its first parameter, `_slot_len`."""
-    from dis import get_instructions
-
     code = getattr(invariant, "__wrapped__", invariant).__code__
     name = code.co_varnames[1]
     operands = (one.argval for one in get_instructions(code))

@@ -1,18 +1,17 @@
 """The descriptor with which a cell class declares a slot. It chooses the kind of slot to bind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, Literal, cast, overload
+from typing import Any, Literal, cast, overload
 
 from ...model.program_spec import Prop
 from ...model.query import Columns
 from ...model.query_plan import PackagedPaths
 from ..owner import Owner, SlotSpec
 from .slot import Slot
-
-if TYPE_CHECKING:
-    from .async_slot import SharedSlot
+lazy from .async_slot import SharedSlot
+lazy from .int_slot import IntSlot
+lazy from .tuple_slot import TupleSlot
+lazy from .typed_key_slot import TypedKeySlot
 
 
 class SlotDecl[S: ("Slot", "SharedSlot")](SlotSpec):
@@ -57,17 +56,11 @@ class SlotDecl[S: ("Slot", "SharedSlot")](SlotSpec):
     def bind(self, cell: Owner) -> Slot:
         """Return the slot of a cell instance, with synchronous operations."""
         if self.int_keys:
-            from .int_slot import IntSlot
-
             return IntSlot(self, cell)
         if cell.app.spec.types.checks_keys(self.declared.key):
-            from .typed_key_slot import TypedKeySlot
-
             return TypedKeySlot(self, cell)
         if not self.tuple_key:
             return Slot(self, cell)
-        from .tuple_slot import TupleSlot
-
         return TupleSlot(self, cell)
 
     def __set_name__(self, owner: type[Owner], attribute: str) -> None:
@@ -84,8 +77,6 @@ class SlotDecl[S: ("Slot", "SharedSlot")](SlotSpec):
             return self
         bound: Any = self.bind(cell)
         if self.shared:
-            from .async_slot import SharedSlot
-
             bound = SharedSlot(bound)
         cell.__dict__[self.attribute] = bound  # shadows the descriptor from now on
         return cast("S", bound)

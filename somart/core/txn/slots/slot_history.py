@@ -7,8 +7,6 @@ In history format 2, replacing the value 5 of row 7 at time 1000 adds this recor
 Format 1 has the same records in one log for the whole slot.
 """
 
-from __future__ import annotations
-
 from itertools import count
 from typing import NamedTuple
 from zlib import crc32

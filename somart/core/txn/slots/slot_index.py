@@ -1,9 +1,6 @@
 """An index of a slot, in terms of the rows and states that the program sees."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from ...model.index_spec import EXPRESSION, STATE, Column, IndexSpec
 from ...model.row_expression import tree_of
@@ -19,10 +16,8 @@ from ...storage.index_ranges import (
 from ...storage.indexes import index_of
 from ...storage.interface import Store, TableHandle
 from ...values import Value
-
-if TYPE_CHECKING:
-    from ..machines.entity_state_machine import Machine
-    from ..translation import RowTranslation
+lazy from ..machines.entity_state_machine import Machine
+lazy from ..translation import RowTranslation
 
 
 class SlotIndex:

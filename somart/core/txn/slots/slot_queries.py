@@ -1,7 +1,5 @@
 """The prepared queries of a slot, by their shapes (design/storage.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 

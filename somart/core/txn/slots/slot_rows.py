@@ -4,8 +4,6 @@ A pipeline over `slot.values` yields values without keys. Its stages pass the va
 so the keys can be recovered by identity from what the transaction has read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any, cast

@@ -4,8 +4,6 @@ Only the usual reads are answered here. Any other is passed to its slot or state
 gives the same result more slowly, or abandons the run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from time import perf_counter
 from typing import Any

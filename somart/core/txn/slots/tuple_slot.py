@@ -1,7 +1,5 @@
 """Slots with tuple keys, such as `Map<(Int, Int), Stock>`. A program sees each key as a List."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 

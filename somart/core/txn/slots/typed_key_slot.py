@@ -1,7 +1,5 @@
 """Slots whose keys are a `UUID`, a time, a variant or a String with constraints."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from ...errors import SomaError, invalid_value

@@ -5,8 +5,6 @@ read is validated at commit like any other, so of two concurrent writers one run
 Keys and values are usually new, so a remote store may leave the lookup to that validation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from itertools import chain

@@ -3,8 +3,6 @@
 The file format is in `core/backends/backup_file.py`.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from collections.abc import Callable, Iterable, Iterator

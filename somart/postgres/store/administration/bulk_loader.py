@@ -1,7 +1,5 @@
 """Publishes a bulk load on PostgreSQL, with COPY and in one transaction."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import AsyncGenerator, Generator, Iterator, Mapping, Sequence
 from struct import Struct

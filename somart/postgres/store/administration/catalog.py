@@ -1,7 +1,5 @@
 """Prepares a database for a program at a node's start. Any number of nodes may do so at once."""
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress

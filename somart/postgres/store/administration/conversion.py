@@ -4,8 +4,6 @@ An embedded node outside strong memory stores a schedule's next due time in `#du
 as in strong memory, `#ticks` holds the last due time that was served.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Adds, builds, repairs and drops the indexes of one database. Any node may take any step."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import dataclass

@@ -6,21 +6,17 @@ could not repeat a transaction, since each checks its due time; the lease keeps 
 calling other services twice.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import trio
 
 from ....core.base import limits
 from ....core.base.loop_health import LoopHealth
 from ....core.errors import SomaError
-
-if TYPE_CHECKING:
-    from ..connections.connection import Pool, Rows
+lazy from ..connections.connection import Pool, Rows
 
 TABLES = """
 -- `report` holds the node's errors, for the dashboards of the others.

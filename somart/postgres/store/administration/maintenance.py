@@ -1,7 +1,5 @@
 """Background work that any node does, a page at a time: expiry, indexes, encryption, clean-ups."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Removes deleted data from the tables of one database (design/schemas.md)."""
 
-from __future__ import annotations
-
 import json
 import time
 

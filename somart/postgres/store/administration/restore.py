@@ -3,8 +3,6 @@
 The format is in `core/backends/backup_file.py`.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from base64 import b64decode

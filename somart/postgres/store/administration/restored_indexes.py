@@ -1,7 +1,5 @@
 """Builds the indexes of a restore in bulk, while no node can see the database."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import groupby

@@ -4,8 +4,6 @@ Members take effect in their order. A read of an earlier member's write is check
 other reads by the database, against its state before the batch.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
@@ -94,7 +92,7 @@ class Reads:
         for seen in (rows[n - 1] for n in items if n > 0):
             found.reads.update(dict.fromkeys(self._guessers.get(seen, ()), Conflict))
             found.reads[seen] = self._forget_row(*seen, cache)
-        for read in (read for n in items if n < 0 for read in ranges[-n - 1]):
+        for read in (*ranges[-n - 1] for n in items if n < 0):
             found.reads[read] = _forget_range(read, cache)
         return found
 
@@ -265,7 +263,7 @@ class Batch:
             rows.update((row, False) for write in writes.values() for row in write.state_rows())
         rows.update((row, True) for member in self.members for row in member.uses)
         rows.update(((t, key), True) for t, keys in self.writes.items() for key in keys)
-        ranges = (read for member in self.members for read in member.ranges)
+        ranges = (*member.ranges for member in self.members)
         locks = Locks(rows, ranges, self.log, most, self.cleared_tables)
         if self.claims:  # `end_stalled_sessions` finds a session only by its advisory locks
             locks.modes[table_lock(None)] = False
@@ -358,7 +356,7 @@ class Batch:
             if table.listeners or table.name.endswith(_WATCHED):
                 has_many = len(writes) > limits.POSTGRES_FEED_ROWS or table in self.cleared_tables
                 changes[table.name] = [None] if has_many else list(writes)
-        events = ",".join([event for member in self.members for event in member.events])
+        events = ",".join([*member.events for member in self.members])
         return (
             json.dumps(changes).encode() if changes else None,
             f"[{events}]".encode("utf-8", "surrogatepass") if events else None,

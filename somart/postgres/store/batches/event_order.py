@@ -5,8 +5,6 @@ serial order. Rows do not become visible in that order, and a rollback leaves an
 therefore waits until each smaller id has appeared or is known never to appear. No I/O.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from collections import deque
 from collections.abc import Callable, Collection, Iterable

@@ -5,8 +5,6 @@ transactions wait. Writes to persistent local tables are first stored as an inte
 of their batch, so that the next process can finish them after a crash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
@@ -130,7 +128,7 @@ def _merged(members: Sequence[Member]) -> Writes:
 
 def _overlap(writes: Writes, reads: ReadSet, others: Writes) -> Iterator[tuple[Table, Key]]:
     """Yield the rows of `writes` that `reads` cover, or that `others` write too."""
-    ranged = {*reads.shapes, *(table for part in reads.parts for table in part.tables)}
+    ranged = {*reads.shapes, *(*part.tables for part in reads.parts)}
     for table, pending in writes.items():
         other = others.get(table)
         is_whole = table in ranged or (other is not None and table.log)

@@ -12,7 +12,9 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from sys import maxsize
 from time import monotonic
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+
+lazy import trio
 
 from ....core.base import limits
 from ....core.storage.interface import DURABLE, Busy, Conflict
@@ -23,11 +25,9 @@ from ..cached.write_log import WriteLog
 from ..layout.ids import Claim, IdCounter
 from ..layout.table import PostgresTable, RowId, Write
 from .range_deletions import DeletedRange
-
-if TYPE_CHECKING:
-    from ....core.backends.tables.read_set import ReadSet
-    from ....core.backends.tables.table import Table
-    from ....core.storage.indexes import Index
+lazy from ....core.backends.tables.read_set import ReadSet
+lazy from ....core.backends.tables.table import Table
+lazy from ....core.storage.indexes import Index
 
 
 class Outcome:
@@ -54,8 +54,6 @@ class Outcome:
     async def wait(self) -> None:
         """Wait until it is done."""
         if not self.done:
-            import trio
-
             event = trio.Event()
             self.when_done(event.set)
             await event.wait()

@@ -1,7 +1,5 @@
 """What a node on PostgreSQL keeps for itself, however many databases it uses."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from itertools import count

@@ -5,8 +5,6 @@ whole table. The rows are not among the node's pending writes. Other runs theref
 deletion as they do of another node's commit: when the database rejects their reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ reads one of those, and then continues with the holder's pending write. Without 
 two would have to run again. Holds only save work: every commit is validated all the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from contextlib import nullcontext
 from itertools import chain

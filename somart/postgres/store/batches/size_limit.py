@@ -1,7 +1,5 @@
 """Rejects a transaction whose commit would exhaust the node's memory (design/postgres.md)."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable
 from itertools import chain

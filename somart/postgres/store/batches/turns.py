@@ -5,8 +5,6 @@ flag for each table, and one for each row. A batch only tries the flags, so it n
 is taken, it leaves out the members that write those rows, and their calls wait instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
@@ -113,7 +111,7 @@ class Turns:
             }
             for member in members
         }
-        wanted = {lock for own in locks.values() for lock in own}
+        wanted = {*own for own in locks.values()}
         wanted.difference_update(*(turn.locks for turn in self._held if turn.member is not None))
         taken = {lock for (lock,) in (await self._pool.run(Statement(_TAKEN)))[0]} & wanted
         first = [turn.member for turn in self._held]

@@ -1,7 +1,5 @@
 """A node's bounded cache. Whatever is read from it is validated before it takes effect."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from typing import NamedTuple
 

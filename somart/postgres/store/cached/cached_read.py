@@ -4,8 +4,6 @@ A batch undoes its earlier writes in such a result, and the database compares wh
 stored range. Neither step trusts the cache. The rows of a range are validated as single reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from copy import copy
 from functools import lru_cache, reduce

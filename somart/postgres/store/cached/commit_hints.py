@@ -4,8 +4,6 @@ A hint has keys, versions and index positions, which the database validates. It 
 because a wrong value under a right version would go unnoticed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 import msgspec

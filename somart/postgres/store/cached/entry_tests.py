@@ -1,7 +1,5 @@
 """The SQL for the tests of index entries (`core/storage/entry_tests.py`)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

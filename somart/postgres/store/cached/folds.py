@@ -4,8 +4,6 @@
 contains only numbers and hexadecimal digits besides its own words.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from ....core.storage.index_folds import ALL_GROUPS

@@ -4,8 +4,6 @@
 contains only numbers and hexadecimal digits besides its own words.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ....core.base import limits

@@ -4,8 +4,6 @@
 contains only numbers and hexadecimal digits besides its own words.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ It holds *positions*: the entries of an index or, for a table's own order, its e
 rows are in the row cache. Whatever is read from here is validated before it takes effect.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections import OrderedDict
 from collections.abc import Iterator, Mapping, Sequence

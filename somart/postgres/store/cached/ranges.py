@@ -3,8 +3,6 @@
 A read is validated by repeating it and comparing a digest of the keys and versions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from copy import copy
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """A sequence of writes that are not stored yet, and their net effect on each index. No I/O."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections.abc import Container, Iterable, Iterator, Sequence
 
@@ -148,8 +146,8 @@ class IndexChanges:
         if self._sorted is None:
             changes = self.by_key.values()
             self._sorted = (
-                sorted(position for change in changes for position in change.old),
-                sorted(position for change in changes for position in change.new),
+                sorted(*change.old for change in changes),
+                sorted(*change.new for change in changes),
             )
         old = between(self._sorted[0], request.low, request.high)
         new = between(self._sorted[1], request.low, request.high)

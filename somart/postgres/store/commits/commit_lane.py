@@ -1,7 +1,5 @@
 """A sequence of numbered batches to one database, of which at most one is under way."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import trio

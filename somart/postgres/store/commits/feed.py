@@ -5,8 +5,6 @@ its last snapshot, so none is missed although they do not commit in the order of
 also synchronizes the node's clock and shows whether the database responds.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Mapping

@@ -4,8 +4,6 @@ psycopg's asynchronous API needs asyncio, so the pool drives its libpq layer wit
 become a `DatabaseError`, whose message never contains the password.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time

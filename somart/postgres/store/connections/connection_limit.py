@@ -5,8 +5,6 @@ lookups, commits and heartbeats always make progress, and with them every borrow
 Slow reads and snapshots each have a share, and together leave a further connection for the rest.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from enum import IntEnum
 

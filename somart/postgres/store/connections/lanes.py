@@ -12,8 +12,6 @@ such as a count for a small tenant after one for the largest, or the first of th
 No read waits for others to join it. A round trip takes those that have arrived since the last one.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Collection, Hashable, Mapping
 

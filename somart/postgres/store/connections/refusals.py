@@ -4,8 +4,6 @@ Each pooler has its own messages, and PostgreSQL translates its own. psycopg rep
 so this makes a further attempt, and looks at how far it gets and at the SQLSTATE.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import re

@@ -3,8 +3,6 @@
 The server's own timeout for idle transactions does not apply while a request is half sent.
 """
 
-from __future__ import annotations
-
 from ....core.errors import SomaError
 from .connection import Pool, Statement
 

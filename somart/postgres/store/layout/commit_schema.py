@@ -3,8 +3,6 @@
 Soma 0.2 stored index keys in two columns of `soma.rows`, with 17 indexes on them.
 """
 
-from __future__ import annotations
-
 from .schema import PLANS, VISIBLE
 
 REVISION_5 = f"""

@@ -8,8 +8,6 @@ A run gets an id in one of three ways:
 * Under load a reservation is for a block, which later runs use for a second.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from contextlib import suppress
 from math import exp, inf

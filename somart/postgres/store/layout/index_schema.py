@@ -5,8 +5,6 @@ a manual one, the server replaces the row's entries by a *pending* entry. Reads 
 pending rows too, until a node has indexed them.
 """
 
-from __future__ import annotations
-
 from .schema import PLANS, VISIBLE
 
 MAINTAINED = "set_config('soma.indexed', 'on', true) = 'on'"

@@ -3,12 +3,7 @@
 `facts` is JSON for a backup's header (`program_facts.py`), and `views` lists the SQL views.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from ..connections.connection import Blocking
+lazy from ..connections.connection import Blocking
 
 
 def read_meta(connection: Blocking) -> dict[str, str]:

@@ -4,8 +4,6 @@ Functions keep their plans between calls, which prepared statements cannot behin
 of different versions share them, so a changed signature or meaning needs a new `FORMAT`.
 """
 
-from __future__ import annotations
-
 FORMAT = 1
 REVISION = 8
 """Counts the additions within a format. Nodes of an earlier revision ignore them."""

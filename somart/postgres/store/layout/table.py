@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from hashlib import blake2b
 from sys import maxsize
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ....core.backends.sqlite.encryption import SEALED, Cipher
 from ....core.base import limits
@@ -21,9 +21,7 @@ from ....core.storage.value_codec import (
     encode_stored,
     tagged,
 )
-
-if TYPE_CHECKING:
-    from .ids import IdCounter
+lazy from .ids import IdCounter
 
 NEW_RECORDS = 1 << 62
 """Record keys from here on are provisional: the database numbers records at their commit."""

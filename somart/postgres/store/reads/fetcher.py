@@ -1,7 +1,5 @@
 """Batches the reads and validations of concurrent handlers into round trips (`lanes.py`)."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext
@@ -122,7 +120,7 @@ class Fetcher:
             self._timings.record(subject, seconds)
 
     async def _read(self, requests: list[Fetch], use: Use) -> None:
-        rows = distinct_rows(row for request in requests for row in request.rows)
+        rows = distinct_rows(*request.rows for request in requests)
         rows.sort(key=_is_header_key)
         queries = list({read.query: None for request in requests for read in request.ranges})
         keys = [table.encode_key(key) for table, key in rows]

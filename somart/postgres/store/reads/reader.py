@@ -1,7 +1,5 @@
 """The `Reader` of a node on PostgreSQL. It passes reads of the node's own tables on."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
@@ -49,7 +47,7 @@ NodeTable = PostgresTable | Table
 """A table in the database, or one of the node's own."""
 Ranges = dict[Hashable, RangeRead]
 
-_MISSING: Any = object()
+_MISSING: Any = sentinel("_MISSING")
 _NEVER = -1
 """A version that no validation accepts."""
 _REPEATED_READS = 100

@@ -5,8 +5,6 @@ Those that read much share theirs only with each other, as it has one connection
 One of several databases is taken while their commits pause, so that it is a state of them all.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 

@@ -4,8 +4,6 @@ Only PL/pgSQL can recurse into a value or catch an error, and that costs many ti
 parsing. These expressions recognise what needs neither, and call the functions for the rest.
 """
 
-from __future__ import annotations
-
 from psycopg.sql import Literal
 
 from ....core.model.stored_types import StoredTypes, TypeName

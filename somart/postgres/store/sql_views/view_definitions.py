@@ -4,11 +4,9 @@ No stored value may make a view fail. What PostgreSQL cannot represent is replac
 does not fit its column is null there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Mapping, Sequence
 from hashlib import sha256
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from psycopg.sql import Identifier, Literal
 
@@ -20,10 +18,8 @@ from ....core.values.scalars import SCALARS
 from ..layout.schema import VISIBLE
 from .ordinary_values import cast_string, parsed_value
 from .view_keys import KEY, KEY_FUNCTIONS, SCHEMA, component, is_tuple
-
-if TYPE_CHECKING:
-    from ....core.txn.program import ProgramSpec
-    from ..layout.table import PostgresTable
+lazy from ....core.txn.program import ProgramSpec
+lazy from ..layout.table import PostgresTable
 
 _NAME_BYTES = 63
 

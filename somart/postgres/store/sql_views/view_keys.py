@@ -4,8 +4,6 @@ PostgreSQL cannot invert a function, so the primary key of `soma.rows` is of no 
 on a view's `key`. The indexes have the very expressions that the views show.
 """
 
-from __future__ import annotations
-
 from ....core.values.slot_keys import ESCAPE
 
 SCHEMA = "soma_views"

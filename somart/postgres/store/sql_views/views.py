@@ -4,13 +4,10 @@ The program does not need the views, so whatever goes wrong with them is a warni
 long. A view keeps its name for good, and outlives its slot as the slot's rows do.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from hashlib import sha256
-from typing import TYPE_CHECKING
 
 import psycopg
 from psycopg.sql import Identifier
@@ -19,11 +16,9 @@ from ....core.backends.program_facts import facts_of
 from ..layout.meta import read_meta, write_meta
 from .view_definitions import FUNCTIONS, View, free_name, views_of
 from .view_keys import INDEXES, SCHEMA
-
-if TYPE_CHECKING:
-    from ....core.txn.program import ProgramSpec
-    from ..connections.connection import Blocking
-    from ..layout.table import PostgresTable
+lazy from ....core.txn.program import ProgramSpec
+lazy from ..connections.connection import Blocking
+lazy from ..layout.table import PostgresTable
 
 _OTHER_NODE_WAIT = "5s"
 _READER_WAIT = "200ms"

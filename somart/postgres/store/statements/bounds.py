@@ -1,7 +1,5 @@
 """The ranges that a clause selects, as parameters or, if an operand is in a row, as SQL."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """Translates a read plan to SQL, for the calls in which its given tests have the same outcomes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import reduce
 from itertools import product

@@ -4,8 +4,6 @@ Every value is a `bytea` with the text of a scalar, the name of a variant or the
 collection. Null is `()`. The encodings are those of `tuple_keys.py` and `index_keys.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 

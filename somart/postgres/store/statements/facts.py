@@ -6,8 +6,6 @@ results of handlers depend only on this module, `searches.py`, `fences_and_flags
 `reader.py`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from hashlib import sha256

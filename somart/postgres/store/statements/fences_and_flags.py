@@ -4,8 +4,6 @@ The server sets up each subquery for each call, which takes longer than its look
 and indexes are parameters of two subqueries, and one call can fetch those of a whole round trip.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from functools import lru_cache, partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Evaluates the terms of a read plan that a call determines before it has read anything."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from operator import not_
 from typing import Any
@@ -71,7 +69,7 @@ class GivenTerms:
                 inputs = {r.ARGUMENT: (-2,), r.CALLER: (-1,)}.get(op, inputs)
                 self._steps.append((at, self._function(op, detail), inputs))
         others = (term for at, term in enumerate(terms) if at not in terms.given)
-        tested = {at for op, _, inputs in others for at in inputs[_TESTED_INPUTS.get(op, slice(0))]}
+        tested = {*inputs[_TESTED_INPUTS.get(op, slice(0))] for op, _, inputs in others}
         self.tests = sorted(tested & terms.given)
 
     def _function(self, op: str, detail: Any) -> Callable[..., Value]:

@@ -1,7 +1,5 @@
 """Chooses the statement for a call, and stops using those that keep fetching too little."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from functools import partial
 from typing import Any

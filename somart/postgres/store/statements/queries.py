@@ -1,7 +1,5 @@
 """Fetches the ranges that a query's plan will read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

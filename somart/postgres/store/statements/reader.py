@@ -1,7 +1,5 @@
 """The `Reader` of a run whose reads one statement has fetched."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from typing import NoReturn
@@ -132,7 +130,7 @@ class StatementReader(PostgresReader):
         """Yield the ranges of which all positions are known, first any that start at `likely`."""
         for is_reversed in (backwards, not backwards):
             pages = self._facts.pages[subject, is_reversed, *names_of(tests)]
-            for low in (low for starts in ((likely,), pages) for low in starts):
+            for low in (*starts for starts in ((likely,), pages)):
                 for high, limit, positions in pages.get(low, ()):
                     if len(positions) < limit:
                         yield low, high, positions

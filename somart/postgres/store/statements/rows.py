@@ -4,8 +4,6 @@ A row is its stored JSON, or `!`, its kind, a space and its content. A missing o
 empty, and one whose value was not fetched is `UNREAD`.
 """
 
-from __future__ import annotations
-
 from ....core.storage.rows import Key, TableEntry
 from ..layout.table import PostgresTable
 from .facts import Facts

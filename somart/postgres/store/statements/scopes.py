@@ -1,7 +1,5 @@
 """The shape of a statement: nested loops whose output is one nested array of `bytea`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from itertools import accumulate, count, pairwise
@@ -184,7 +182,7 @@ class Scope:
             for receive_part, own in parts:
                 receive_part(result, *columns[own])
 
-        row = Output(tuple(column for part in outputs for column in part.columns), receive)
+        row = Output(tuple(*part.columns for part in outputs), receive)
         return row.for_each(self.tables) if outputs else None
 
 

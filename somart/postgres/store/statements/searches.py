@@ -3,8 +3,6 @@
 `cached/key_sets.py` has the same reads as separate steps, for a known number of words.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from ....core.base import limits

@@ -7,8 +7,6 @@ The calls of a round trip are one transaction, and those with equal parameters s
 Without a pooler they also have one snapshot, so the first fetches the fences and flags for all.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from hashlib import sha256

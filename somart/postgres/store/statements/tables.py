@@ -1,7 +1,5 @@
 """What a statement has fetched of one table, in the forms that need no cursor or reader."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

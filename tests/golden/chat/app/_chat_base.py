@@ -3,15 +3,9 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import Cell, Lambda, ScaleSpec, Value, ops, preempt, read_ahead, std
-
-if TYPE_CHECKING:
-    from .chat import Chat
-    from .program import App
+lazy from .chat import Chat
+lazy from .program import App
 
 _PLANS = std.PlanFile(globals(), "_chat_plans.json")
 
@@ -72,8 +66,7 @@ class _ChatBase(Cell):
             "changes": False,
         },
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     def soma_query_history_messages(self: Chat, room: Value) -> Value:
         """messages.values

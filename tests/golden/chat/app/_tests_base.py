@@ -1,13 +1,7 @@
 """The specifications, queries and helper methods of `tests.py`."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import Cell
-
-if TYPE_CHECKING:
-    from .program import App
+lazy from .program import App
 
 
 class _TestsBase(Cell):
@@ -15,5 +9,4 @@ class _TestsBase(Cell):
 
     soma_name = "app.cell"
     soma_kind = "test"
-    if TYPE_CHECKING:
-        app: App
+    app: App

@@ -1,7 +1,5 @@
 """Cell Chat of app.cell."""
 
-from __future__ import annotations
-
 from ._chat_base import _PLANS, _ChatBase
 from ._somart import (
     Lambda,

@@ -1,7 +1,5 @@
 """Cell app.cell of app.cell."""
 
-from __future__ import annotations
-
 from ._somart import FAILURES, Value, ops, std, test_block
 from ._tests_base import _TestsBase
 

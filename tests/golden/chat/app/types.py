@@ -1,8 +1,5 @@
 """The types of app.cell."""
 
-from __future__ import annotations
-
-import sys
 from typing import TypedDict
 
 
@@ -40,8 +37,3 @@ class Room(TypedDict):
 
     name: str
     last: str
-
-
-# Each type can also be imported from a module of its own name.
-for _name in ("draft", "message", "message_view", "room"):
-    sys.modules[f"{__package__}.{_name}"] = sys.modules[__name__]

@@ -3,15 +3,9 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import Cell, Lambda, RulePart, RuleRead, RuleSpec, Value, ops, read_ahead, std
-
-if TYPE_CHECKING:
-    from .inventory import Inventory
-    from .program import App
+lazy from .inventory import Inventory
+lazy from .program import App
 
 _PLANS = std.PlanFile(globals(), "_inventory_plans.json")
 
@@ -108,8 +102,7 @@ class _InventoryBase(Cell):
             "changes": False,
         },
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     def soma_query_report_stock(self: Inventory) -> Value:
         """stock.keys |> map(item => stock_of(item)) — app.cell"""

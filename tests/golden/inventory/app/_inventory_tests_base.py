@@ -1,13 +1,7 @@
 """The specifications, queries and helper methods of `inventory_tests.py`."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import Cell
-
-if TYPE_CHECKING:
-    from .program import App
+lazy from .program import App
 
 
 class _InventoryTestsBase(Cell):
@@ -15,5 +9,4 @@ class _InventoryTestsBase(Cell):
 
     soma_name = "InventoryTests"
     soma_kind = "test"
-    if TYPE_CHECKING:
-        app: App
+    app: App

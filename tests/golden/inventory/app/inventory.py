@@ -1,7 +1,5 @@
 """Cell Inventory of app.cell."""
 
-from __future__ import annotations
-
 from ._inventory_base import _PLANS, _InventoryBase
 from ._somart import (
     FAILURES,

@@ -1,7 +1,5 @@
 """Cell InventoryTests of app.cell."""
 
-from __future__ import annotations
-
 from ._inventory_tests_base import _InventoryTestsBase
 from ._somart import FAILURES, Value, ops, test_assert
 from ._somart.core.executor import enforced_rules

@@ -1,10 +1,7 @@
 """The program: all cells of app.cell."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ._somart import App as BaseApp
 from ._somart import (
@@ -17,9 +14,7 @@ from ._somart import (
     read_constants,
 )
 from .inventory import Inventory
-
-if TYPE_CHECKING:
-    from .inventory_tests import InventoryTests
+lazy from .inventory_tests import InventoryTests
 
 
 class App(BaseApp):
@@ -44,19 +39,12 @@ def _source_map() -> SourceMap:
     )
 
 
-def _tests() -> tuple[type[Cell], ...]:
-    """Import the test cells, which a node does not need."""
-    from .inventory_tests import InventoryTests
-
-    return (InventoryTests,)
-
-
 _SCHEMA = read_constants(globals(), "_schema.json")
 
 PROGRAM = ProgramSpec(
     name="inventory",
     cells=(Inventory,),
-    tests=DeferredCells(_tests),
+    tests=DeferredCells(lambda: (InventoryTests,)),
     manifest=ManifestSpec(
         name="inventory",
         version="0.1.0",

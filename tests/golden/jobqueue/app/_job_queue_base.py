@@ -3,10 +3,6 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import (
     Cell,
     Lambda,
@@ -19,10 +15,8 @@ from ._somart import (
     read_ahead,
     std,
 )
-
-if TYPE_CHECKING:
-    from .job_queue import JobQueue
-    from .program import App
+lazy from .job_queue import JobQueue
+lazy from .program import App
 
 _PLANS = std.PlanFile(globals(), "_job_queue_plans.json")
 
@@ -111,8 +105,7 @@ class _JobQueueBase(Cell):
             "affinity": {"jobs": "", "#states": ""},
         },
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     def soma_query_claim_next(self: JobQueue) -> Value:
         """jobs.values |> find(j => get_status(j.id) == "queued") — app.cell"""

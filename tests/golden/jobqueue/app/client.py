@@ -1,7 +1,5 @@
 """Calls the handlers of app.cell over HTTP."""
 
-from __future__ import annotations
-
 import builtins as _builtins
 from typing import NotRequired, TypedDict
 

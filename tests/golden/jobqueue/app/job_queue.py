@@ -1,7 +1,5 @@
 """Cell JobQueue of app.cell."""
 
-from __future__ import annotations
-
 from ._job_queue_base import _PLANS, _JobQueueBase
 from ._somart import (
     MachineDecl,

@@ -1,10 +1,7 @@
 """The program: all cells of app.cell."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ._somart import App as BaseApp
 from ._somart import (
@@ -18,9 +15,7 @@ from ._somart import (
     read_constants,
 )
 from .job_queue import JobQueue
-
-if TYPE_CHECKING:
-    from .tests import Tests
+lazy from .tests import Tests
 
 
 class App(BaseApp):
@@ -45,19 +40,12 @@ def _source_map() -> SourceMap:
     )
 
 
-def _tests() -> tuple[type[Cell], ...]:
-    """Import the test cells, which a node does not need."""
-    from .tests import Tests
-
-    return (Tests,)
-
-
 _SCHEMA = read_constants(globals(), "_schema.json")
 
 PROGRAM = ProgramSpec(
     name="jobqueue",
     cells=(JobQueue,),
-    tests=DeferredCells(_tests),
+    tests=DeferredCells(lambda: (Tests,)),
     manifest=ManifestSpec(
         name="jobqueue", version="0.1.0", description="A job queue: every job completes or expires"
     ),

@@ -1,8 +1,5 @@
 """The types of app.cell."""
 
-from __future__ import annotations
-
-import sys
 from typing import NotRequired, TypedDict
 
 
@@ -44,8 +41,3 @@ class Stats(TypedDict):
 
     jobs: int
     workers: int
-
-
-# Each type can also be imported from a module of its own name.
-for _name in ("new_job", "job", "job_view", "stats"):
-    sys.modules[f"{__package__}.{_name}"] = sys.modules[__name__]

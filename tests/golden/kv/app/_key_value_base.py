@@ -3,15 +3,9 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import Cell, Value, read_ahead, std
-
-if TYPE_CHECKING:
-    from .key_value import KeyValue
-    from .program import App
+lazy from .key_value import KeyValue
+lazy from .program import App
 
 _PLANS = std.PlanFile(globals(), "_key_value_plans.json")
 
@@ -74,8 +68,7 @@ class _KeyValueBase(Cell):
             "affinity": {"entries": "key"},
         },
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     def soma_keys_entry_request(
         self: KeyValue,

@@ -1,7 +1,5 @@
 """Cell KeyValue of app.cell."""
 
-from __future__ import annotations
-
 from ._key_value_base import _PLANS, _KeyValueBase
 from ._somart import Prop, SlotDecl, Value, handler, ops, read_ahead, std
 

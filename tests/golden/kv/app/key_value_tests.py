@@ -1,7 +1,5 @@
 """Cell KeyValueTests of app.cell."""
 
-from __future__ import annotations
-
 from ._key_value_tests_base import _KeyValueTestsBase
 from ._somart import Value, ops, test_assert
 

@@ -1,10 +1,7 @@
 """The program: all cells of app.cell."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ._somart import App as BaseApp
 from ._somart import (
@@ -17,9 +14,7 @@ from ._somart import (
     read_constants,
 )
 from .key_value import KeyValue
-
-if TYPE_CHECKING:
-    from .key_value_tests import KeyValueTests
+lazy from .key_value_tests import KeyValueTests
 
 
 class App(BaseApp):
@@ -44,19 +39,12 @@ def _source_map() -> SourceMap:
     )
 
 
-def _tests() -> tuple[type[Cell], ...]:
-    """Import the test cells, which a node does not need."""
-    from .key_value_tests import KeyValueTests
-
-    return (KeyValueTests,)
-
-
 _SCHEMA = read_constants(globals(), "_schema.json")
 
 PROGRAM = ProgramSpec(
     name="kv",
     cells=(KeyValue,),
-    tests=DeferredCells(_tests),
+    tests=DeferredCells(lambda: (KeyValueTests,)),
     manifest=ManifestSpec(
         name="kv", version="0.1.0", description="A durable key-value store over HTTP"
     ),

@@ -3,10 +3,6 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import (
     Cell,
     Lambda,
@@ -19,10 +15,8 @@ from ._somart import (
     read_ahead,
     std,
 )
-
-if TYPE_CHECKING:
-    from .orders import Orders
-    from .program import App
+lazy from .orders import Orders
+lazy from .program import App
 
 _PLANS = std.PlanFile(globals(), "_orders_plans.json")
 
@@ -122,8 +116,7 @@ class _OrdersBase(Cell):
             "changes": False,
         },
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     def soma_query_mine_orders(self: Orders, req: Value) -> Value:
         """orders.values |> filter(o => o.customer == req.user) — app.cell"""

@@ -1,7 +1,5 @@
 """Cell Orders of app.cell."""
 
-from __future__ import annotations
-
 from ._orders_base import _PLANS, _OrdersBase
 from ._somart import (
     Lambda,

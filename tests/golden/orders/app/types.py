@@ -1,8 +1,5 @@
 """The types of app.cell."""
 
-from __future__ import annotations
-
-import sys
 from typing import TypedDict
 
 from ._somart.core.values import Value
@@ -47,8 +44,3 @@ class Caller(TypedDict):
     user: str
     roles: list[str]
     claims: dict[str, Value]
-
-
-# Each type can also be imported from a module of its own name.
-for _name in ("customer", "profile", "order", "order_view", "caller"):
-    sys.modules[f"{__package__}.{_name}"] = sys.modules[__name__]

@@ -1,7 +1,5 @@
 """Starts pricing: `python -m app -p 8080`."""
 
-from __future__ import annotations
-
 import sys
 
 from ._somart.core.base.process_exit import exit_with_hooks

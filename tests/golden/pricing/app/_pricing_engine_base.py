@@ -3,15 +3,9 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import Cell, Lambda, ScaleSpec, Value, ops, read_ahead, std
-
-if TYPE_CHECKING:
-    from .pricing_engine import PricingEngine
-    from .program import App
+lazy from .pricing_engine import PricingEngine
+lazy from .program import App
 
 _PLANS = std.PlanFile(globals(), "_pricing_engine_plans.json")
 
@@ -58,8 +52,7 @@ class _PricingEngineBase(Cell):
         "revalue": {"responses": ("404",), "memory_only": True, "inner": True},
         "freeze": {"responses": ("404", "409"), "memory_only": True},
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     def soma_query_blotter_trades(self: PricingEngine) -> Value:
         """trades.keys |> map(trade) — app.cell"""

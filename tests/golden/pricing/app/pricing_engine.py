@@ -1,7 +1,5 @@
 """Cell PricingEngine of app.cell."""
 
-from __future__ import annotations
-
 from ._pricing_engine_base import _PLANS, _PricingEngineBase
 from ._somart import (
     MachineDecl,

@@ -1,8 +1,5 @@
 """The types of app.cell."""
 
-from __future__ import annotations
-
-import sys
 from typing import TypedDict
 
 
@@ -51,8 +48,3 @@ class Position(TypedDict):
     symbol: str
     delta: int
     exposure: float
-
-
-# Each type can also be imported from a module of its own name.
-for _name in ("new_trade", "trade", "trade_view", "quote", "position"):
-    sys.modules[f"{__package__}.{_name}"] = sys.modules[__name__]

@@ -3,10 +3,6 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import (
     FAILURES,
     Cell,
@@ -27,10 +23,8 @@ from .types import (
     FormOfHomeQuery,
     FormOfRequestEmailChangeInput,
 )
-
-if TYPE_CHECKING:
-    from .account_pages import AccountPages
-    from .program import App
+lazy from .account_pages import AccountPages
+lazy from .program import App
 
 _PLANS = std.PlanFile(globals(), "_account_pages_plans.json")
 
@@ -342,8 +336,7 @@ class _AccountPagesBase(Cell):
             "sources": {"_form": ("body", "_form")},
         },
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     def soma_query_home_rows(self: AccountPages, _matches: Value, _page: Value) -> Value:
         """table — pages.cell"""

@@ -3,10 +3,6 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import (
     Cell,
     Lambda,
@@ -20,10 +16,8 @@ from ._somart import (
     std,
 )
 from .types import Account, EmailChange
-
-if TYPE_CHECKING:
-    from .accounts import Accounts
-    from .program import App
+lazy from .accounts import Accounts
+lazy from .program import App
 
 _PLANS = std.PlanFile(globals(), "_accounts_plans.json")
 
@@ -233,8 +227,7 @@ class _AccountsBase(Cell):
         "_policy_2_email_changes": {"requests": ("caller",), "inner": True, "changes": False},
         "_policy_3_token_hashes": {"requests": ("caller",), "inner": True, "changes": False},
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     def soma_query_user_with_accounts(self: Accounts, address: Value) -> Value:
         """first(accounts.keys |> filter(user => accounts[user]?.email == address)) — accounts.cell"""

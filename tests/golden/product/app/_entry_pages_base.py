@@ -3,16 +3,10 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import FAILURES, Cell, ScaleSpec, Value, handler, ops, std
 from .types import FormOfLoginInput, FormOfRequestLinkInput, FormOfSetPasswordInput
-
-if TYPE_CHECKING:
-    from .entry_pages import EntryPages
-    from .program import App
+lazy from .entry_pages import EntryPages
+lazy from .program import App
 
 
 class _EntryPagesBase(Cell):
@@ -131,8 +125,7 @@ class _EntryPagesBase(Cell):
             "sources": {"_form": ("body", "_form")},
         },
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     @handler(
         "login_page", "_req: Request", 'back: String = "/"', http_route="GET /login", page="get"

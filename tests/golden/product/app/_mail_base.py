@@ -1,13 +1,7 @@
 """The specifications, queries and helper methods of `mail.py`."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import Cell, ScaleSpec
-
-if TYPE_CHECKING:
-    from .program import App
+lazy from .program import App
 
 
 class _MailBase(Cell):
@@ -24,5 +18,4 @@ class _MailBase(Cell):
         "settings_problem": {"inner": True, "changes": False},
         "smtp": {"inner": True},
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App

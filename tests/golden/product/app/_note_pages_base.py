@@ -3,10 +3,6 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import (
     FAILURES,
     Cell,
@@ -20,10 +16,8 @@ from ._somart import (
     std,
 )
 from .types import FormOfDraft, FormOfNoteListQuery
-
-if TYPE_CHECKING:
-    from .note_pages import NotePages
-    from .program import App
+lazy from .note_pages import NotePages
+lazy from .program import App
 
 _PLANS = std.PlanFile(globals(), "_note_pages_plans.json")
 
@@ -200,8 +194,7 @@ class _NotePagesBase(Cell):
             "runs_as": "caller",
         },
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     def soma_query_policies_of_notes(self: NotePages) -> Value:
         """The read policies of notes, as filters — main.cell"""

@@ -3,10 +3,6 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import (
     Cell,
     Lambda,
@@ -22,10 +18,8 @@ from ._somart import (
     std,
 )
 from .types import Note
-
-if TYPE_CHECKING:
-    from .notes import Notes
-    from .program import App
+lazy from .notes import Notes
+lazy from .program import App
 
 _PLANS = std.PlanFile(globals(), "_notes_plans.json")
 
@@ -230,8 +224,7 @@ class _NotesBase(Cell):
             "changes": False,
         },
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     def soma_query_policies_of_notes(self: Notes) -> Value:
         """The read policies of notes, as filters — main.cell"""

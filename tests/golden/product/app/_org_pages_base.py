@@ -3,10 +3,6 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import (
     FAILURES,
     Cell,
@@ -20,10 +16,8 @@ from ._somart import (
     std,
 )
 from .types import FormOfInviteInput, FormOfMemberListQuery, FormOfSetRoleInput
-
-if TYPE_CHECKING:
-    from .org_pages import OrgPages
-    from .program import App
+lazy from .org_pages import OrgPages
+lazy from .program import App
 
 _PLANS = std.PlanFile(globals(), "_org_pages_plans.json")
 
@@ -238,8 +232,7 @@ class _OrgPagesBase(Cell):
             "sources": {"row_email": ("query", "row_email")},
         },
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     @handler(
         "member_list",

@@ -3,10 +3,6 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import (
     Cell,
     Lambda,
@@ -24,10 +20,8 @@ from ._somart import (
     std,
 )
 from .types import Invitation, Membership, Org
-
-if TYPE_CHECKING:
-    from .orgs import Orgs
-    from .program import App
+lazy from .orgs import Orgs
+lazy from .program import App
 
 _PLANS = std.PlanFile(globals(), "_orgs_plans.json")
 
@@ -603,8 +597,7 @@ class _OrgsBase(Cell):
             "changes": False,
         },
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App
 
     def soma_query_policies_of_members(self: Orgs) -> Value:
         """The read policies of members, as filters — orgs.cell"""

@@ -1,13 +1,7 @@
 """The specifications, queries and helper methods of `ui.py`."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from ._somart import Cell, ScaleSpec
-
-if TYPE_CHECKING:
-    from .program import App
+lazy from .program import App
 
 
 class _UiBase(Cell):
@@ -142,5 +136,4 @@ class _UiBase(Cell):
         "_carried": {"requests": ("req",), "inner": True, "changes": False},
         "_anchored": {"inner": True, "changes": False},
     }
-    if TYPE_CHECKING:
-        app: App
+    app: App

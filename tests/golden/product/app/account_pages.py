@@ -1,7 +1,5 @@
 """Cell AccountPages of pages.cell."""
 
-from __future__ import annotations
-
 from ._account_pages_base import _AccountPagesBase
 from ._somart import handler, ops
 from .types import Frame

@@ -1,7 +1,5 @@
 """Cell Accounts of accounts.cell."""
 
-from __future__ import annotations
-
 from ._accounts_base import _PLANS, _AccountsBase
 from ._somart import (
     AudienceSpec,

@@ -1,7 +1,5 @@
 """Calls the handlers of main.cell over HTTP."""
 
-from __future__ import annotations
-
 import builtins as _builtins
 import datetime as _datetime
 from typing import Literal, NotRequired, TypedDict

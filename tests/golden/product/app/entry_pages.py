@@ -1,7 +1,5 @@
 """Cell EntryPages of pages.cell."""
 
-from __future__ import annotations
-
 from ._entry_pages_base import _EntryPagesBase
 from ._somart import handler, ops
 from .types import Frame

@@ -1,7 +1,5 @@
 """Cell Mail of mail.cell."""
 
-from __future__ import annotations
-
 from ._mail_base import _MailBase
 from ._somart import Value, call_python, handler, ops, std
 

@@ -1,7 +1,5 @@
 """Cell NotePages of main.cell."""
 
-from __future__ import annotations
-
 from ._note_pages_base import _NotePagesBase
 
 

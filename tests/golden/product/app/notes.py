@@ -1,7 +1,5 @@
 """Cell Notes of main.cell."""
 
-from __future__ import annotations
-
 from ._notes_base import _PLANS, _NotesBase
 from ._somart import AudienceSpec, Prop, SlotDecl, Value, handler, ops, preempt, read_ahead, std
 from .types import Draft, Note, NotePage, PatchOfEdit

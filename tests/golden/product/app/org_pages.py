@@ -1,7 +1,5 @@
 """Cell OrgPages of pages.cell."""
 
-from __future__ import annotations
-
 from ._org_pages_base import _OrgPagesBase
 from ._somart import Value, handler, ops, read_ahead
 from .types import Frame

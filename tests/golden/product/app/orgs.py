@@ -1,7 +1,5 @@
 """Cell Orgs of orgs.cell."""
 
-from __future__ import annotations
-
 from ._orgs_base import _PLANS, _OrgsBase
 from ._somart import (
     AudienceSpec,

@@ -1,7 +1,5 @@
 """The program: all cells of main.cell."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

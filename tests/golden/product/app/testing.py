@@ -1,7 +1,5 @@
 """Fixtures for app: `pytest_plugins = ["app.testing"]` in conftest.py."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,8 +1,5 @@
 """The types of main.cell."""
 
-from __future__ import annotations
-
-import sys
 from typing import NotRequired, TypedDict
 
 from ._somart.core.values import Value, Variant
@@ -557,73 +554,3 @@ class FormOfMemberListQuery(TypedDict):
     code: NotRequired[str | None]
     raw_submission: NotRequired[dict[str, Value] | None]
     hidden: list[Value]
-
-
-# Each type can also be imported from a module of its own name.
-for _name in (
-    "draft",
-    "edit",
-    "note",
-    "note_page",
-    "role",
-    "org",
-    "membership",
-    "invitation",
-    "colleague",
-    "team",
-    "account",
-    "profile",
-    "email_change",
-    "frame",
-    "page_view",
-    "table_column",
-    "table_row",
-    "caller",
-    "note_list_query",
-    "login_input",
-    "request_link_input",
-    "set_password_input",
-    "home_query",
-    "create_org_input",
-    "request_email_change_input",
-    "change_password_input",
-    "delete_account_input",
-    "change_email_input",
-    "member_list_query",
-    "invite_input",
-    "set_role_input",
-    "patch_of_note",
-    "patch_of_edit",
-    "form_file",
-    "form_choice",
-    "form_field",
-    "form_fields_of_draft",
-    "form_of_draft",
-    "form_fields_of_note_list_query",
-    "form_of_note_list_query",
-    "form_fields_of_set_password_input",
-    "form_of_set_password_input",
-    "form_fields_of_request_link_input",
-    "form_of_request_link_input",
-    "form_fields_of_login_input",
-    "form_of_login_input",
-    "form_fields_of_change_email_input",
-    "form_of_change_email_input",
-    "form_fields_of_delete_account_input",
-    "form_of_delete_account_input",
-    "form_fields_of_change_password_input",
-    "form_of_change_password_input",
-    "form_fields_of_request_email_change_input",
-    "form_of_request_email_change_input",
-    "form_fields_of_create_org_input",
-    "form_of_create_org_input",
-    "form_fields_of_home_query",
-    "form_of_home_query",
-    "form_fields_of_set_role_input",
-    "form_of_set_role_input",
-    "form_fields_of_invite_input",
-    "form_of_invite_input",
-    "form_fields_of_member_list_query",
-    "form_of_member_list_query",
-):
-    sys.modules[f"{__package__}.{_name}"] = sys.modules[__name__]

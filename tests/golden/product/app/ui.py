@@ -1,7 +1,5 @@
 """Cell Ui of ui.cell."""
 
-from __future__ import annotations
-
 from ._somart import Lambda, Value, handler, ops, preempt, std
 from ._ui_base import _UiBase
 from .types import FormChoice, FormField, Frame, PageView, TableColumn, TableRow

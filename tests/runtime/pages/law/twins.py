@@ -20,6 +20,7 @@ from somart.core.node.database_url import DatabaseUrl
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from somart.core.schema.deploy import Deploy
+from somart.core.std.numbers import randomness
 from somart.core.txn.outbox.job_outbox import decode_job
 from somart.postgres.database_node import DatabaseSettings, store_of
 from tests.runtime.auth.served_programs import Answer
@@ -79,7 +80,9 @@ class Twin:
     async def change(self, chance, *request):
         """Send a request whose UUIDs depend only on `chance`, so that twins draw the same."""
         self._chance.seed(chance)
-        with patch("uuid.uuid4", lambda: UUID(int=self._chance.getrandbits(128), version=4)):
+        with patch.object(
+            randomness, "uuid4", lambda: UUID(int=self._chance.getrandbits(128), version=4)
+        ):
             return await self.send(*request)
 
     async def state(self, user):

@@ -1,7 +1,5 @@
 """The interface between a feature, the program generator and the history checker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NamedTuple

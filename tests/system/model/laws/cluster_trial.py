@@ -4,8 +4,6 @@ The service has several files, sessions and a timer besides its drawn constructs
 `scale` section somewhere, `check` must reject it, and the law must hold once that is added.
 """
 
-from __future__ import annotations
-
 import json
 import traceback
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The constructs that generated services combine. Each adds its parts to a `ServiceProgram`."""
 
-from __future__ import annotations
-
 import json
 from copy import copy
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Which pairs of types, key types, constructs and laws have met in one trial."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import combinations
 

@@ -1,7 +1,5 @@
 """A generated service on disk and on a node, used through HTTP and the `soma` commands."""
 
-from __future__ import annotations
-
 import atexit
 import json
 import shutil

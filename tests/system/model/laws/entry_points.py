@@ -1,7 +1,5 @@
 """The law of entry points: a body has the same effects, whichever way the runtime calls it."""
 
-from __future__ import annotations
-
 import re
 from contextlib import redirect_stderr, redirect_stdout
 from io import StringIO

@@ -1,7 +1,5 @@
 """The law of generics: a helper that hides a type gives a typed one's result, or is reported."""
 
-from __future__ import annotations
-
 from functools import cached_property
 from random import Random
 

@@ -1,7 +1,5 @@
 """The two ways to run a generated service: from its source, and from a built package."""
 
-from __future__ import annotations
-
 import sys
 import threading
 import traceback

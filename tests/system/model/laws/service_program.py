@@ -1,7 +1,5 @@
 """A generated HTTP service, whose constructs meet in the slot `items`."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass, field

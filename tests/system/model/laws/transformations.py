@@ -1,7 +1,5 @@
 """The laws. Each is a transformation that must change no response, stored row or diagnostic."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from itertools import count

@@ -1,7 +1,5 @@
 """One trial: the service of a seed, run plainly and under some laws, and the two runs compared."""
 
-from __future__ import annotations
-
 import json
 import re
 import traceback

@@ -1,7 +1,5 @@
 """The types of generated fields and keys, with values that codecs and orders tend to get wrong."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from typing import NamedTuple
