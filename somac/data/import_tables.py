@@ -1,7 +1,7 @@
 """Finds the slot of each table of a database, by the project's record or else by its name."""
 
 import re
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from somart.core.errors import SomaError
@@ -9,13 +9,12 @@ from somart.core.model.stored_types import parse_type
 from somart.core.validation.codecs import Codecs
 from somart.data_commands.row_import import Target
 
-from ..frontend.syntax.lexer import HARD_KEYWORDS
 from .field_changes import current_field
 from .import_mapping import find_target, is_export_name
 from .import_options import ImportOptions
 from .source_record import RECORD_FILE, SourceRecord
 from .sql.catalog import Database, Table, name_counters
-from .sql.names import Namespace, ascii_snake_case, snake_case
+from .sql.names import ascii_snake_case, snake_case
 from .sql.snapshot import open_snapshot, qualified_name
 
 DERIVED_TABLE = re.compile(r"(.+)[._](log|history)")
@@ -53,10 +52,8 @@ class TableTargets:
                     return
             self._warn(f"the source has no table of {RECORD_FILE}, so names select the slots")
         with open_snapshot(options.source) as database:
-            self._restore_slots(database.tables.values())
             name_counters(database)
-            for table in database.tables.values():
-                self._restore_fields(table, options.into)
+            self._check_names(database.tables.values(), options)
             yield database
 
     def _follow_renames(self, record: SourceRecord) -> None:
@@ -88,53 +85,35 @@ class TableTargets:
     def _slots_named(self, slot: str) -> list[Target]:
         return [target for target in self._targets if f".{target.name}".endswith(f".{slot}")]
 
-    def _restore_slots(self, tables: Collection[Table]) -> None:
-        """Use the names of Soma 0.4, such as `table_2`, if the program has those."""
-        respelled = [table for table in tables if _is_respelled(table.name)]
-        if not respelled or any(self._slots_named(table.slot) for table in respelled):
-            return
-        slots = [target.name.rpartition(".")[2] for target in self._targets]
-        reserved = Namespace({*HARD_KEYWORDS, "invariant", "row"})
-        names = _released_names([table.name for table in tables], "table", reserved, slots)
+    def _check_names(self, tables: Collection[Table], options: ImportOptions) -> None:
+        if not options.into:
+            slots = [target.name.rpartition(".")[2] for target in self._targets]
+            _reject_dropped_letters("table", {table.name: table.slot for table in tables}, slots)
+        given = {column: field for field, _, column in (x.partition("=") for x in options.fields)}
         for table in tables:
-            table.slot = names[table.name]
-
-    def _restore_fields(self, table: Table, into: str) -> None:
-        """Use the names of Soma 0.4, such as `column_2`, if the slot's rows have those."""
-        if not (respelled := [x for name, x in table.columns.items() if _is_respelled(name)]):
-            return
-        target = find_target(self._targets, into) if into else self.target_of(table)
-        if target is None or not target.type:
-            return
-        fields = getattr(self._codecs.of(parse_type(target.type).row.text).base, "fields", ())
-        if not any(column.field in fields for column in respelled):
-            names = _released_names(table.columns, "column", Namespace(), fields)
-            for name, column in table.columns.items():
-                column.field = names[name] if names[name] in fields else column.field
+            into = options.into
+            target = find_target(self._targets, into) if into else self.target_of(table)
+            if target and target.type:
+                row = self._codecs.of(parse_type(target.type).row.text).base
+                wanted = {name: given.get(name, x.field) for name, x in table.columns.items()}
+                _reject_dropped_letters("column", wanted, getattr(row, "fields", ()))
 
 
-def _is_respelled(name: str) -> bool:
-    return snake_case(name, "_") != ascii_snake_case(name, "_")
+def _reject_dropped_letters(
+    kind: str, wanted: Mapping[str, str], declared: Collection[str]
+) -> None:
+    """Raise SomaError if a program says `column_2` where the column `Город` wants `gorod`.
 
-
-def _released_names(
-    names: Collection[str], kind: str, namespace: Namespace, declared: Collection[str]
-) -> dict[str, str]:
-    """Return the identifiers that Soma 0.4 gave to tables or columns.
-
-    Raises SomaError if the program has `declared` other numbers, which may then have shifted.
+    `soma new --from` of Soma 0.4 wrote such names. The import would leave their data out.
     """
-    stems = {name: ascii_snake_case(name, kind) for name in names}
-    ordered = sorted(names, key=lambda name: stems[name] != name)
-    assigned = {name: namespace.add(stems[name]) for name in ordered}
-    for stem in {stems[name] for name in names if _is_respelled(name)}:
-        alike = {assigned[name]: name for name in names if stems[name] == stem}
-        numbered = {x for x in declared if x in alike or re.fullmatch(rf"{stem}(_\d+)?", x)}
-        numbered -= {*assigned.values()} - {*alike}
-        if numbered and numbered != {*alike}:
+    for name, identifier in wanted.items():
+        stem = ascii_snake_case(name, kind)
+        if identifier in declared or stem == snake_case(name, kind):
+            continue
+        numbered = {x for x in declared if re.fullmatch(rf"{stem}_?\d*", x)}
+        if candidates := sorted(numbered - {*wanted.values()}):
             raise SomaError(
-                f"cannot tell which {kind} of {', '.join(alike.values())} each of"
-                f" {', '.join(sorted(numbered))} was made from: create another project with"
-                f" `soma new --from`, copy its {RECORD_FILE}, and enter these names there"
+                f"the {kind} '{name}' is imported into '{identifier}', but the program has"
+                f" {', '.join(candidates)}: rename the one that holds it to `{identifier}`, and"
+                f" annotate it with `[was {candidates[0] if len(candidates) == 1 else 'NAME'}]`"
             )
-    return assigned

@@ -1,8 +1,7 @@
 """Makes an import read a database in the way that the program's declarations ask for.
 
 Padding is removed, and large objects, rowids and sequences are read, only for a slot that is
-declared as `soma new` declares those. Other programs, such as those of Soma 0.4, get each column
-as it is stored.
+declared as `soma new` declares those. Other programs get each column as it is stored.
 """
 
 from collections.abc import Callable, Sequence

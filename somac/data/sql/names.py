@@ -46,7 +46,7 @@ def _in_latin(letter: str) -> str:
 
 
 def ascii_snake_case(name: str, fallback: str) -> str:
-    """Do what `snake_case` does, but drop the letters that have no ASCII form, as Soma 0.4 did."""
+    """Do what `snake_case` does, but drop the letters that have no ASCII form."""
     plain = unicodedata.normalize("NFKD", name).encode("ascii", "ignore").decode()
     words = re.findall("[a-z0-9]+", _WORD_START.sub("_", plain).lower())
     return "_".join(words if words and words[0][0].isalpha() else [fallback, *words])

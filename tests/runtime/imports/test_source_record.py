@@ -101,19 +101,40 @@ def test_a_new_project_records_its_source(tmp_path, capsys):
     assert "the table 'возвраты' is new" in capsys.readouterr().err
 
 
-def test_the_numbered_names_of_a_released_project_work_while_they_are_certain(tmp_path):
+NUMBERED = """cell type Client { id: Int, column: String?, column_2: String? }
+    cell Shop { memory { table: Map<Int, Client> } on read() { table.values } }"""
+RENAMED_SLOT = NUMBERED.replace("table", "klienty").replace("Client> }", "Client> [was table] }")
+RENAMED_FIELDS = RENAMED_SLOT.replace("column: String?", "imya: String? [was column]").replace(
+    "column_2: String?", "gorod: String? [was column_2]"
+)
+
+
+@pytest.mark.parametrize(
+    ("program", "options", "advice"),
+    [
+        (NUMBERED, {}, r"'клиенты' .* has table: rename .* `klienty`, .* `\[was table\]`"),
+        (NUMBERED, {"into": "table"}, "'имя' .* has column, column_2: rename .* `imya`"),
+        (RENAMED_SLOT, {}, "'имя' .* has column, column_2: rename .* `imya`"),
+        (RENAMED_SLOT, {"fields": ["column=имя"]}, r"`gorod`, .* `\[was column_2\]`"),
+    ],
+)
+def test_names_without_their_letters_stop_the_import(tmp_path, program, options, advice):
+    execute(source := str(tmp_path / "old"), CLIENTS + 'drop table "заказы"')
+    shop = Service(program)
+    with pytest.raises(SomaError, match=advice):
+        shop.load(source, **options)
+    assert shop("read") == []
+
+
+@pytest.mark.parametrize(
+    ("program", "fields"),
+    [(RENAMED_FIELDS, []), (RENAMED_SLOT, ["column=имя", "column_2=город"])],
+)
+def test_such_names_can_be_renamed_or_mapped(tmp_path, program, fields):
     execute(source := str(tmp_path / "old"), CLIENTS)
-    shop = Service("""cell type Table { id: Int, column: String?, column_2: String? }
-        cell type Table2 { id: Int }
-        cell Shop {
-            memory { table: Map<Int, Table> [persistent]  table_2: Map<Int, Table2> [persistent] }
-            on read() { [table[1]?.column, table[1]?.column_2, table_2[7]?.id] }
-        }""")
-    assert shop.load(source) == (2, 0, 0)
-    assert shop("read") == ["Ann", "Riga", 7]
-    execute(source, 'drop table "клиенты"')
-    with pytest.raises(SomaError, match="cannot tell which"):
-        shop.load(source)
+    shop = Service(program)
+    assert shop.load(source, fields=fields) == (1, 0, 0)
+    assert [[*row.values()] for row in shop("read")] == [[1, "Ann", "Riga"]]
 
 
 @pytest.mark.parametrize("query", ["", "select * from orders"])
