@@ -7,7 +7,6 @@ import trio
 
 from ..core.backends.sqlite.file_rewrite import rewrite_if_small
 from ..core.errors import SomaError
-from ..core.executor.old_data import unconfirmed_peer
 from ..core.http.access.idempotency import IdempotencyStore
 from ..core.http.auth.credentials import Credentials, credentials_of
 from ..core.http.auth.retired_secrets import mark_in_use
@@ -106,10 +105,7 @@ class ClusterBackend:
         assert member.driver is not None
         guard = self._own_data.guard(hello)
         self._links = MemberLinks(
-            member.driver,
-            member.engine.log,
-            lambda peer: unconfirmed_peer(self._spec, peer) or guard.rejection_reason(peer),
-            self._log.line,
+            member.driver, member.engine.log, guard.rejection_reason, self._log.line
         )
         host.open(
             app,

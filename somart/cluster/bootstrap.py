@@ -16,7 +16,7 @@ from ..core.bus.program_fingerprint import digests_of, is_cluster_mismatch
 from ..core.errors import SomaError
 from ..core.node.single_node import ID_FILE, NodeAddresses
 from ..core.protocols.wire.clocks import Clock, SystemClock
-from ..core.protocols.wire.handshake import FEATURES, Hello
+from ..core.protocols.wire.handshake import Hello
 from ..core.protocols.wire.io_actions import Send
 from ..core.protocols.wire.messages import Command, Done
 from .decommission import Decommission
@@ -327,7 +327,6 @@ class ClusterNode:
             addresses.bus,
             addresses.http,
             digests=digests_of(self._spec),
-            features=FEATURES,
         )
 
     def gate(self) -> TimerLeadership:

@@ -429,7 +429,7 @@ class NodeDriver:
                 f"'{peer}' reports that this node had {message.known} log entries, but it has "
                 f"{raft.log.last}"
             )
-        if message.last < 0:  # the peer does not report its log
+        if message.last < 0:  # only the greeting of a new link reports the log
             return
         self._record_match_indexes(service)
         progress = raft.progress.get(message.sender)

@@ -2,10 +2,9 @@
 
 from collections.abc import Callable, Iterable
 
-from ..core.protocols.wire.handshake import FEATURES, Hello, too_old
-from ..core.protocols.wire.io_actions import DropLink, Output, Send
+from ..core.protocols.wire.handshake import Hello
+from ..core.protocols.wire.io_actions import Output, Send
 from ..core.protocols.wire.messages import EncryptedTables, Message, SessionKeys
-from ..core.protocols.wire.raft_messages import RaftAnnouncement
 lazy from ..core.bus.server import BusDriver
 lazy from ..core.http.auth.retired_secrets import RetiredKeyRing
 lazy from ..core.http.auth.session_keys import SessionKeyRing
@@ -32,25 +31,20 @@ class MemberLinks:
         self._log = log
         self.session_keys: SessionKeyRing | RetiredKeyRing | None = None
         """None with `[auth] secret`, or if the program has no sessions."""
-        self._peers: dict[str, str] = {}
-        """The `Hello.instance` of each connected peer."""
-        self._too_old: set[str] = set()
-        """The instances that run Soma 0.5, which only their `RaftAnnouncement` has shown."""
+        self._peers: set[str] = set()
         self._outputs: list[Output] = []
 
     def admit(self, hello: Hello) -> str:
-        if hello.instance in self._too_old or not set(FEATURES) <= set(hello.features):
-            return too_old(hello.id)
         return self._check_peer(hello) or self._driver.admit(hello)
 
     def connected(self, hello: Hello, dialled: str) -> None:
-        self._peers[hello.id] = hello.instance
+        self._peers.add(hello.id)
         self._send_keys([hello.id])
         self._send_encrypted_tables([hello.id])
         self._driver.connected(hello, dialled)
 
     def disconnected(self, peer: str) -> None:
-        self._peers.pop(peer, None)
+        self._peers.discard(peer)
         self._driver.disconnected(peer)
 
     def receive(self, peer: str, message: Message) -> None:
@@ -58,16 +52,13 @@ class MemberLinks:
 
         What this node learns is forwarded to its other peers.
         """
-        if isinstance(message, RaftAnnouncement) and not message.ordered_ids:
-            self._too_old.add(self._peers[peer])
-            self._outputs.append(DropLink(peer, too_old(peer)))
-        elif isinstance(message, EncryptedTables):
+        if isinstance(message, EncryptedTables):
             if self._raft.keep_encrypted(message.names):
-                self._send_encrypted_tables(self._peers.keys() - {peer})
+                self._send_encrypted_tables(self._peers - {peer})
         elif not isinstance(message, SessionKeys):
             self._driver.receive(peer, message)
         elif self.session_keys is not None and self.session_keys.learn(message.keys):
-            self._send_keys(self._peers.keys() - {peer})
+            self._send_keys(self._peers - {peer})
             try:
                 self.session_keys.store()
             except OSError as error:  # after a restart, it learns them again

@@ -50,15 +50,7 @@ class VoterManager:
 
         See `RaftAnnouncement` for `last` and `known`.
         """
-        announcement = RaftAnnouncement(
-            self._service.node,
-            self._remains_voter,
-            last,
-            known,
-            spans=True,
-            scoped_keys=True,
-            ordered_ids=True,
-        )
+        announcement = RaftAnnouncement(self._service.node, self._remains_voter, last, known)
         self._emit(Send(peer, announcement))
 
     def on_announcement(self, peer: str, message: RaftAnnouncement) -> None:
@@ -66,7 +58,7 @@ class VoterManager:
         if member_of(message.sender) != peer:
             return
         self.identities[peer] = message.sender
-        self._note_intent(peer, message.remains_voter is not False)
+        self._note_intent(peer, message.remains_voter)
 
     def _note_intent(self, member: str, remains_voter: bool) -> None:
         if remains_voter:

@@ -9,7 +9,7 @@ from ..core.base.log_escaping import printable
 from .bus_client import MISUSE, NodeEndpoint, operator_name
 from .cluster import query_node, report_no_response, run_admin_command
 from .terminal import print_error, print_stdout
-lazy from ..core.executor.job_switch import ALL, JobSwitch
+lazy from ..core.executor.job_switch import JobSwitch
 lazy from ..core.jobs.job_commands import DROP, LIST, PAUSE, RESUME, RETRY
 lazy from ..core.protocols.wire.messages import Command, Status
 
@@ -25,7 +25,7 @@ def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
         return 0
     found = json.loads(responses[0].json)
     print_stdout(f"{found['stopped']} in the dead-letter queue, {found['waiting']} pending")
-    if reason := JobSwitch(found.get("role", ALL), found.get("paused", False)).idle_reason:
+    if reason := JobSwitch(found["role"], found["paused"]).idle_reason:
         print_stdout(reason)
     for call in found["calls"]:
         _print(call)

@@ -32,8 +32,8 @@ from ..core.backends.version_rows import (
 )
 from ..core.base.atomic_files import make_folder, sync_folder
 from ..core.base.timer_ticks import BACKUP_TIME, RESTORED_TICKS
-from ..core.protocols.id_ranges import REGION_FIRST, first_id_after_restore, region_after_restore
 from ..core.protocols.id_ranges import TABLE as ID_TABLE
+from ..core.protocols.id_ranges import first_id_after_restore, region_after_restore
 from ..core.protocols.key_versions import decode_version
 from .backup import COUNTER
 from .backup_tables import build_indexes, create_tables
@@ -171,8 +171,6 @@ class _RestoreWriter:
         for name in self._header.get("counters", stored):
             first = first_id_after_restore(now, self._highest.get(name, 0), rng)
             self._put_string(_IDS, f"frontier/{name}", str(first))
-            # Older versions ignore such a frontier; this stops them from restarting at 1.
-            self._put_string(_IDS, f"passed/{name}", str(REGION_FIRST - 1))
             if name in stored:
                 self._changes[name, NEXT_ID] = (NEXT_ID, str(first - 1), "int", 0, 0)
 

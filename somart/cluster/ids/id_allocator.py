@@ -103,7 +103,7 @@ class IdAllocator:
             counter.frontier = int(rows.get(f"frontier/{name}", 0))
             counter.region_next = int(rows.get(f"reserve/{name}", 0))
             counter.stored_ceiling = int(rows.get(f"passed/{name}", 0))
-            # An older version that moves to another cluster deletes the ceiling, but not this row.
+            # Soma 0.5 has deleted the ceiling, but not this row, on moving to another cluster.
             if f"retired/{name}" in rows and _is_exhausted(counter.stored_ceiling):
                 counter.retired_at = int(rows[f"retired/{name}"])
             if value is not None and not alone:
@@ -188,8 +188,8 @@ class IdAllocator:
     def retire(self, name: str, highest: int, then: Callable[[bool], None] | None = None) -> None:
         """Give up a counter's frontier ids for good, because the log has reached `highest`.
 
-        To an older version the frontier then looks exhausted, so it uses its region. `then` is told
-        whether this has been stored.
+        The frontier is stored as exhausted, which is how Soma 0.9.0 recognizes this too. `then` is
+        told whether this has been stored.
         """
         counter = self._counters[name]
         if counter.retired_at is None:

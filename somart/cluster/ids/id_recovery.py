@@ -12,7 +12,7 @@ from typing import Protocol
 from ..timer_queue import WakeupFlag
 
 NOT_REPORTED = -1
-"""The response of a member whose version of Soma does not report its ceiling."""
+"""Stands for the ceiling in a response without one, or if no member has responded."""
 
 
 class IdTransport(Protocol):

@@ -219,7 +219,7 @@ class TableSearch:
         entries = wanted and (wanted.index.text, wanted.low, wanted.high)
         query = self._query
         return Search(
-            [],
+            (),
             "",
             query.descending,
             query.values,

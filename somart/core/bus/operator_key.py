@@ -49,7 +49,7 @@ class OperatorKey:
             return f"the node cannot store {KEY_FILE} ({error.strerror}): {_USE_SECRET}"
         if not peer.key_proof:
             reason = KeyWanted(
-                f"use Soma 0.9 or later as a user who can read {KEY_FILE}, or a cluster secret"
+                f"connect as a user who can read {KEY_FILE}, or with a cluster secret"
             )
             reason.key_file = quote(os.fsencode(self._file))
             return reason

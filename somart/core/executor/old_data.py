@@ -19,7 +19,6 @@ lazy from ..backends.sqlite.closed_directory import (
     closed_directory,
 )
 lazy from ..backends.sqlite.database import DATABASE
-lazy from ..protocols.wire.handshake import Hello
 lazy from ..storage.interface import Store
 lazy from ..txn.program import ProgramSpec
 
@@ -36,20 +35,6 @@ class UnconfirmedData(SomaError):
             " (see `soma explain upgrading`). Nothing was changed; in development, --fresh archives"
             " the stored data"
         )
-
-
-def unconfirmed_peer(spec: ProgramSpec, peer: Hello) -> str:
-    """Return why a member must not exchange rows with `peer`, or "".
-
-    Soma 0.8 does not tell its program's edition, and `eventual` rows arrive without a schema.
-    """
-    if peer.release or spec.states_edition:
-        return ""
-    return (
-        f"'{peer.id}' runs Soma 0.8, where this program may mean something else: keep"
-        f' `edition = "{EDITION}"` under [package] in soma.toml until all nodes are upgraded'
-        " (see `soma explain upgrading`)"
-    )
 
 
 def check_store(spec: ProgramSpec, store: Store) -> list[str]:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+import psycopg
 import pytest
 
 from tests.support.clusters import MANIFEST, Cluster, ClusterNode, build
@@ -59,17 +60,14 @@ NEW = (
 )
 
 
-STATED_EDITION = MANIFEST.replace("[package]", '[package]\nedition = "2028"')
-
-
 @pytest.fixture(scope="module")
 def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return build(OLD, tmp_path_factory.mktemp("old"), manifest=STATED_EDITION)
+    return build(OLD, tmp_path_factory.mktemp("old"))
 
 
 @pytest.fixture(scope="module")
 def new(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return build(NEW, tmp_path_factory.mktemp("new"), manifest=STATED_EDITION)
+    return build(NEW, tmp_path_factory.mktemp("new"))
 
 
 def released(version: str, tmp_path: Path) -> Path:
@@ -148,8 +146,8 @@ def own(node: ClusterNode, name: str, owner: str) -> None:
     ("first", "backend"),
     [
         ("old", "raft"),
-        ("0.8.0", "raft"),
-        pytest.param("0.8.0", "postgres", marks=needs_postgres),
+        ("0.9.0", "raft"),
+        pytest.param("0.9.0", "postgres", marks=needs_postgres),
     ],
 )
 def test_a_rolling_upgrade_under_load_loses_no_write(
@@ -190,7 +188,7 @@ def test_a_rolling_upgrade_under_load_loses_no_write(
 
 @pytest.mark.slow
 @needs_postgres
-@pytest.mark.parametrize("version", ["0.2.0", "0.6.0"])
+@pytest.mark.parametrize("version", ["0.2.0", "0.6.0", "0.8.0"])
 def test_the_database_of_an_old_release_opens_once_its_nodes_have_stopped(
     version: str, tmp_path: Path, database_url: str
 ) -> None:
@@ -204,8 +202,8 @@ def test_the_database_of_an_old_release_opens_once_its_nodes_have_stopped(
         upgraded.package = new
         upgraded.start()
         assert upgraded.process.wait(60) == 1
-        assert "the database is in use by Soma 0.6 or older" in upgraded.log
-        assert "upgrade those nodes to Soma 0.8.0 first" in upgraded.log
+        assert "the database is in use by Soma 0.8 or older" in upgraded.log
+        assert "upgrade those nodes to Soma 0.9.0 first" in upgraded.log
         assert [node.stop() for node in nodes[:3]] == [0, 0, 0]
         upgraded.start()
         upgraded.wait_ready()
@@ -215,13 +213,35 @@ def test_the_database_of_an_old_release_opens_once_its_nodes_have_stopped(
 
 @pytest.mark.slow
 @needs_postgres
-def test_a_node_of_0_6_cannot_write_to_an_upgraded_database(
+@pytest.mark.parametrize("version", ["0.6.0", "0.8.0"])
+def test_a_node_of_an_old_release_is_rejected_by_an_upgraded_database(
+    version: str, old: Path, tmp_path: Path, database_url: str
+) -> None:
+    with Cluster(old, tmp_path) as cluster:
+        current, late = (cluster.add(options=("--database", database_url)) for _ in range(2))
+        current.start()
+        current.wait_ready()
+        late.package = released(version, tmp_path)
+        late.start()
+        late.wait_for_log("this node runs Soma 0.8 or older, .*: upgrade it")
+        if version == "0.6.0":
+            assert late.process.wait(60) == 1
+        else:  # it outlives the failure of its heartbeats
+            wait_until(lambda: not late.is_ready(), "it is not ready")
+        assert list(current.observe_change()) == [current.name]
+
+
+@pytest.mark.slow
+@needs_postgres
+def test_0_6_cannot_write_to_an_upgraded_database(
     old: Path, tmp_path: Path, database_url: str
 ) -> None:
     with Cluster(old, tmp_path) as cluster:
         current, late = (cluster.add(options=("--database", database_url)) for _ in range(2))
         current.start()
         current.wait_ready()
+        with psycopg.connect(database_url) as connection:  # its commands send no heartbeat
+            connection.execute("drop function soma.on_older_node cascade")
         late.package = released("0.6.0", tmp_path)
         late.start()
 
@@ -235,19 +255,7 @@ def test_a_node_of_0_6_cannot_write_to_an_upgraded_database(
 
 
 @pytest.mark.slow
-def test_a_node_of_0_8_is_rejected_unless_the_edition_is_stated(tmp_path: Path) -> None:
-    with Cluster(build(OLD, tmp_path / "built"), tmp_path) as cluster:
-        outdated, current = cluster.add(name="outdated"), cluster.add(name="current")
-        outdated.package = released("0.8.0", tmp_path)
-        outdated.start()
-        outdated.wait_ready()
-        current.start("--join", outdated.bus)
-        wait_until(lambda: 'keep `edition = "2028"`' in current.log, "the current node says why")
-        assert not current.is_ready()
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("version", ["0.2.0", "0.5.0"])
+@pytest.mark.parametrize("version", ["0.2.0", "0.8.0"])
 @pytest.mark.parametrize("joiner", ["old", "current"])
 def test_a_node_of_an_old_release_is_rejected_on_the_bus(
     version: str, joiner: str, old: Path, tmp_path: Path
@@ -264,23 +272,11 @@ def test_a_node_of_an_old_release_is_rejected_on_the_bus(
         second.start("--join", first.bus, *protected)
         said = "'outdated' runs a version of Soma that is too old"
         wait_until(lambda: said in current.log, "the current node says why")
-        assert "upgrade it to Soma 0.8.0 first, or stop it" in current.log
+        assert "upgrade it to Soma 0.9.0 first, or stop it" in current.log
         if joiner == "old":
             wait_until(lambda: said in outdated.log, "the rejected node says why")
             assert current.request("POST", "/add", {"name": "a", "amount": 1}).status == 200
         assert not second.is_ready()
-
-
-@pytest.mark.slow
-def test_an_old_node_without_a_secret_is_told_how_to_join(old: Path, tmp_path: Path) -> None:
-    with Cluster(old, tmp_path) as cluster:
-        outdated, current = cluster.add(name="outdated"), cluster.add(name="current")
-        outdated.package = released("0.8.0", tmp_path)
-        current.start()
-        current.wait_ready()
-        outdated.start("--join", current.bus)
-        wait_until(lambda: "operator.key, or a cluster secret" in outdated.log, "it says why")
-        assert not outdated.is_ready()
 
 
 @pytest.mark.slow

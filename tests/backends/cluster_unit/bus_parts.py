@@ -114,9 +114,7 @@ async def running_bus(
 
 
 def hello(id: str = "peer", role: Any = "node", **more: Any) -> Hello:
-    return Hello(
-        role, id, f"{id}-{random.getrandbits(64):x}", fragmentation=True, release=VERSION, **more
-    )
+    return Hello(role, id, f"{id}-{random.getrandbits(64):x}", release=VERSION, **more)
 
 
 async def connect(

@@ -23,10 +23,8 @@ from somart.core.protocols.wire.handshake import (
 from somart.core.protocols.wire.messages import Handled
 
 SECRET = b"a secret of the cluster"
-ALICE = Hello(
-    "node", "alice", "i-alice", "10.0.0.1:8082", "10.0.0.1:8080", "c1", fragmentation=True
-)
-BOB = Hello("node", "bob", "i-bob", "10.0.0.2:8082", "10.0.0.2:8080", "c1", fragmentation=True)
+ALICE = Hello("node", "alice", "i-alice", "10.0.0.1:8082", "10.0.0.1:8080", "c1")
+BOB = Hello("node", "bob", "i-bob", "10.0.0.2:8082", "10.0.0.2:8080", "c1")
 
 
 def anybody(_hello: Hello) -> None:

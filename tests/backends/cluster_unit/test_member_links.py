@@ -11,10 +11,8 @@ from somart.cluster.sharing.peers import SharingGuard
 from somart.core.bus.program_fingerprint import digests_of
 from somart.core.http.auth.session_keys import SessionKeyRing
 from somart.core.http.auth.sessions import SessionSigner
-from somart.core.protocols.wire.handshake import FEATURES, Hello
-from somart.core.protocols.wire.io_actions import DropLink
+from somart.core.protocols.wire.handshake import Hello
 from somart.core.protocols.wire.messages import EncryptedTables, SessionKey, SessionKeys
-from somart.core.protocols.wire.raft_messages import RaftAnnouncement
 from somart.core.protocols.wire.traffic_tap import summarise
 from somart.core.txn.sessions import Session
 
@@ -64,7 +62,7 @@ def test_new_secrets_are_passed_on(tmp_path):
     )
     links.session_keys, _ = ring_of("a", tmp_path)
     for name in "bc":
-        links.connected(Hello("node", name, features=FEATURES), "")
+        links.connected(Hello("node", name), "")
     assert [send.to for send in links.take()] == ["b", "c"]
     for recipients in (["c"], []):
         links.receive("b", SessionKeys([SessionKey(1, secret("b"))]))
@@ -76,7 +74,7 @@ def test_the_names_of_encrypted_tables_precede_all_data_and_are_passed_on():
     data = Mock(to="b", message="rows")
     links = MemberLinks(Mock(take=lambda: [data]), raft, lambda _peer: "", print)
     for name in "bc":
-        links.connected(Hello("node", name, features=FEATURES), "")
+        links.connected(Hello("node", name), "")
     names = EncryptedTables(["Shop.cards"])
     assert [(x.to, x.message) for x in links.take()] == [("b", names), ("c", names), ("b", "rows")]
     for is_new, recipients in ((True, ["c", "b"]), (False, ["b"])):
@@ -110,17 +108,3 @@ def test_a_peer_must_not_share_what_is_this_nodes_own(shares, peer_shares):
     peer = Hello("node", "b", digests=digests_of(program(peer_shares)))
     reason = SharingGuard(program(shares), me).rejection_reason(peer)
     assert bool(reason) == (peer_shares and not shares)
-
-
-def test_a_peer_of_an_old_release_is_rejected():
-    driver = Mock(take=list, admit=lambda _peer: "")
-    links = MemberLinks(driver, Mock(unfamiliar_encrypted_tables=list), lambda _peer: "", print)
-    assert "upgrade it to Soma 0.8.0 first" in links.admit(Hello("node", "b"))
-    peer = Hello("node", "b", "first process", features=FEATURES)
-    assert links.admit(peer) == ""
-    links.connected(peer, "")
-    links.receive("b", RaftAnnouncement("b~1", spans=True, scoped_keys=True))
-    assert links.take() == [DropLink("b", links.admit(peer))]
-    assert links.admit(peer)
-    assert not driver.receive.called
-    assert links.admit(Hello("node", "b", "upgraded process", features=FEATURES)) == ""

@@ -56,6 +56,7 @@ alter table soma.tables add complete int not null default 0, add built_to bytea;
 create index on soma.rows (shape) where shape is not null;
 create index on soma.rows ((places[1]), key) where places[1] is not null;
 update soma.tables set layout = 1, indexes = '[["g"]]', complete = 1;
+drop function soma.on_older_node cascade;
 insert into soma.nodes values (1, 'old', '', 0, 9e15, '{}');
 """
 
@@ -147,7 +148,7 @@ def test_the_layout_of_0_2_is_dropped_once_its_nodes_have_stopped(database_url):
     old_indexes = "select from pg_indexes where schemaname = 'soma' and indexdef ~ 'places|shape'"
     put(database_url, "a")
     load(database_url, (LAYOUT_OF_0_2 + REVISION_1).encode())
-    with pytest.raises(SomaError, match=r"in use by Soma 0\.6 or older \(on 'old'\).*stop them"):
+    with pytest.raises(SomaError, match=r"in use by Soma 0\.8 or older \(on 'old'\).*stop them"):
         put(database_url, "x")
     assert not sql(database_url, "select from soma.meta where name = 'revision'")
     load(database_url, b"update soma.nodes set expires = 0")

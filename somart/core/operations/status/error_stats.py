@@ -99,23 +99,23 @@ def decode_report(text: str) -> NodeReport | None:
         sent = json.loads(text)
         failures = [
             ErrorStat(*(kind(one[name]) for name, kind in fields))._replace(
-                callers=tuple(map(str, one.get("callers", ())))
+                callers=tuple(map(str, one["callers"]))
             )
             for one in sent["troubles"]
         ]
         well = {name: int(at) for name, at in sent["well"].items()}
         unready = None if sent["unready"] is None else str(sent["unready"])
-        queues = tuple((str(cell), str(what)) for cell, what in sent.get("queues", ()))
+        queues = tuple((str(cell), str(what)) for cell, what in sent["queues"])
         return NodeReport(
             str(sent["build"]),
             unready,
             failures,
             well,
             queues,
-            version=str(sent.get("version", "")),
+            version=str(sent["version"]),
             delays=tuple(
                 Delay(str(level), str(message), int(since))
-                for level, message, since in sent.get("delays", ())
+                for level, message, since in sent["delays"]
             ),
         )
     except ValueError, TypeError, KeyError, AttributeError, OverflowError:

@@ -31,8 +31,8 @@ VERSIONS = (1, 1)
 """The oldest and newest supported protocol versions."""
 
 
-FEATURES = ("session keys", "encrypted tables", "guards own rows")
-"""What members announce since Soma 0.5. Those of 0.8 use a feature only with a peer that does."""
+_FEATURES = ("session keys", "encrypted tables", "guards own rows")
+"""Soma 0.9.0 rejects a member that does not announce these."""
 
 NONCE_BYTES = 32
 HANDSHAKE_BYTES = 64 * 1024
@@ -56,9 +56,8 @@ class Hello(Struct, frozen=True, array_like=True):
       (`bus/program_fingerprint.py`).
     * `cluster`, `seeks`: the name of its cluster, and the id of the member that it expects at the
       dialled address (`cluster/membership/cluster_id.py`). Both may be empty.
-    * `fragmentation`: whether it accepts fragmented messages. The handshake sets it.
-    * `features`: those of `FEATURES` that a member has.
-    * `release`: its version of Soma, which the handshake sets. Up to 0.8 it is empty.
+    * `fragmentation`, `features`: constants that Soma 0.9.0 requires. Nothing reads them.
+    * `release`: its version of Soma, which the handshake sets. Before 0.9.0 it is empty.
     * `key_proof`: shows that an operator can read the data directory (`bus/operator_key.py`).
     """
 
@@ -70,8 +69,8 @@ class Hello(Struct, frozen=True, array_like=True):
     cluster: Name = ""
     digests: Annotated[dict[Name, Name], Meta(max_length=DIGESTS_MAX)] = {}
     seeks: Name = ""
-    fragmentation: bool = False
-    features: Annotated[tuple[Name, ...], Meta(max_length=64)] = ()
+    fragmentation: bool = True
+    features: Annotated[tuple[Name, ...], Meta(max_length=64)] = _FEATURES
     release: Name = ""
     key_proof: Name = ""
 
@@ -167,7 +166,7 @@ class Handshake:
     ) -> None:
         self.peer: Hello | None = None
         self.keys: SessionKeys | None = None
-        self._me = _encoder.encode(replace(me, fragmentation=True, release=VERSION))
+        self._me = _encoder.encode(replace(me, release=VERSION))
         self._dials = dials
         self._secret = secret
         self._others = () if dials else tuple(others)
@@ -254,7 +253,7 @@ class Handshake:
     # --- both ------------------------------------------------------------------------------------
 
     def _rejection_reason(self, peer: Hello) -> str | None:
-        return self._judge(peer) if peer.fragmentation else too_old(peer.id)
+        return self._judge(peer) if peer.release else _too_old(peer.id)
 
     def _encode_and_record(self, message: Opening | Challenge) -> bytes:
         body = _encoder.encode(message)
@@ -296,11 +295,11 @@ class Handshake:
         self.peer = peer
 
 
-def too_old(peer: str) -> str:
+def _too_old(peer: str) -> str:
     """Return the reason for rejecting a peer of an unsupported release. Both sides log it."""
     return (
         f"'{peer}' runs a version of Soma that is too old for Soma {VERSION}: upgrade it to "
-        "Soma 0.8.0 first, or stop it"
+        "Soma 0.9.0 first, or stop it"
     )
 
 

@@ -5,7 +5,7 @@ defines one (`CLUSTER JOIN`, `EVENT _cluster_set` and so on). A frame body is `[
 message]`; see `frames.py`.
 """
 
-from typing import Annotated, Literal
+from typing import Annotated
 
 from msgspec import Meta, MsgspecError, Struct, msgpack
 
@@ -224,19 +224,19 @@ class GetReply(_Message, frozen=True, tag="EVENT _cluster_get_reply"):
     seen: VectorWire = {}
 
 
-PositionWire = tuple[int | float | str, str]
+PositionWire = tuple[int | str, str]
 """A row's position in a search: the index key of its sort field (0 without one), and its key."""
-ConditionWire = tuple[str, Literal["==", "<", "<=", ">", ">="], bool | int | float | str | None]
 
 
 class Search(_Message, frozen=True):
     """A request for up to `most` rows after the position `after`. See `ShardQuery`.
 
-    If there are `keys`, it requests their states instead, including tombstones. `conditions` and
-    `order` are unused. `entries` is the text of an index with the bounds of a range.
+    If there are `keys`, it requests their states instead, including tombstones. `entries` is the
+    text of an index with the bounds of a range. `conditions` and `order` are always empty, and only
+    keep the other fields at the positions that Soma 0.9.0 reads.
     """
 
-    conditions: list[ConditionWire]
+    conditions: tuple[()]
     order: str
     descending: bool
     values: bool
@@ -252,7 +252,8 @@ class Found(_Message, frozen=True):
 
     `served` is a bitmap of the segments that the sender has searched. `through` is the last
     position that it has examined, or None if there are no more. `flags` has the type flags of the
-    index, and `sorts` is unused. If `indexed` is false, the table must be scanned.
+    index. If `indexed` is false, the table must be scanned. `sorts` is always 0, and only keeps the
+    other fields at the positions that Soma 0.9.0 reads.
     """
 
     served: Annotated[bytes, Meta(max_length=512)]
@@ -394,8 +395,8 @@ class IdBlock(_Message, frozen=True, tag="EVENT _cluster_ids_reply"):
     """An exclusive grant of the ids `first` to `last`. If `last` is 0, the sender has none.
 
     `allocator` is the id allocator as far as the sender knows, and `is_allocator` means that it is
-    the sender. Ids up to `passed` may have been allocated; -1 means that the sender's version of
-    Soma does not report this.
+    the sender. Ids up to `passed` may have been allocated; only the response to `announce_only`
+    reports this, and the others have -1.
     """
 
     request: Count
@@ -475,16 +476,13 @@ class SessionKey(_Message, frozen=True):
 
 
 class SessionKeys(_Message, frozen=True, tag="SESSION KEYS"):
-    """The session secrets that a member knows. Only peers with that feature can decode it."""
+    """The session secrets that a member knows."""
 
     keys: Annotated[list[SessionKey], Meta(max_length=SESSION_KEYS_MAX)]
 
 
 class EncryptedTables(_Message, frozen=True, tag="ENCRYPTED TABLES"):
-    """The encrypted strong tables that a member stores although its program does not declare them.
-
-    Only peers with that feature can decode it.
-    """
+    """The encrypted strong tables that a member stores but that its program does not declare."""
 
     names: list[Text]
 
@@ -500,7 +498,7 @@ class Status(_Message, frozen=True, tag="CLUSTER STATUS"):
 class Fragment(_Message, frozen=True, tag="PIECE"):
     """A fragment of a message that is too large for one frame, or is queued behind such a message.
 
-    Sent only to peers that support it. Links reassemble fragments, so no other code sees them.
+    Links reassemble fragments, so no other code sees them.
     """
 
     data: bytes

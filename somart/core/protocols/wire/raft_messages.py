@@ -213,17 +213,16 @@ class RaftAnnouncement(Struct, frozen=True, array_like=True, tag="RAFT HERE"):
     * `last`: its last log index, or -1 if not reported.
     * `known`: the index up to which the receiver once had all entries. If the receiver now lacks
       some, its data is an older copy (design/replicas.md).
-    * `spans`, `scoped_keys` and `ordered_ids`: Soma 0.8 uses these features only with members that
-      announce them. Those up to Soma 0.5 omit the last.
+    * `spans`, `scoped_keys` and `ordered_ids`: constants. Soma 0.9.0 requires the last of them.
     """
 
     sender: str
-    remains_voter: bool | None = None
+    remains_voter: bool = True
     last: int = -1
     known: int = 0
-    spans: bool = False
-    scoped_keys: bool = False
-    ordered_ids: bool = False
+    spans: bool = True
+    scoped_keys: bool = True
+    ordered_ids: bool = True
 
 
 ServiceMessage = RaftMessage | Forward | NotLeader

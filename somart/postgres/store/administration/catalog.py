@@ -18,8 +18,9 @@ from ..batches.locks import table_lock
 from ..connections.connection import NO_TIME_LIMITS, Blocking
 from ..layout.commit_schema import DROP_LAYOUT_OF_0_2, REVISION_5
 from ..layout.index_schema import REVISION_3, REVISION_6, TRIGGER, VALIDATION
-from ..layout.lock_schema import GATE, RELEASE_TRIGGER, REVISION_8
+from ..layout.lock_schema import GATE, REVISION_8
 from ..layout.meta import read_meta, write_meta
+from ..layout.older_nodes import COMMIT_TRIGGER, HEARTBEAT_TRIGGER, LACKS_RELEASE
 from ..layout.schema import (
     ADVANCE_SEQUENCES,
     ADVANCE_TABLE_IDS,
@@ -63,9 +64,8 @@ select id, 0, 0, now(), $2::bool from unnest(array[$1::bigint, -$1::bigint]) id
 on conflict (id) do update set pinned = excluded.pinned"""
 """Adds the rows of a process's two lanes. A commit may have added one, without pinning it."""
 
-_OLDER_NODES = """select name from soma.nodes
-where expires > soma.now() and (%s < 7 or report !~ '"delays"') order by name"""
-"""Soma 0.7 installs revision 7 when it starts, and the reports up to Soma 0.5 lack that field."""
+_OLDER_NODES = f"""select name from soma.nodes
+where expires > soma.now() and report {LACKS_RELEASE} order by name"""
 
 _SCHEMA_LOCK = 0x534E << 48
 
@@ -103,9 +103,9 @@ def upgrade_schema(connection: Blocking) -> None:
         return
     with connection.transaction():
         _lock_schema(connection)
+        _reject_older_nodes(connection)
         meta = read_meta(connection)
         if (revision := int(meta.get("revision", 1))) < REVISION:
-            _reject_older_nodes(connection, revision)
             steps = REVISION_2, REVISION_3, VALIDATION + GATE, REVISION_5, REVISION_6
             connection.execute("".join(steps[revision - 1 :]).encode())
             connection.execute(REVISION_8.encode())  # it replaces all of revision 7
@@ -116,15 +116,16 @@ def upgrade_schema(connection: Blocking) -> None:
             write_meta(connection, "sequences", instance)
         connection.execute(PRIMARY_KEYS)
         connection.execute(TRIGGER)
-        connection.execute(RELEASE_TRIGGER.encode())
+        connection.execute(COMMIT_TRIGGER.encode())
+        connection.execute(HEARTBEAT_TRIGGER.encode())
 
 
-def _reject_older_nodes(connection: Blocking, revision: int) -> None:
-    """Raise SomaError if a node is alive whose commits would fail after the upgrade."""
-    if names := [f"'{name}'" for (name,) in connection.execute(_OLDER_NODES, (revision,))]:
+def _reject_older_nodes(connection: Blocking) -> None:
+    """Raise SomaError if a node is alive that is more than one release behind."""
+    if names := [f"'{name}'" for (name,) in connection.execute(_OLDER_NODES)]:
         raise SomaError(
-            f"the database is in use by Soma 0.6 or older (on {', '.join(names)}), which cannot "
-            "run beside this version: upgrade those nodes to Soma 0.8.0 first, or stop them and "
+            f"the database is in use by Soma 0.8 or older (on {', '.join(names)}), which cannot "
+            "run beside this version: upgrade those nodes to Soma 0.9.0 first, or stop them and "
             "start this one 5 s later"
         )
 

@@ -14,7 +14,6 @@ from ....core.backends.tables.reader import TableReader
 from ....core.backends.tables.table import Table
 from ....core.base import limits
 from ....core.errors import UNAVAILABLE, SomaError
-from ....core.model.slot_properties import VERSION_LOG
 from ....core.storage.fetching import Missing
 from ....core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable, is_sortable
 from ....core.storage.interface import ALL, KeyRange, Mode, NotFetched, RunPlan
@@ -452,8 +451,7 @@ class PostgresReader:
         """Return where a range is cached, unless writes alone do not determine its result."""
         table, rules = request.table, request.table.rules
         if request.form == "count":
-            is_trimmed = table.name.endswith(VERSION_LOG)  # by the commits of Soma 0.6
-            is_cached = rules.ttl is None and rules.evict is None and not is_trimmed
+            is_cached = rules.ttl is None and rules.evict is None
         else:
             is_cached = request.form in ("rows", "keys") and request.limit != 0 and not table.log
         if self.cache is None or not is_cached or request.is_narrowed:
