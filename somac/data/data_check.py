@@ -35,9 +35,9 @@ from somart.core.schema.model import (
     digest_of,
     schema_of,
 )
+from somart.core.schema.old_data import UncheckedData
 from somart.core.schema.survey import Finding, Survey
 from somart.core.schema.type_changes import DEFAULTS, ORPHANS
-from somart.core.schema.unchecked_data import UncheckedData
 from somart.core.schema.validation import suspect_stored_rows
 from somart.core.storage.hints import pages, yield_to_requests
 from somart.core.txn.outbox.job_outbox import decode_job

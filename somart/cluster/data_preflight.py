@@ -24,7 +24,7 @@ from ..core.backends.sqlite.member_directory import (
     reject_etcd_member,
     reject_unapplied_log,
 )
-from ..core.backends.sqlite.unstored_counters import store_counters
+from ..core.backends.sqlite.old_data import store_counters
 from ..core.base.timer_ticks import DUE, TICKS
 from ..core.model.migration_spec import MIGRATIONS
 from ..core.protocols.wire.messages import MemberState

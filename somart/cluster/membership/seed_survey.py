@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from ...core.bus.program_fingerprint import ITSELF
 
 NO_CLUSTER = "has not joined a cluster either"
-"""Part of a rejection on the wire, which earlier releases send too. It must not change."""
+"""Part of a rejection on the wire, which Soma 0.9.0 sends too. It must not change."""
 
 _SHOWN = 3
 

@@ -4,7 +4,7 @@
 `#raft.meta` holds the term, the vote, the start of the log, and the replicated state with its
 applied index.
 
-Each row stores a checksum in its write-time column. Older versions store 0 there and ignore it.
+Each row stores a checksum in its write-time column. Soma 0.1 has stored 0 there.
 """
 
 from typing import Any, Protocol
@@ -112,7 +112,7 @@ def _check_no_gaps(log: RaftLog, applied: int) -> None:
 
 
 def _row(key: str | int, value: bytes, tag: str = "raw") -> tuple[Any, ...]:
-    """Return a stored row. Its checksum is never 0, which marks a row of an older version."""
+    """Return a stored row. Its checksum is never 0, which marks a row of Soma 0.1."""
     return key, value, tag, crc32(value, crc32(f"{key} {tag}".encode())) + 1, 0
 
 

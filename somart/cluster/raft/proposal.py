@@ -45,9 +45,7 @@ class TurnRequest(NamedTuple):
 
 
 class _ProposalExtras(Struct, frozen=True, array_like=True, kw_only=True):
-    """Keyword-only fields, which are encoded last in every proposal type so that older versions
-    ignore them.
-    """
+    """Keyword-only fields, which are encoded last in every proposal type."""
 
     steps: tuple[Steps, ...] = ()
     turn: TurnRequest | None = None
@@ -76,8 +74,7 @@ class RangeProposal(Proposal, frozen=True, array_like=True, tag="TXS"):
     """A transaction that has range reads, or writes so much that the conflict window may have to
     shrink.
 
-    It has its own tag so that a version without these features stops at it, instead of applying a
-    transaction that the other members reject.
+    Only this type shrinks the window, so Soma 0.9.0 and a replay of a stored log decide alike.
     """
 
     spans: tuple[RangeRead, ...] = ()

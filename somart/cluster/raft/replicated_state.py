@@ -30,8 +30,8 @@ transaction that began before the window is retried.
 """
 
 WINDOW_KEYS = 50_000
-"""The window shrinks when its changes hold more keys than this. Older versions have no such limit,
-so only a `RangeProposal`, which they never apply, shrinks it.
+"""The window shrinks when its changes hold more keys than this. Only a `RangeProposal` shrinks
+it, as in Soma 0.9.0 and in stored logs.
 """
 
 SESSION_EXPIRY_REVISIONS = 100 * WINDOW

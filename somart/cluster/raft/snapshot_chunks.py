@@ -1,7 +1,6 @@
 """Streaming encoder and decoder for snapshots, which are sent in chunks.
 
-A snapshot is one msgpack array `[state, changes, rows]`, which may be split at any byte. Older
-versions of Soma encode and decode it as a whole; the bytes are the same.
+A snapshot is one msgpack array `[state, changes, rows]`, which may be split at any byte.
 """
 
 from collections import deque

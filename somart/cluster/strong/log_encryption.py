@@ -1,6 +1,6 @@
 """Encrypts the Raft log on disk if any strong table is encrypted. This is log format 2.
 
-An entry's checksum stays that of its plain form, so version 0.4 rejects the log as damaged.
+An entry's checksum stays that of its plain form.
 """
 
 from typing import Any

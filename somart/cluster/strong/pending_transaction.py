@@ -8,7 +8,7 @@ from ...core.backends.tables.table import Table
 from ...core.base import limits
 from ...core.base.timer_ticks import Tick
 from ...core.model.slot_properties import is_history
-from ...core.storage.legacy_index_keys import ROUGH, index_key
+from ...core.storage.approximate_keys import ROUGH, index_key
 from ...core.storage.range_reads import RangeRead
 from ...core.storage.rows import Key, Move, TransitionEntry
 from ...core.storage.table_writes import TableWrites

@@ -229,7 +229,7 @@ class RaftSequencer:
         if unrecorded:
             self._shared.record({(KNOWN_TABLES, name): kind for name, kind in unrecorded.items()})
         for name, kind in (known | unrecorded).items():
-            # An older version keeps the histories of a snapshot as a table that it does not know.
+            # The preview has recorded the histories of a snapshot as an unknown table.
             if name not in own and not name.endswith(BUCKETS):
                 self._register_table(name, kind == table_type(log=True))
 

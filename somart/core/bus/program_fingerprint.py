@@ -112,7 +112,7 @@ def _digests_of_cell(cell: type[Cell], former_types: Mapping[str, str]) -> dict[
 def _plain_properties(props: list[list[str]]) -> list[list[str]]:
     """Return the properties without what a rolling deploy may change: indexes and `persistent`.
 
-    The word is added rather than removed, which gives the digests of Soma 0.8 and older.
+    The word is added rather than removed, which gives the digests of Soma 0.9.0.
     """
     others = [prop for prop in props if prop[0] not in (*INDEXING, "persistent")]
     return sorted([*others, ["persistent"]])
@@ -191,7 +191,7 @@ def _extends(newer: Mapping[str, str], older: Mapping[str, str]) -> bool:
 
 
 def _describe_mismatch(name: str, mine: Mapping[str, str], theirs: Mapping[str, str]) -> str:
-    # The names are compared between nodes, so they keep the terms of earlier versions.
+    # The names are compared between nodes, so they keep the terms of Soma 0.9.0.
     kind, space, rest = name.partition(" ")
     shown = {"arrow": "transition", "lifecycle": "state machine"}.get(kind, kind) + space + rest
     if name not in theirs:

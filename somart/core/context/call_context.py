@@ -71,7 +71,7 @@ class JobAudience(NamedTuple):
     * `table`, `key` and `token`: the row that it names. Without a token, the program has named
       none, and the row only decides who shares the job's `unique` key.
     * `kept`: the operations and policies that its caller passed on that row, as `read NAME`.
-      It also holds the `claims`, because version 0.4 would fail on another field.
+      It also holds the `claims`, because Soma 0.9.0 looks there and would fail on another field.
     """
 
     user: str | bytes | None = None

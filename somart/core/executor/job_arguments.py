@@ -12,7 +12,8 @@ from ..txn.translation import Translator
 from ..validation.codecs import Codecs
 from ..validation.removed_fields import without_removed_fields
 from ..validation.violations import ConstraintViolation
-from ..values import Value, Variant, debug
+from ..values import Value, debug
+from .old_data import arguments_of_0_2
 
 
 class JobArguments:
@@ -59,20 +60,11 @@ class JobArguments:
         return _translated(self._storing, info, args)
 
     def sought(self, info: HandlerInfo, args: list[Value]) -> list[list[Value]]:
-        """Return the forms that `cancel` looks for. Version 0.2.0 stored arguments unconverted."""
+        """Return the forms that `cancel` looks for, also among the jobs of earlier releases."""
         stored = self.stored(info, args)
-        forms = (_translated(self._storing, info, one) for one in (args, _as_received(args)))
+        forms = (_translated(self._storing, info, one) for one in (args, arguments_of_0_2(args)))
         same = [form for form in forms if self.read(info, form) == self.read(info, stored)]
         return list({debug(form): form for form in (*same, stored)}.values())
-
-
-def _as_received(value: Value) -> Value:
-    """Return a value with the Strings that requests gave to version 0.2.0 in place of variants."""
-    if type(value) is list:
-        return list(map(_as_received, value))
-    if type(value) is dict:
-        return {key: _as_received(item) for key, item in value.items()}
-    return value.name if type(value) is Variant and not value.payload else value
 
 
 def _with_requests(convert: Convert, info: HandlerInfo, args: list[Value]) -> list[Value]:

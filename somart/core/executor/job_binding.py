@@ -4,11 +4,11 @@ from collections.abc import Callable
 from itertools import chain, repeat
 from typing import Any
 
-from ..context.external_effects import OUTCOME_UNKNOWN
 from ..errors import SomaError, no_handler
 from ..migrations.job_conversions import STAMP
 from ..model.job_parameters import bind_arguments
-from ..txn.outbox.job_outbox import CALL, FAILURE, Job
+from ..txn.outbox.job_outbox import CALL, Job
+from .old_data import job_outcome
 lazy from ..model.program_spec import HandlerInfo
 lazy from ..txn.cell import Cell, Handler
 lazy from ..values import Value
@@ -58,15 +58,9 @@ def arguments_for(app: App, job: Job, info: HandlerInfo) -> list[Value]:
     args = bind_arguments(own, job.params, job.args)
     if job.stage != CALL:  # the result comes last, however many of the others a callback takes
         args += [own.defaults.get(name) for name in own.params[len(args) : len(info.params) - 1]]
-        args.append(_outcome(job))
+        args.append(job_outcome(job))
     info.check_count(len(args))
     return app.job_arguments.read(info, args)
-
-
-def _outcome(job: Job) -> Value:
-    if job.stage == FAILURE and type(job.told) is dict and OUTCOME_UNKNOWN not in job.told:
-        return {**job.told, OUTCOME_UNKNOWN: True}  # version 0.3 has stored this failure
-    return job.told
 
 
 def _own_info(app: App, job: Job) -> HandlerInfo:

@@ -1,7 +1,8 @@
-"""Refuses data whose program may have had an older meaning (design/schemas.md).
+"""Reads the jobs of earlier releases, and refuses data whose program had an older meaning.
 
 Before edition 2028, some constructs had other results and a slot could hold any value. The line
-`edition = "2028"` in soma.toml confirms that the program has been upgraded since.
+`edition = "2028"` in soma.toml confirms that the program has been upgraded since
+(design/schemas.md).
 """
 
 import json
@@ -10,8 +11,11 @@ from pathlib import Path
 
 from ..backends.placement import SCHEMA
 from ..backends.sqlite.engine import StandaloneEngine
+from ..context.external_effects import OUTCOME_UNKNOWN
 from ..errors import SomaError
 from ..model.stored_types import EDITION
+from ..txn.outbox.job_outbox import FAILURE, Job
+from ..values import Value, Variant
 from .schema_tables import KEY, OWN_SCHEMA, kind_of_table
 lazy from ..backends.sqlite.closed_directory import (
     ClosedDirectory,
@@ -21,6 +25,22 @@ lazy from ..backends.sqlite.closed_directory import (
 lazy from ..backends.sqlite.database import DATABASE
 lazy from ..storage.interface import Store
 lazy from ..txn.program import ProgramSpec
+
+
+def arguments_of_0_2(value: Value) -> Value:
+    """Return a job's arguments as Soma 0.2.0 stored them: with Strings in place of variants."""
+    if type(value) is list:
+        return list(map(arguments_of_0_2, value))
+    if type(value) is dict:
+        return {key: arguments_of_0_2(item) for key, item in value.items()}
+    return value.name if type(value) is Variant and not value.payload else value
+
+
+def job_outcome(job: Job) -> Value:
+    """Return the argument of a callback. Soma 0.3 did not record whether a failure had effects."""
+    if job.stage == FAILURE and type(job.told) is dict and OUTCOME_UNKNOWN not in job.told:
+        return {**job.told, OUTCOME_UNKNOWN: True}
+    return job.told
 
 
 class UnconfirmedData(SomaError):

@@ -35,7 +35,7 @@ class HistoryUpkeep:
         while True:
             await trio.sleep(limits.SWEEP_SECONDS)
             with suppress(SomaError):
-                # A node of an earlier release may join and write at any time.
+                # Records of format 1 may arrive late, from a member or the replay of a log.
                 if await self._keys(history.log, KeyRange(limit=1)):
                     await self.adopt_log()
                 await self.trim_grown_rows()

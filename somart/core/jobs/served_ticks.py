@@ -5,7 +5,8 @@ advances. So a due time takes effect once, whichever nodes attempt it.
 
 The log also has a `Tick`, which is named after the block's position, and fences former leaders. A
 run advances that tick where it can, and a mirror row records the value. A tick that differs from
-its mirror was therefore served by a 0.1 node, and counts for the block at that position.
+its mirror was therefore stored by Soma 0.1, and counts for the block at that position.
+Soma 0.9.0 reads the mirror in the same way.
 """
 
 from ..base import limits

@@ -87,7 +87,7 @@ class Timer:
 
     `due` is None while the block runs, and after an `after` block has run. `key` is stable across
     program versions as long as the block's schedule does not change. `name` depends on the block's
-    position, and is what version 0.1 knows it by. `served` is set if consensus manages its ticks.
+    position, and names its `Tick` in the log. `served` is set if consensus manages its ticks.
     """
 
     cell: Cell

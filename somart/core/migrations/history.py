@@ -40,7 +40,7 @@ class Fence(NamedTuple):
     is_set_back: bool = False
 
     def entry(self) -> TableEntry:
-        """Return the row that stores it. Version 0.2.0 accepts no further field in its value."""
+        """Return the row that stores it. Soma 0.9.0 reads `announced` from its write time."""
         numbers = {"done": self.done, "floor": self.floor, "started": self.started}
         return TableEntry(numbers, written=self.announced)
 

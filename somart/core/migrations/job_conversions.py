@@ -1,7 +1,7 @@
 """Converts the arguments of jobs for `convert jobs`, on read and in their outbox.
 
 A job has the form of the last finished migration, unless its stamp names a later one. The stamp is
-listed among its callbacks, because every release leaves alone a job whose callback it lacks.
+listed among its callbacks, because a node leaves alone a job whose callback it lacks.
 """
 
 from collections.abc import Iterable, Iterator

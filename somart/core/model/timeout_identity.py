@@ -12,7 +12,7 @@ Blocks = Mapping[str, str]
 """The digest of each timeout of one state, by its key."""
 Stay = Mapping[str, Any]
 """An entity's stored timeouts. `runs` has the failed attempts and the due time of each that has
-been tried, and `blocks` all that existed then. Soma 0.3 writes only `runs`.
+been tried, and `blocks` all that existed then. Soma 0.3 has stored only `runs`.
 """
 
 _ALIAS = "alias"

@@ -18,7 +18,7 @@ ERROR_PART = -1
 RUNTIME = "#runtime"
 """Follows the name of a workflow's runs in that of the runtime's table about them."""
 RUN_FORMAT = 2
-"""Part of every position, so that a node of Soma 0.4, with format 1, leaves these runs alone."""
+"""Part of every stored position. The runs of Soma 0.4 have format 1."""
 SEPARATOR, ITEMS, RECORD, VARIANT = "\t", "[]", "a record", "|"
 """In a shape, `SEPARATOR` precedes each field name or `ITEMS` of a path. A type is that of a
 scalar or collection, `RECORD`, or the names of variants, each after `VARIANT`."""

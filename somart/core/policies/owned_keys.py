@@ -1,6 +1,6 @@
 """Gives each owner its own `unique` job keys (design/serving.md).
 
-The first owner of a key stores its job under the key itself, where version 0.3 finds it too. Others
+The first owner of a key stores its job under the key itself, as Soma 0.3 stored all. Others
 get derived keys. Each has an owner's row in the status table, whose name begins with the digest of
 the program's key: `@u…` follows for a job that only one user sees, and `@s…` for any other.
 If a namesake with other claims has that row, a digest of the claims is appended to its name.

@@ -29,6 +29,7 @@ lazy from ..executor.app import App
 lazy from ..migrations.runner import run_offline
 lazy from .judge import Judge, Verdict
 lazy from .migrated import PendingMigrations
+lazy from .old_data import UncheckedData
 lazy from .other_versions import OtherVersions
 lazy from .rehearsal import rehearse
 lazy from .row_copies import RowCopies
@@ -36,7 +37,6 @@ lazy from .run_reader import RunReader
 lazy from .start_hook import StartHook
 lazy from .step_change import step_changes
 lazy from .survey import Finding, abandoned_rows
-lazy from .unchecked_data import UncheckedData
 
 Log = Callable[[str], None]
 

@@ -22,7 +22,7 @@ class DeployRecord(NamedTuple):
     """The last completed version, and those that have started since.
 
     * `serial` grows with each change, and with each start during a deploy.
-    * `mark` is the stored digest that the last change has left. Soma 0.3 changes only the digest.
+    * `mark` is the stored digest that the last change has left. Soma 0.3 has stored only that.
     * `accepted` is that of the `SchemaRecord` before the deploy.
     * `completing` is the version that has fenced the others, and is examining their rows.
     """

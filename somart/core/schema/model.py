@@ -180,7 +180,7 @@ class Declaration(Frozen):
     """What decides how a table can be deployed, but not whether its rows fit.
 
     `transitions` have the stored names of their states, and so have the `Blocks` in `timeouts`.
-    `is_persistent` stops a rollback to Soma 0.8 or older that would not load a slot's rows.
+    Soma 0.8 and older have stored `is_persistent` only for a slot that said `persistent`.
     """
 
     properties: tuple[str, ...] = ()

@@ -12,7 +12,7 @@ proposal type (design/consensus.md).
 from decimal import Decimal
 from typing import NamedTuple
 
-from .legacy_index_keys import IndexKey, column_index_key, may_satisfy
+from .approximate_keys import IndexKey, column_index_key, may_satisfy
 from .rows import TableEntry, is_reserved_key
 
 Key = str | int
@@ -85,5 +85,5 @@ class RangeRead(NamedTuple):
 
 
 def _is_decimal(row: TableEntry, column: str) -> bool:
-    """Return whether a field is a Decimal, which earlier versions take for an unindexable value."""
+    """Return whether a field is a Decimal. That is always a conflict, as it is in Soma 0.9.0."""
     return type(row.value) is dict and type(row.value.get(column)) is Decimal

@@ -63,9 +63,9 @@ class Event:
 
     @property
     def wire_form(self) -> tuple[str, Any, bool]:
-        """The arguments of `of` on another node. Versions without policies only show a List.
+        """The arguments of `of` on another node.
 
-        Version 0.7 would deliver an event with channels by its name, so it sees an empty `gap`.
+        Soma 0.9.0 accepts an event with channels only inside an empty `gap`.
         """
         args = list(self.args)
         if self.to is not None:

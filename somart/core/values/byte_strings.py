@@ -1,8 +1,7 @@
 """The Bytes type, for binary data such as images. It is represented by Python's `bytes`.
 
 Where only strings are possible (JSON, printing, keys), Bytes appear as Base64. They are stored as a
-variant of a type that no program can declare, so that versions without Bytes store and forward them
-unchanged.
+variant of a type that no program can declare.
 """
 
 from base64 import b64encode

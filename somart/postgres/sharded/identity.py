@@ -64,7 +64,7 @@ def locate(urls: Sequence[DatabaseUrl], placement: Placement, name: str) -> Data
 def _is_database(connection: Blocking, placement: Placement, name: str) -> bool:
     identity, expected = identity_of(connection), placement.all_identities.get(name)
     if expected is None and _set_of(identity) == _set_of(placement.identities[FIRST]):
-        # Version 0.2 stores the identity of a joining database only in that database.
+        # Soma 0.2 has stored the identity of a joining database only in that database.
         expected = read_placement_row(connection)["identities"].get(name)
     return identity == expected
 

@@ -9,6 +9,8 @@ from somart.postgres.store.administration.catalog import install_schema
 from somart.postgres.store.administration.leadership import Leadership
 from somart.postgres.store.connections.connection import Pool, connect
 
+REPORT = '{"release": "0.9.0"}'
+
 
 class Cluster:
     """Nodes whose heartbeats the test sends."""
@@ -19,7 +21,7 @@ class Cluster:
     async def join(self, name):
         await trio.sleep(0.002)  # start times are in milliseconds
         node = Leadership(self.pool, name, "", lambda _line: None)
-        await node.beat("{}")
+        await node.beat(REPORT)
         return node
 
     async def expire(self, *nodes):
@@ -44,16 +46,16 @@ def run(database_url):
 def test_the_oldest_live_node_takes_over_within_the_epoch(run):
     async def body(cluster):
         a, b, c = [await cluster.join(name) for name in "abc"]
-        await a.beat("{}")
+        await a.beat(REPORT)
         first = a.held
         await cluster.expire(a)
-        await c.beat("{}")
+        await c.beat(REPORT)
         assert c.lease is None
         async with trio.open_nursery() as nursery:
             for node in (b, c):
-                nursery.start_soon(node.beat, "{}")
+                nursery.start_soon(node.beat, REPORT)
         assert (b.held.term, b.held.epoch, c.held) == (first.term + 1, first.epoch, None)
-        await a.beat("{}")
+        await a.beat(REPORT)
         assert (a.held, a.lease) == (None, b.held)
 
     run(body)
@@ -62,11 +64,11 @@ def test_the_oldest_live_node_takes_over_within_the_epoch(run):
 def test_nodes_that_replace_killed_ones_at_once_begin_a_new_epoch(run):
     async def body(cluster):
         a, b = await cluster.join("a"), await cluster.join("b")
-        await a.beat("{}")
+        await a.beat(REPORT)
         new = await cluster.join("new")  # a and b are dead, but still look alive
         assert new.held is None
         await cluster.expire(a, b)
-        await new.beat("{}")
+        await new.beat(REPORT)
         assert new.held.epoch > a.lease.epoch
 
     run(body)
@@ -78,7 +80,7 @@ def test_a_rolling_replacement_stays_in_the_epoch_even_without_a_leader(run):
         await a.leave()
         new = await cluster.join("new")
         await b.leave()
-        await new.beat("{}")
+        await new.beat(REPORT)
         assert (a.held, new.held.epoch) == (None, a.lease.epoch)
 
     run(body)

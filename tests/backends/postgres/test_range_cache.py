@@ -13,6 +13,7 @@ from somart import App, SomaError
 from somart.core.base import limits
 from somart.core.executor.transaction_loop import memory_only
 from somart.core.http.access.idempotency import IdempotencyStore, RequestIdentity
+from somart.core.http.access.old_data import BareKey
 from somart.postgres.store.cached import range_cache
 from somart.postgres.store.cached.cached_read import CachedRead
 from somart.postgres.store.commits.committer import Committer
@@ -214,10 +215,10 @@ def test_an_idempotency_key_needs_no_lookup_and_finds_old_records(database_url, 
         stores[self] = IdempotencyStore(compiled(SINGLE), self, shared=True)
         opened(self)
 
-    async def send(one, result, row, legacy_row):
-        body = stores[one.store].idempotent(
-            lambda: result, RequestIdentity(row, "", legacy_row, "")
-        )
+    async def send(one, result, row, bare_key):
+        key = BareKey(bare_key, None, b"")
+        identity = RequestIdentity(row, key.fingerprint(), key)
+        body = stores[one.store].idempotent(lambda: result, identity)
         return (await one.app.run(one.app.top_level[0], True, memory_only(body))).body
 
     async def test():

@@ -43,7 +43,6 @@ def test_the_terminal_the_log_and_the_dashboard_show_callers():
         assert tuple(line.strip().partition(": ")[0] for line in shown.splitlines()[-2:]) == CHAIN
     report = encode_report(report_of(served.app, "", None))
     assert decode_report(report).troubles[0].callers == CHAIN
-    assert decode_report(report.replace('"callers"', '"other"')).troubles[0].callers == ()
     response = served.ask("GET", "/order/0")
     assert response.status == 500
     assert "app.cell" not in str(response)

@@ -4,7 +4,7 @@ import hashlib
 import json
 import os
 import time
-from base64 import b64encode, urlsafe_b64decode, urlsafe_b64encode
+from base64 import b64encode, urlsafe_b64encode
 from pathlib import Path
 from random import Random
 
@@ -94,15 +94,13 @@ def test_renewal_ends_at_the_absolute_lifetime():
     assert sessions.read(token) is None
 
 
-def test_tokens_are_compatible_with_version_0_1_0():
+def test_a_token_of_version_0_1_0_is_accepted():
     sessions = signer(lambda: 20 * DAY)
     body = urlsafe_b64encode(json.dumps(["ann", ["clerk"], int(33 * DAY)]).encode()).rstrip(b"=")
     old = sessions.read((body + b"." + _signature(sessions._keys[0], body)).decode()).session
     assert (old.user, old.roles, old.started) == ("ann", ("clerk",), 19 * DAY * 1000)
     renewed = sessions.token(old)
     assert sessions.read(renewed).session == old
-    user, roles, end = json.loads(urlsafe_b64decode(renewed.partition(".")[0] + "=="))
-    assert (user, roles, int(end)) == ("ann", ["clerk"], 34 * DAY)
 
 
 def test_a_comment_ends_with_its_line_and_semicolons_separate_keys():

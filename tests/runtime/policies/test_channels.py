@@ -84,7 +84,7 @@ def test_an_event_survives_its_wire_form(channels, rows):
     assert Event.of(*from_json(to_json(list(event.wire_form)))) == event
 
 
-def test_version_0_7_finds_neither_the_name_nor_the_payload_of_an_event_with_channels():
+def test_an_event_with_channels_travels_in_the_gap_that_version_0_9_reads():
     name, content, _ = Event("update", ("secret",), to=frozenset(["home:ann"])).wire_form
     assert (name, content["args"], content["rows"]) == ("gap", [{}], NOBODY)
 

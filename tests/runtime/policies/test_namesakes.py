@@ -83,7 +83,7 @@ def test_the_jobs_of_version_0_4_keep_their_owner_and_key(spec, monkeypatch):
         assert [user.status("export") for user in (ann, red)] == [["done", ["red"]]] * 2
 
 
-def test_an_audience_has_the_fields_that_version_0_4_reads():
+def test_an_audience_has_the_fields_that_version_0_9_reads():
     audience = JobAudience("ann").keeping(["read own"], "a:b")
     assert (len(audience), audience.keeping([]).claims) == (6, "a:b")
 

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from somart import SomaError, ops, std
-from somart.core.storage.legacy_index_keys import index_key
+from somart.core.storage.approximate_keys import index_key
 from somart.core.storage.value_codec import decode, encode, storable
 from somart.core.values.json_codec import json_bytes
 

@@ -56,8 +56,8 @@ DATABASE = "soma.db"
 RESTORING = "soma.restoring"
 """The subdirectory of a data directory in which a restore builds its database."""
 
-LEGACY_INDEX_FILES = "soma.index-*"
-"""Soma 0.2 kept its indexes in these files, and rebuilds them if they are missing."""
+_INDEX_FILES_OF_0_2 = "soma.index-*"
+"""Soma 0.2 kept its indexes in these files, which nothing reads."""
 
 BEGAN_EMPTY = "began empty"
 """The key in `soma_meta` of a file that a node has created, and not a restore or an old release."""
@@ -182,7 +182,7 @@ class Database:
         except BaseException:
             self._connection.close()
             raise
-        for path in folder.glob(LEGACY_INDEX_FILES):
+        for path in folder.glob(_INDEX_FILES_OF_0_2):
             with suppress(OSError):
                 path.unlink()
 

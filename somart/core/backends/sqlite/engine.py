@@ -48,8 +48,8 @@ lazy from ..staged_rows import BulkLoader
 lazy from ..tables.disk_table import DiskTable
 lazy from .bulk_loader import EmbeddedLoader
 lazy from .database import Changes, Database, DatabaseFactory, Row, Storage
+lazy from .old_data import unstored_counters
 lazy from .old_rows import encrypt_old_rows
-lazy from .unstored_counters import unstored_counters
 
 _DURABLE_RULES = SlotRules(persistent=True)
 _OWN_REVISIONS = 1 << 48

@@ -37,7 +37,7 @@ _FORMAT = f"{FORMAT + 1}, Unicode {unidata_version}"
 """An old entry is found by computing it again. `lowercase` depends on the Unicode version, and
 format 1 has another entry for a DateTime with microseconds, so files are one format ahead."""
 _COMPUTED_FORMAT = f"{_FORMAT}, computed"
-"""The format of an index on an expression, which makes Soma 0.3 drop it without parsing it."""
+"""The format of an index on an expression, which Soma 0.9.0 would rebuild under another."""
 
 _CATALOG = f"""
 CREATE TABLE IF NOT EXISTS soma_indexes(

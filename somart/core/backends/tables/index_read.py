@@ -5,7 +5,7 @@ from decimal import Decimal
 
 from ...base import limits
 from ...model.index_spec import FIELD, STATE
-from ...storage import legacy_index_keys as legacy
+from ...storage import approximate_keys as approximate
 from ...storage.index_entries import SortedEntries
 from ...storage.index_keys import successor
 from ...storage.index_ranges import IndexPage, IndexRange, IndexUnusable, Match
@@ -173,13 +173,17 @@ class IndexRead:
             or not all(c.declared for c in free[1:])
         ):
             return span
-        at, sort = legacy.column_index_key(column.field, key, row.value, "")
-        if sort & (legacy.ROUGH | legacy.OTHER):
+        at, sort = approximate.column_index_key(column.field, key, row.value, "")
+        if sort & (approximate.ROUGH | approximate.OTHER):
             return span
         if column.declared:
-            sorts = sum(legacy.SORTS) - legacy.ROUGH - legacy.OTHER
+            sorts = sum(approximate.SORTS) - approximate.ROUGH - approximate.OTHER
         else:  # another type would change the order of `sort_by`
-            sorts = legacy.NUMBER if sort == legacy.NUMBER else legacy.TEXT | legacy.UNIT
+            sorts = (
+                approximate.NUMBER
+                if sort == approximate.NUMBER
+                else approximate.TEXT | approximate.UNIT
+            )
         bound = RangeBound(column.field, "<>"[column.descending != wanted.backwards], at, sorts)
         if tie <= wanted.low and wanted.high <= successor(tie):
             span = span._replace(bounds=(*span.bounds, bound._replace(op="==")))
@@ -194,9 +198,9 @@ def _name(column: IndexColumn) -> str:
     """Return the name by which a `RangeBound` refers to a column, or "" if it cannot."""
     steps = column.spec.steps
     if [(step[0], len(step)) for step in steps] == [(FIELD, 2), (STATE, 3)]:
-        return f"{legacy.STATE_OF}{steps[0][1]}"
+        return f"{approximate.STATE_OF}{steps[0][1]}"
     is_comparable = column.spec.type not in ("Decimal", "Variant", "Bytes")
-    return column.field if is_comparable and column.field != legacy.STATE else ""
+    return column.field if is_comparable and column.field != approximate.STATE else ""
 
 
 def _bounds(wanted: IndexRange) -> Iterator[tuple[IndexColumn, RangeBound | None]]:
@@ -207,19 +211,24 @@ def _bounds(wanted: IndexRange) -> Iterator[tuple[IndexColumn, RangeBound | None
         if bound and op == "==" and number >= len(wanted.index.columns):
             # On a checked column, `==` also stands for `!=` and for no comparison at all. It tells
             # which types would fail, but excludes no value.
-            bound = bound._replace(op=">=", sort_key=legacy.ABSENT)
+            bound = bound._replace(op=">=", sort_key=approximate.ABSENT)
         yield column, bound
 
 
 def _bound(column: IndexColumn, op: str, value: Value) -> RangeBound | None:
     """Return a comparison in the form that replicas check, or None if there is none."""
-    at, sort = legacy.index_key(value)
-    if not _name(column) or sort & legacy.OTHER or op == "starts_with" or type(value) is Decimal:
+    at, sort = approximate.index_key(value)
+    if (
+        not _name(column)
+        or sort & approximate.OTHER
+        or op == "starts_with"
+        or type(value) is Decimal
+    ):
         return None
     if value is None:
-        sorts = sum(legacy.SORTS) - legacy.OTHER
-    elif sort & legacy.TEXT:
-        sorts = legacy.UNIT | legacy.TEXT | legacy.NUMERAL | legacy.ROUGH
+        sorts = sum(approximate.SORTS) - approximate.OTHER
+    elif sort & approximate.TEXT:
+        sorts = approximate.UNIT | approximate.TEXT | approximate.NUMERAL | approximate.ROUGH
     else:
-        sorts = legacy.UNIT | sort | legacy.ROUGH
+        sorts = approximate.UNIT | sort | approximate.ROUGH
     return RangeBound(_name(column), ">" if op == "!=" else op, at, sorts)

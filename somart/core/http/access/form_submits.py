@@ -89,7 +89,7 @@ class FormSubmit:
                 # A redirect shows no row, and must be repeated after its row has been given away.
                 is_page = response.status < 300
                 rows = await fetched(policies.tracked_rows) if policies and is_page else []
-                identity = RequestIdentity(self._row, self._fingerprints[0], "", "")
+                identity = RequestIdentity(self._row, self._fingerprints[0])
                 self._store.store(transaction, identity, self._stored(response), rows)
             return value if response.stream is not None else response
 

@@ -8,10 +8,9 @@ runs, on whichever nodes they arrive. Handlers that write no strong memory use t
 `#answers.near`, except on PostgreSQL, where any node may get the retry.
 
 A key belongs to a user together with the claims that policies read. Its first record is stored
-under the user's name alone, where version 0.4 finds it too. Namesakes get derived rows.
+under the user's name alone. Namesakes get derived rows.
 """
 
-import hashlib
 import hmac
 import json
 import re
@@ -39,6 +38,7 @@ from ..messages.message import JSON_TYPE, Request, RequestRejected, Response
 from ..routes.response_builder import reply
 from ..routes.streamed_body import StreamedResponse
 from .authenticator import Caller
+from .old_data import BareKey
 lazy from ...policies.registry import Policies
 lazy from ...txn.program import ProgramSpec
 
@@ -60,9 +60,9 @@ _STREAMED = (
     " send a new Idempotency-Key to run it again"
 )
 _ROWS = "Soma-Protected-Rows"
-"""A header that is only stored. Records have no room for another field that 0.2.0 would accept."""
+"""A header that is only stored. Records have no room for another field that 0.9.0 would accept."""
 _CLAIMS = "#claims"
-"""Names the user's claims among those rows. Earlier versions skip a table that has no policy."""
+"""Names the user's claims among those rows. No policy hides it, since it is no table."""
 _STANDARD_CREDENTIALS = frozenset({b"authorization", b"x-api-key"})
 _CREDENTIAL_NAME = re.compile(
     "auth|token|key|secret|passw|credential|sess|sid|jwt|login|user|tenant|account|client-id", re.I
@@ -80,8 +80,7 @@ class RequestIdentity(NamedTuple):
 
     row: str
     fingerprint: str
-    legacy_row: str
-    legacy_fingerprint: str
+    bare_key: BareKey = BareKey("", None, b"")
     caller: Caller | None = None
     old_fingerprints: tuple[str, ...] = ()
     """What a node with one of `[auth] old_secrets` has stored."""
@@ -122,12 +121,8 @@ def identify_request(
     keys = [hmac.digest(secret, key.encode(), "sha256") for secret in secrets]
     compared = ascii(visible).encode() + content
     fingerprint, *old = (hmac.digest(keyed, compared, "sha256").hex() for keyed in keys)
-    # Version 0.1.0 stored records under the bare key. They are honored until they expire.
-    user = (
-        b"" if caller.user is None else repr(caller.user).encode("utf-8", "surrogatepass") + b"\n"
-    )
-    legacy_fingerprint = hashlib.sha256(user + content).hexdigest()
-    return RequestIdentity(f"\t{row}", fingerprint, key, legacy_fingerprint, caller, tuple(old))
+    bare_key = BareKey(key, caller.user, content)
+    return RequestIdentity(f"\t{row}", fingerprint, bare_key, caller, tuple(old))
 
 
 def _is_credential(header: bytes, handler_reads_headers: bool) -> bool:
@@ -183,13 +178,13 @@ class IdempotencyStore:
 
         async def run(*args: Value) -> Value:
             transaction = CURRENT.get()
-            own, record, legacy = await fetched(self._records, transaction, identity, claims)
+            own, record, bare = await fetched(self._records, transaction, identity, claims)
             if record is not None:
                 if policies and any(await fetched(policies.hidden, protected_rows(record))):
                     record = [record[0], 403, JSON_TYPE, [], to_json({"error": _WITHHELD})]
                 return replay(transaction, record, identity.fingerprint, *identity.old_fingerprints)
-            if legacy is not None:
-                return replay(transaction, legacy, identity.legacy_fingerprint)
+            if bare is not None:
+                return replay(transaction, bare, identity.bare_key.fingerprint())
             if policies:
                 policies.track_rows()
             value = body(*args)
@@ -208,15 +203,15 @@ class IdempotencyStore:
     def _records(
         self, transaction: Transaction, identity: RequestIdentity, claims: str
     ) -> tuple[RequestIdentity, Sequence[Any] | None, Sequence[Any] | None]:
-        """Return the identity with the row for these `claims`, its record and that of 0.1.0."""
-        rows = [identity.row, identity.legacy_row]
+        """Return the identity with the row for these `claims`, its record and the bare key's."""
+        rows = [identity.row, identity.bare_key.row]
         if claims:
             rows.append(f"{identity.row}.{key_digest(claims)}")
-        first, legacy, *derived = gather([partial(self.find, transaction, row) for row in rows])
+        first, bare, *derived = gather([partial(self.find, transaction, row) for row in rows])
         is_taken = first is not None and not are_alike(_claims_of(first), claims)
         if derived and (is_taken or derived[0] is not None):  # it outlives the first record
-            return identity._replace(row=rows[-1]), derived[0], legacy
-        return identity, first, legacy
+            return identity._replace(row=rows[-1]), derived[0], bare
+        return identity, first, bare
 
     def find(self, transaction: Transaction, row: str) -> Sequence[Any] | None:
         """Return the record in a row, unless it has expired. Raises NotFetched."""
@@ -308,7 +303,7 @@ def _session_change(transaction: Transaction) -> list[Any]:
     if entry is None:
         return [None]
     user, roles, *fields, claims = entry.value
-    return [[user, list(roles), *fields, *filter(None, [claims])]]  # as version 0.2.0 reads it
+    return [[user, list(roles), *fields, *filter(None, [claims])]]
 
 
 def replay(transaction: Transaction, record: Sequence[Any], *fingerprints: str) -> Response:

@@ -4,8 +4,6 @@ They verify the sessions from before the change, and sign no more. They are stor
 encrypted by their successor, so a copy forges nothing, and rotating the successor voids them.
 """
 
-import hashlib
-import hmac
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
@@ -18,6 +16,7 @@ lazy from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from ...base.atomic_files import write_atomic
 from ...protocols.wire.messages import SESSION_KEYS_MAX, SessionKey
+from .old_data import secret_of_0_7
 from .secrets import SHORTEST
 from .session_keys import SESSION_KEY, learned_keys
 from .sessions import SessionSigner
@@ -30,7 +29,6 @@ IN_USE = "session.key.in-use"
 
 _KEY_LABEL = b"soma retired secrets 2"  # the format
 _KEY_BYTES = 64  # AES-256-SIV takes two keys
-_OLD_TAG_BYTES = 32
 
 
 def seal(key: SessionKey, successor: bytes) -> SessionKey:
@@ -40,9 +38,7 @@ def seal(key: SessionKey, successor: bytes) -> SessionKey:
 
 def unseal(sealed: Iterable[SessionKey], successor: bytes) -> dict[SessionKey, SessionKey]:
     """Return the secrets that were sealed for `successor` by their sealed form. Skip the others."""
-    opened = {
-        item: _opened(item, successor) or _opened_format_1(item, successor) for item in sealed
-    }
+    opened = {item: _opened(item, successor) or secret_of_0_7(item, successor) for item in sealed}
     return {item: SessionKey(item.since, secret) for item, secret in opened.items() if secret}
 
 
@@ -54,16 +50,6 @@ def _opened(item: SessionKey, successor: bytes) -> bytes | None:
     with suppress(InvalidTag):
         return _cipher(successor).decrypt(item.secret, [b"%d" % item.since])
     return None
-
-
-def _opened_format_1(item: SessionKey, successor: bytes) -> bytes | None:
-    """Open what version 0.7.0 has sealed: an HMAC, and the secret under a mask from SHAKE."""
-    tag, encrypted = item.secret[:_OLD_TAG_BYTES], item.secret[_OLD_TAG_BYTES:]
-    seed = hmac.digest(successor, b"soma retired mask " + tag, "sha256")
-    mask = hashlib.shake_256(seed).digest(len(encrypted))
-    secret = bytes(left ^ right for left, right in zip(encrypted, mask, strict=True))
-    expected = hmac.digest(successor, b"soma retired tag %d %b" % (item.since, secret), "sha256")
-    return secret if hmac.compare_digest(tag, expected) else None
 
 
 def mark_in_use(folder: Path, is_in_use: bool) -> None:
@@ -125,7 +111,6 @@ class RetiredKeyRing:
         # A secret has signed until the last node retired it.
         oldest_first = sorted(known, key=lambda item: (item.since, item.secret))
         latest = {known[item].secret: item for item in oldest_first}
-        # None is sealed again, so that version 0.7.0 still opens its own after a rollback.
         sealed = [latest[secret] for secret in sorted(latest)][:SESSION_KEYS_MAX]
         if sealed == self.keys:
             return False

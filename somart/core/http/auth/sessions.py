@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from ...txn.sessions import Session, SessionToken
 from .credential_cache import CredentialCache
+from .old_data import session_fields_of_0_1
 lazy from ...protocols.wire.messages import SessionKey
 
 _RENEWED_AFTER = 0.25
@@ -23,7 +24,7 @@ _LONGEST = 3_800
 _LONGEST_UNCOMPRESSED = 32 * 1024
 
 _COMPRESSED = b"~"
-"""Begins a compressed token. It has its own key, so that earlier versions find it invalid."""
+"""Begins a compressed token. It is signed with a key of its own."""
 
 _DIGITS = 20
 
@@ -89,14 +90,13 @@ class SessionSigner:
     def token(self, session: Session) -> str:
         """Return the token of a session. Raises ValueError if no cookie could hold it."""
         end = int(self._clock() + self.seconds_left(session))
-        # Version 0.1.0 reads exactly `[user, roles, end]`. The other fields travel as the fraction
-        # of `end`, so that its nodes accept these tokens during a rolling upgrade.
+        # Soma 0.9.0 reads exactly `[user, roles, end]`, with the other fields as the fraction.
         fields = "".join(
             f"{n:0{_DIGITS}}" for n in (session.id, session.started, session.generation)
         )
         content = f"[{json.dumps(session.user)}, {json.dumps(session.roles)}, {end}.{fields}]"
         body = urlsafe_b64encode(content.encode()).rstrip(b"=")
-        if session.claims:  # versions without claims find no valid signature in such a token
+        if session.claims:
             body += b"." + urlsafe_b64encode(session.claims.encode()).rstrip(b"=")
         token = (body + b"." + _signature(self._keys[0], body)).decode("ascii")
         if _LONGEST < len(token) <= _LONGEST_UNCOMPRESSED:
@@ -130,9 +130,8 @@ class SessionSigner:
         end, _, digits = number.partition(".")
         now = self._clock()
         fields = [int(digits[at : at + _DIGITS]) for at in range(0, len(digits), _DIGITS)]
-        if not fields:  # written by version 0.1.0: its last renewal counts as the login
-            started = max(0, int(min(now, int(end) - self._lifetime) * 1000))
-            fields = [int.from_bytes(hashlib.sha256(body).digest()[:7]), started, 0]
+        if not fields:
+            fields = session_fields_of_0_1(body, min(now, int(end) - self._lifetime))
         session = Session(user, tuple(roles), fields[0], fields[1], fields[2], claims.decode())
         if session.started / 1000 > signed_until:
             return None

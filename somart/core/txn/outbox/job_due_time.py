@@ -11,8 +11,8 @@ _YEAR_MS = 31_556_952_000
 _INSTANT = "a number or a DateTime"
 
 _SECONDS_BELOW = 253_402_300_800
-"""A smaller `at` is in seconds, as version 0.1 required. This is the year 10000 in seconds and 1978
-in milliseconds, so no plausible date is ambiguous."""
+"""A smaller `at` is in seconds. This is the year 10000 in seconds and 1978 in milliseconds,
+so no plausible date is ambiguous."""
 
 
 def due_at(now: int, delay: Value, instant: Value) -> int:

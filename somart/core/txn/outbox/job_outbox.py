@@ -62,12 +62,12 @@ UNNUMBERED = -1
 """The `sequence` of an ordered job until its transaction commits."""
 
 _FORMAT, _TENANT_FORMAT = 1, 2
-"""A job within a tenant has the second, so that version 0.8 leaves it to other nodes."""
+"""A job within a tenant has the second, as in Soma 0.9.0."""
 _OPTIONAL = frozenset(
     {"unique", "fair", "params", "callbacks", "crashes", "delay", "attempts", "caller", "audience"}
     | {"rejected", "sequence", "endpoint_failed", "has_secrets", "settled"}
 )
-"""The fields that version 0.1 lacks. It ignores them, and rows omit them if they are empty."""
+"""The fields that rows omit if they are empty. The jobs of earlier releases lack some."""
 _LISTS = frozenset({"args", "policy", "params", "callbacks", "audience"})
 _CRASHED = "the node stopped while the job was running"
 
@@ -106,14 +106,13 @@ class Job:
     * `attempts`: how many attempts it took to get its result.
     * `caller`: the user, roles and claims that it runs with, unless the system has enqueued it.
       A job within a tenant has no user, but that `tenant`.
-    * `audience`: the fields of its `JobAudience`. Version 0.3 ignores and drops them.
-    * `rejected`: whether all attempts so far are known to have had no effect. Version 0.3 drops it,
-      so the outcome of its attempts is unknown.
+    * `audience`: the fields of its `JobAudience`.
+    * `rejected`: whether all attempts so far are known to have had no effect.
     * `sequence`: its number in commit order (`job_order.py`), or 0 if it has none or has lost
-      its place. Version 0.4 drops it.
-    * `endpoint_failed`: whether its last attempt failed at an untrusted URL. Version 0.6 drops it.
-    * `has_secrets`: whether its enqueuer has used an encrypted slot. Version 0.8 drops it.
-    * `settled`: whether the provider has finished with all attempts so far. Version 0.8 drops it.
+      its place.
+    * `endpoint_failed`: whether its last attempt failed at an untrusted URL.
+    * `has_secrets`: whether its enqueuer has used an encrypted slot.
+    * `settled`: whether the provider has finished with all attempts so far.
     """
 
     cell: str

@@ -27,7 +27,7 @@ PROGRESS = ".#progress"
 """The suffix of the table's name."""
 
 AUDIENCE = "\n: "
-"""Separates an event's JSON from its `Event.rows`, which version 0.3 thus sends as a comment."""
+"""Separates an event's JSON from its `Event.rows` in a stored value."""
 
 Cursor = Mapping[str, int]
 """The number of the last event that a client has seen in each segment."""

@@ -16,10 +16,11 @@ from ....core.storage.indexes import Index, index_of
 from ....core.storage.value_codec import decode
 from ..batches.locks import table_lock
 from ..connections.connection import NO_TIME_LIMITS, Blocking
-from ..layout.commit_schema import DROP_LAYOUT_OF_0_2, REVISION_5
+from ..layout.commit_schema import REVISION_5
 from ..layout.index_schema import REVISION_3, REVISION_6, TRIGGER, VALIDATION
 from ..layout.lock_schema import GATE, REVISION_8
 from ..layout.meta import read_meta, write_meta
+from ..layout.old_data import DROP_LAYOUT_OF_0_2
 from ..layout.older_nodes import COMMIT_TRIGGER, HEARTBEAT_TRIGGER, LACKS_RELEASE
 from ..layout.schema import (
     ADVANCE_SEQUENCES,

@@ -96,7 +96,7 @@ from (table me union all select * from soma.nodes where id <> $1 and expires > s
 left join soma.lease l on l.holder = n.id and n.id <> $1 and l.expires > soma.now()
 order by n.started, n.id
 """
-"""The heartbeat of a node that cannot lead. It stays the youngest, also for earlier releases."""
+"""The heartbeat of a node that cannot lead. It stays the youngest, so that another leads."""
 _AWAIT_STANDBY = "select from pg_stat_activity where wait_event = 'SyncRep'"
 
 _LOOP = "the heartbeat that timers depend on"

@@ -92,7 +92,7 @@ class EventOrder:
         self.cipher: Cipher | None = None
         """Set if the node has the key of encrypted slots, whose values any event may carry."""
         self.has_keyless_nodes = False
-        """Whether an older version runs, whose clients would miss encrypted events."""
+        """Whether a node without the key runs, whose clients would miss encrypted events."""
 
     def encode(self, event: Emitted) -> str:
         """Return an event as the feed stores it."""

@@ -1,6 +1,6 @@
-"""The approximate index keys of Soma 0.2, which nodes of all versions must compute alike.
+"""Approximate index keys, by which Raft proposals describe the ranges that they have read.
 
-Raft proposals describe their ranges by them, and PostgreSQL rows carry them while 0.2 nodes run.
+Members of Soma 0.9.0 must compute them alike, and stored logs have them, so they cannot change.
 Equal values have equal keys, and a greater value never has a lower key. *Sorts* are type flags.
 """
 
