@@ -26,9 +26,9 @@ from ..resolve.code.effects import has_external_calls
 from ..resolve.stored.type_facts import declared_types
 from ..resolve.web.event_offers import restricting_offers, socket_events
 from ..resolve.web.request_uses import reads_request_url
+from .analysis.checked_types import CheckedTypes
 from .analysis.effect_analysis import EffectAnalysis
 from .analysis.straight_line import StraightLineCode
-from .analysis.type_inference import TypeInference
 from .cells.cell_modules import CellFiles, CellModules, GeneratedModule, file_name
 from .descriptions.api_comments import api_comments
 from .descriptions.parameter_facts import setting_facts
@@ -105,8 +105,8 @@ def _contexts(program: Program, manifest: Manifest) -> Callable[[], ModuleContex
     """Analyze a program, and return a function that makes the context of each module."""
     routines = Routines(program)
     effects = EffectAnalysis(routines)
-    kinds = TypeInference(routines, effects, validated=manifest.serve.types != "loose")
-    parameters, responses = ParameterWriter(kinds), ResponseAnalysis(kinds)
+    kinds = CheckedTypes(routines, validated=manifest.serve.types != "loose")
+    parameters, responses = ParameterWriter(kinds), ResponseAnalysis(routines)
     analyses = routines, effects, kinds, parameters, responses, StraightLineCode(routines)
     return partial(ModuleContext, *analyses)
 

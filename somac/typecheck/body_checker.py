@@ -263,6 +263,7 @@ class BodyChecker:
             context.fits(value if node.op == "=" else node, found, how)
             may_be_absent = found.absence or found.kind in ("Unit", "Any")
             found = wanted if may_be_absent else wanted.present
+        context.facts.assigned[id(node)] = found
         self._write(node, found)
         return t.UNIT
 
@@ -453,6 +454,7 @@ class BodyChecker:
         item = self._item(node.iterable)
         if isinstance(self.context.body.handler, n.Workflow):
             item = self._suspensions.loop_item(node, item)
+        self.context.facts.assigned[id(node)] = item
 
         def iteration() -> None:
             self._write(node, item)

@@ -77,6 +77,7 @@ class NodeFacts:
     last_conversions: dict[int, Conversion] = field(default_factory=dict)  # after them
     traps: dict[int, dict[str, Trap]] = field(default_factory=dict)
     operands: dict[int, Type] = field(default_factory=dict)  # the `x` before `x += e`
+    assigned: dict[int, Type] = field(default_factory=dict)  # the `x` after it, or of `for x`
     annotations: dict[int, Type] = field(default_factory=dict)  # the declared type of that `x`
     variables: dict[int, dict[Var, Type]] = field(default_factory=dict)  # at a step or an `undo`
     narrowed: set[int] = field(default_factory=set)

@@ -1,4 +1,4 @@
 """What is known of a routine before it is lowered.
 
-Read `effect_analysis` first, then `type_inference` and `straight_line`.
+Read `effect_analysis` first, then `checked_types` and `straight_line`.
 """

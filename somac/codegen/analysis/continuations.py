@@ -4,8 +4,9 @@ It becomes a method of its own, so that the runtime can call it again with store
 crash (`somart/core/jobs/resumable_runs.py`).
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from hashlib import sha256
+from itertools import islice, product
 from typing import NamedTuple
 
 from somart.core.values.each_steps import Loop
@@ -16,14 +17,23 @@ from ...frontend.linking.slot_names import with_shortest_names
 from ...frontend.program import Program
 from ...frontend.syntax.printer import ExpressionPrinter
 from ...resolve.code.jobs import batched_jobs
+from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.code.scopes import Var
 from ...resolve.data_flow.each_sources import EachSources
 from ...typecheck import infer
+from ...typecheck.model import MAPS, join_all
 from ..naming.routines import Routine
-from .collection_types import BOOL, FLOAT, INT, STRING
-from .type_inference import TypeInference
+from . import kinds as k
+from .checked_types import CheckedTypes
 
 _DIGEST_CHARS = 16
+_MAX_DIGESTS = 16  # of one loop; each variable with two stored kinds doubles their number
+_SPECIFIC_KINDS: dict[str, str] = {
+    "Int": k.NAT,
+    **dict.fromkeys(MAPS, k.MAP),
+    **{kind: kind for kind in (k.STRING, k.UNIT, k.VARIANT)},
+}
+"""The kinds that 0.9.0 may have derived for a value, by the checker's type."""
 
 
 class Continuation(NamedTuple):
@@ -35,10 +45,11 @@ class Continuation(NamedTuple):
     loop: Loop
     variables: list[Var]
     lambdas: list[n.Let]
+    former_loops: list[Loop]  # the same loop, under the digests that 0.9.0 may have stored
 
 
 def continuation_of(
-    routine: Routine, sources: EachSources, each: n.Each, type_of: Callable[[Var], str]
+    routine: Routine, sources: EachSources, each: n.Each, kinds: CheckedTypes
 ) -> Continuation | None:
     """Return the continuation of `each`, or None if the routine is no timer block or job.
 
@@ -70,35 +81,44 @@ def continuation_of(
         printer.block(n.Block((*lambdas.values(), each))),
         "" if source is None else f"{source.slot[1].name} {source.keys}",
         *map(printer.expr, filters),
-        *(f"{var.name}: {type_of(var)}" for var in variables),
     ]
-    text = with_shortest_names("\n".join(content), *lambdas.values(), each, *filters)
-    digest = sha256(text.encode("utf-8", "surrogatepass")).hexdigest()
+    code = with_shortest_names("\n".join(content), *lambdas.values(), each, *filters)
+    typed = [[f"{x.name}: {kind}" for kind in _stored_kinds(routine, x, kinds)] for x in variables]
+    texts = ("\n".join([code, *lines]) for lines in islice(product(*typed), _MAX_DIGESTS))
+    digests = (sha256(text.encode("utf-8", "surrogatepass")).hexdigest() for text in texts)
     uses = (node for node in routine.nodes if isinstance(node, n.Name))
     stored: list[n.Node] = [node for node in uses if routine.scopes.var(node) in variables]
     holds = _declared_types(sources.program, stored if source else [*stored, each.iterable])
-    loop = Loop(digest[:_DIGEST_CHARS], routine.source.name, holds)
-    return Continuation(loop, list(variables), list(lambdas.values()))
+    loop, *former = (Loop(x[:_DIGEST_CHARS], routine.source.name, holds) for x in digests)
+    return Continuation(loop, list(variables), list(lambdas.values()), former)
 
 
-def former_loop(
-    routine: Routine, sources: EachSources, each: n.Each, kinds: TypeInference
-) -> Loop | None:
-    """Return the `Loop` under which versions before 0.6.0 stored a job's `each`, or None.
+def _stored_kinds(routine: Routine, var: Var, kinds: CheckedTypes) -> list[str]:
+    """Return the kind of a variable, and then the others that 0.9.0 may have stored for it.
 
-    Where types are not enforced, they compiled a handler with only scalar parameters a second time,
-    assuming the declared types. The digest of that body includes those types.
+    0.9.0 also followed values through handlers, fields, lambdas and `match`. Its kind can only be
+    the more specific one, so the stored value suits this code.
     """
-    handler = routine.handler
-    if handler is None or kinds.checked.trusts(routine):
-        return None
-    declared = [param.type for param in handler.params]
-    if any(ref.optional or ref.name not in (INT, FLOAT, STRING, BOOL) for ref in declared):
-        return None
-    parameters = (var for var in routine.scopes.function.variables if var.origin == "param")
-    assumed = {var: ref.name for var, ref in zip(parameters, declared, strict=True)}
-    former = continuation_of(routine, sources, each, kinds.assuming(routine, assumed).variable)
-    return None if former is None else former.loop
+    kind = kinds.variable(routine, var)
+    writes = (x for x in routine.nodes if isinstance(x, n.Let | n.Assign))
+    values = [x.value for x in writes if x.name == var.name]  # also those of a lambda's copy
+    if all(_is_direct(routine, kinds, node) for value in values for node in walk(value)):
+        return [kind]
+    checked = join_all(map(kinds.types.of, values))
+    former = kind if checked.absence else _SPECIFIC_KINDS.get(checked.options[0].kind, kind)
+    return [kind] if former == kind else [kind, former]
+
+
+def _is_direct(routine: Routine, kinds: CheckedTypes, node: n.Node) -> bool:
+    """Return whether 0.9.0 derived no more from a node than the checker does."""
+    match node:
+        case n.Name() if (var := routine.scopes.var(node)) is not None:
+            return var.origin == "param"
+        case n.Name():
+            return node.name not in kinds.routines.program.variants
+        case n.Call():
+            return isinstance(kinds.routines.call(routine, node), BuiltinCall)
+    return not isinstance(node, n.Field | n.Lambda | n.Match | n.Unit)
 
 
 def _declared_types(program: Program, values: Sequence[n.Node]) -> tuple[str, ...]:

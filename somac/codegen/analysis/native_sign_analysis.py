@@ -12,7 +12,7 @@ from ...frontend.ast_walk import walk
 from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.code.scopes import Var
 from ..naming.routines import Routine
-from . import type_inference as k
+from . import kinds as k
 from .native_types import NativeTypes
 
 ANY, NATURAL, POSITIVE = range(3)  # the sign lattice: unknown, >= 0, > 0

@@ -7,8 +7,9 @@ from ...frontend.catalogue.operators import BOOLEAN_OPERATORS
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
 from ...resolve.code.scopes import Var
 from ..naming.routines import Routine, Routines
-from . import collection_types as k
+from . import kinds as k
 
+_DECLARED = {"BigInt": k.INT, **{x: x for x in (k.INT, k.FLOAT, k.STRING, k.BOOL, k.LIST, k.MAP)}}
 _RESULTS = {
     **{name: builtin.result for name, builtin in BUILTINS.items() if builtin.native},
     **{name: builtin.result for name, builtin in NATIVE.items()},
@@ -28,7 +29,7 @@ class NativeTypes:
         routines.natives[routine] = self  # register first: handlers may be mutually recursive
         self.routines = routines
         self.routine = routine
-        self.result = k.NONE
+        self.result = ""
         self._guessing = False
         self.variables: dict[Var, str] = {}
         self.float_lists: set[Var] = set()
@@ -41,7 +42,7 @@ class NativeTypes:
         handler = self.routine.handler
         variables = [v for v in self.routine.scopes.function.variables if v.origin == "param"]
         for var, param in zip(variables, handler.params if handler else (), strict=False):
-            declared = k.DECLARED.get(param.type.name, k.ANY)
+            declared = _DECLARED.get(param.type.name, k.ANY)
             self.variables[var] = k.ANY if declared == k.MAP else declared
             if param.type.args and param.type.args[0].name == "Float":
                 self.float_lists.add(var)

@@ -42,7 +42,7 @@ from ...typecheck.conversions import Action
 from ...typecheck.model import Type
 from ...typecheck.rules.orders import KEYED
 from ..naming.routines import Routine, Routines
-from .collection_types import BOOL, FLOAT, INT, LIST, MAP, STRING
+from .kinds import BOOL, FLOAT, INT, LIST, MAP, STRING
 
 
 class Computed(NamedTuple):

@@ -262,7 +262,7 @@ class CellLowering:
         self._stored = stored_names(module.routines.program)
         self._continuations: dict[str, tuple[Loop, Method]] = {}
         self._loops: list[str] = []
-        self._result_proofs = ResultProofs(module.routines, module.kinds.checked)
+        self._result_proofs = ResultProofs(module.routines, module.kinds)
         key = "Value" if self._routines.has_tuple_keys else "str"
         self._invariant_params = ("_slot_len: int", "_slot_name: str", f"_key: {key}")
         self.declarations = self._declare()

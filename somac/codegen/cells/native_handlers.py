@@ -13,7 +13,7 @@ from ...frontend.catalogue.builtins import BUILTINS
 from ...resolve.code.call_syntax import calls
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
 from ...resolve.code.scopes import Var
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..analysis.native_sign_analysis import ANY, NATURAL, POSITIVE, SignAnalysis
 from ..analysis.native_types import SCALARS, binary_result_type, infer_native_types
 from ..lowering import ModuleContext, RoutineLowering

@@ -43,7 +43,7 @@ from ...resolve.data_flow.rule_reads import Read, RuleReads, rule_parts
 from ...resolve.stored.meaning import condition_digest
 from ...resolve.stored.shard_fields import shard_field
 from ...resolve.stored.stored_names import stored_names
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..lowering import ModuleContext
 from ..lowering.rule_conditions import PROBE, Aggregates, ConditionLowering
 from ..naming.routines import Routine

@@ -14,7 +14,7 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import IN_TESTS, SETTING, std_name
 from ...frontend.catalogue.operators import COMPARISONS
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..lowering import RoutineLowering
 from ..naming.routines import Routine
 from ..python.literals import string
@@ -45,9 +45,9 @@ class ScenarioLowering(RoutineLowering):
         cell, listed = super().cell_path(target.body.cell), argument_list(self.operands(args))
         return PyExpr(f"{self.scenario}.call({cell}, {string(target.body.name)}, [{listed}])")
 
-    def method_call(self, callee: Routine, method: str, listed: str, kind: str = k.ANY) -> PyExpr:
+    def method_call(self, callee: Routine, method: str, listed: str) -> PyExpr:
         if not callee.source.is_test:
-            return super().method_call(callee, method, listed, kind)
+            return super().method_call(callee, method, listed)
         arguments = f"{self.scenario}, {listed}" if listed else self.scenario
         return PyExpr(f"{super().cell_path(callee.cell)}.{method}({arguments})")
 

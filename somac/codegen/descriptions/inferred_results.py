@@ -13,7 +13,11 @@ from ...typecheck.model import Type
 def inferred_type(program: Program, body: Body) -> n.TypeRef | None:
     """Return the nearest type that could be declared for a result, or None if that is `Any`."""
     found = _declarable(_successful(program, body))
-    return None if found.name == "Any" else found
+    if found.name != "Any":
+        return found
+    result = infer(program).result(body)  # a response is a Map to a caller in Python
+    is_map = all(option.kind in t.MAPS for option in result.options) and not result.absence
+    return n.TypeRef("Map") if is_map else None
 
 
 def inferred_shape(program: Program, body: Body) -> object:

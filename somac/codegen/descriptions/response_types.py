@@ -16,23 +16,12 @@ from ...resolve.code.alternatives import alternatives
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import calls, literal_string
 from ...typecheck import infer
-from ..analysis.collection_types import BOOL, FLOAT, INT, LIST, MAP, NAT, STRING
-from ..analysis.type_inference import TypeInference
-from ..naming.routines import Routine
+from ..naming.routines import Routine, Routines
 from .event_types import EventAnalysis
 from .inferred_results import inferred_shape, inferred_type, shape_of, shapes_of
 
 _STREAM = "200 text/event-stream"
 _REJECTED = "409"
-_NAMED = {
-    INT: "Int",
-    NAT: "Int",
-    FLOAT: "Float",
-    STRING: "String",
-    BOOL: "Bool",
-    LIST: "List",
-    MAP: "Map",
-}
 
 Bodies = list[tuple[str, object]]
 """The source and the shape of each body that a response may have."""
@@ -41,8 +30,8 @@ Bodies = list[tuple[str, object]]
 class ResponseAnalysis:
     """The possible responses of every handler in a program."""
 
-    def __init__(self, kinds: TypeInference) -> None:
-        self._routines = kinds.routines
+    def __init__(self, routines: Routines) -> None:
+        self._routines = routines
         graph = self._routines.graph
         self._direct = {id(body.root): list(self._direct_responses(body)) for body in graph.bodies}
         self._made = self._propagate()
@@ -52,10 +41,7 @@ class ResponseAnalysis:
 
     def value(self, routine: Routine) -> n.TypeRef | None:
         """Return a handler's declared or else inferred result type, or None if it is unknown."""
-        known = self._declared(routine) or inferred_type(self._routines.program, routine.source)
-        if known is None and routine.result in _NAMED:
-            return n.TypeRef(_NAMED[routine.result])
-        return known
+        return self._declared(routine) or inferred_type(self._routines.program, routine.source)
 
     def _declared(self, routine: Routine) -> n.TypeRef | None:
         return infer(self._routines.program).declarations.result_ref(routine.source)

@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from ...frontend import nodes as n
 from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.data_flow.each_sources import RowSource
-from ..analysis import type_inference as k
-from ..analysis.continuations import Continuation, continuation_of, former_loop
+from ..analysis import kinds as k
+from ..analysis.continuations import Continuation, continuation_of
 from ..python.code_writer import CodeWriter, Method
 from ..python.literals import string
 from ..python.py_expr import (
@@ -37,9 +37,7 @@ def each(lowering: Lowering, node: n.Each, dest: Dest) -> bool:
             items = lowering.spill(PyExpr(items), node.iterable).text
     if source is not None and not source.keys:
         items = f"{lowering.row_readers[id(source.reader(lowering.deferred))]}.keys_of({items})"
-    continuation = continuation_of(
-        lowering.routine, lowering.each_sources, node, lowering.kinds.variable
-    )
+    continuation = continuation_of(lowering.routine, lowering.each_sources, node, lowering.kinds)
     if continuation is None:
         _return_plan(lowering, node, items, source)
     else:
@@ -87,9 +85,8 @@ def _call_continuation(
     lowering.continuations[continuation.loop] = Method(name, typed, lowering.out.lines)
     lowering.out = outer
 
-    # A job that an earlier version began must find its continuation under the stored digest.
-    former = former_loop(lowering.routine, lowering.each_sources, node, lowering.kinds)
-    if former is not None and former != continuation.loop:
+    # A run that an earlier version began must find its continuation under the stored digest.
+    for former in continuation.former_loops:
         alias = CodeWriter(node.span)
         alias.add(f"return self.{name}({', '.join(params)})")
         lowering.continuations[former] = Method(f"_each_{former.digest}", typed, alias.lines)

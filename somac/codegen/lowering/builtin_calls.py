@@ -22,7 +22,7 @@ from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.stored.runtime_types import runtime_type
 from ...typecheck.model import SCALARS
 from ...typecheck.rules.orders import KEYED
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..python.literals import string, tuple_of
 from ..python.py_expr import (
     Form,
@@ -67,7 +67,7 @@ def builtin_call(
         return markup(lowering, args[0])
     if name in (*KEYED, "agg") or (name == "sort" and not lowering.types.has_invalid_operand(args)):
         waits = lowering.effects.single_builtin(lowering.routine, target, name, args)
-        kind = lowering.kinds.builtin(lowering.routine, target, name, args)
+        kind = target.builtin.result or k.ANY
         if (typed := lowering.queries.ordered(name, args, waits, kind)) is not None:
             return typed
     takes_path = args and target.builtin.effects & (Effect.READ_FILE | Effect.WRITE_FILE)
@@ -97,7 +97,7 @@ def builtin_call(
         return PyExpr(f"len({values[0].text})", k.NAT, form=Form.LENGTH)
     if name == "to_string" and len(values) == 1 and _is_scalar(lowering, args[0], values[0]):
         return lowering.string_of(values[0])
-    kind = lowering.kinds.builtin(lowering.routine, target, name, args)
+    kind = target.builtin.result or k.ANY
     listed = ", ".join(v.text for v in values)
     if name in ("to_csv", "stream_csv") and not lowering.types.has_invalid_operand(args):
         route = lowering.routine.source.handler if name == "stream_csv" else None
@@ -128,7 +128,7 @@ def _list(lowering: Lowering, args: tuple[n.Expr, ...]) -> PyExpr:
     values = lowering.operands(args)
     listed = ", ".join(v.text for v in values)
     written = args and is_inline_list(args[0])
-    if len(args) < 2 or written or values[0].kind not in (k.ANY, k.NONE, k.LIST):
+    if len(args) < 2 or written or values[0].kind not in (k.ANY, k.LIST):
         return PyExpr(f"[{listed}]", k.LIST)
     if values[0].kind == k.LIST:
         return PyExpr(f"[*{listed}]", k.LIST)
@@ -139,9 +139,9 @@ def _may_map(lowering: Lowering, args: Sequence[n.Expr]) -> bool:
     """Return whether `map(…)` may be the higher-order builtin or has an odd argument count."""
     if not args or len(args) % 2:
         return bool(args)
-    if lowering.kind(args[0]) not in (k.ANY, k.NONE, k.LIST):
+    if lowering.kind(args[0]) not in (k.ANY, k.LIST):
         return False
-    return lowering.kind(args[1]) in (k.ANY, k.NONE, k.LAMBDA)
+    return lowering.kind(args[1]) in (k.ANY, k.LAMBDA)
 
 
 def _map_display(lowering: Lowering, args: Sequence[n.Expr]) -> PyExpr:

@@ -13,7 +13,7 @@ from ...frontend.catalogue.builtins import suggest
 from ...plan.pipelines import Instance
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
 from ...resolve.code.python_modules import FILE_STREAMS
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..naming.routines import Routine
 from ..python.literals import string
 from ..python.py_expr import (
@@ -53,7 +53,7 @@ def _local_call(
 ) -> PyExpr:
     values = lowering.operands(args)
     var, named = lowering.py(target.var), string(name)
-    known = lowering.kinds.variable(target.var) == k.LAMBDA
+    known = lowering.variable_kind(target.var) == k.LAMBDA
     meant = "" if known else suggestion_argument(lowering, name, piped)
     if not values:
         return lowering.fail(f"ops.uncallable({var}, {named}, 0{meant})")
@@ -88,9 +88,7 @@ def handler_call(
         return _call_in_steps(lowering, routine, name, values)
     listed = handler_arguments(lowering, routine, values)
     static = lowering.module.parameters.types.result(routine)
-    kind = lowering.kinds.call_result(routine)
-    kind = k.ANY if kind in (k.UNIT, k.NONE) else kind
-    return lowering.method_call(routine, method, listed, kind)._replace(static=static)
+    return lowering.method_call(routine, method, listed)._replace(static=static)
 
 
 def copy_call(lowering: Lowering, copy: Instance, args: Sequence[n.Expr]) -> PyExpr:

@@ -8,7 +8,7 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import PROGRESS
 from ...resolve.data_flow.id_flow import backfill_id_targets
 from ...resolve.stored.stored_names import stored_names
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..python.literals import literal, string
 from ..python.py_expr import (
     PyExpr,

@@ -7,7 +7,7 @@ let sign = if x < 0 { -1 } else { 1 }   →       sign = -1 if x < 0 else 1
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..python.py_expr import (
     LOOSE,
     OR,
@@ -53,7 +53,7 @@ def _branches(
 def if_value(lowering: Lowering, node: n.If) -> PyExpr:
     """Lower `if` to a conditional expression if both branches allow it, else to statements."""
     condition = lowering.truth(lowering.expr(node.condition))
-    kind = lowering.kind(node) or k.ANY
+    kind = lowering.kind(node)
     branches = _single(node.then), _single(node.otherwise)
     if branches[0] is None or branches[1] is None:
         name = lowering.branch_target(node)

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from ...frontend import nodes as n
 from ...resolve.code.name_resolution import VariantCall
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..python.literals import float_literal, integer, string
 from ..python.py_expr import (
     SIGN,

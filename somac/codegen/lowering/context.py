@@ -4,10 +4,10 @@ from dataclasses import dataclass, field
 
 from ...frontend import nodes as n
 from ...frontend.source import Span
+from ..analysis.checked_types import CheckedTypes
 from ..analysis.effect_analysis import EffectAnalysis
 from ..analysis.ownership import HelperSummaries
 from ..analysis.straight_line import StraightLineCode
-from ..analysis.type_inference import TypeInference
 from ..descriptions.plan_file import PlanFileWriter
 from ..descriptions.response_types import ResponseAnalysis
 from ..naming.routines import Routines
@@ -22,7 +22,7 @@ class ModuleContext:
 
     routines: Routines
     effects: EffectAnalysis
-    kinds: TypeInference
+    kinds: CheckedTypes
     parameters: ParameterWriter
     responses: ResponseAnalysis
     straight_line: StraightLineCode

@@ -7,7 +7,7 @@ ensure total >= 0               →       ops.ensure(total >= 0)
 
 from ...frontend import nodes as n
 from ...resolve.web.blamed_paths import blamed_path
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..python.literals import string
 from ..python.py_expr import (
     DROP,

@@ -9,7 +9,7 @@ reply.status            →       ops.entry(self.soma_tested(reply, "status"), "
 """
 
 from ...frontend import nodes as n
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..python.literals import string
 from ..python.py_expr import (
     DROP,

@@ -7,8 +7,7 @@ xs |> map(f)                →       std.map(xs, f)
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...resolve.code.name_resolution import BuiltinCall
-from ..analysis import type_inference as k
-from ..analysis.collection_types import list_of
+from ..analysis import kinds as k
 from ..python.literals import string
 from ..python.py_expr import (
     PyExpr,
@@ -23,7 +22,7 @@ def higher_order_call(
     lowering: Lowering, target: BuiltinCall, name: str, args: tuple[n.Expr, ...], piped: bool
 ) -> PyExpr:
     waits = lowering.effects.single_builtin(lowering.routine, target, name, args)
-    kind = lowering.kinds.builtin(lowering.routine, target, name, args)
+    kind = target.builtin.result or k.ANY
     literal = [a for a in args[1:] if isinstance(a, n.Lambda)]
     if name != "reduce" and len(args) == 2 and literal and not waits:
         inline = _comprehension(lowering, name, args[0], literal[0], piped)
@@ -48,7 +47,7 @@ def _comprehension(
     List, because `map` builds a Map from other operands.
     """
     proven = lowering.kind(items) == k.LIST
-    if not proven and (name == "map" or lowering.kind(items) not in (k.ANY, k.NONE)):
+    if not proven and (name == "map" or lowering.kind(items) != k.ANY):
         return None
     if isinstance(body.body, n.Block) or needs_statements(body.body):
         return None
@@ -77,12 +76,10 @@ def _comprehension(
         checked = PyExpr(f"{lowering.use('std')}.items({string(name)}, {source.text}{meant})")
         over = lowering.located(checked, lowering.out.span).text if piped else checked.text
     param = lowering.py(lowering.routine.scopes.variables[id(body)])
-    return _generated(lowering, name, param, over, value, lowering.kind(items))
+    return _generated(lowering, name, param, over, value)
 
 
-def _generated(
-    lowering: Lowering, name: str, param: str, over: str, value: PyExpr, kind: str
-) -> PyExpr:
+def _generated(lowering: Lowering, name: str, param: str, over: str, value: PyExpr) -> PyExpr:
     """Return the comprehension or generator expression for a higher-order builtin."""
     loop = f"for {param} in {lowering.use('preempt')}.paced({over})"
     before = lowering.filtered.get(unmarked(over))
@@ -90,14 +87,14 @@ def _generated(
         loop = before[1]  # the filter is pure, so fuse the loops
     if name == "map":
         if value.text == param and before is None:
-            return PyExpr(f"list({over})", kind if kind == k.LIST else k.LIST)
-        return PyExpr(f"[{value.text} {loop}]", list_of(value.kind))
+            return PyExpr(f"list({over})", k.LIST)
+        return PyExpr(f"[{value.text} {loop}]", k.LIST)
     condition = lowering.truth(value)
     if name == "filter":
         loop = f"{loop} if {condition.at(1)}"
         if condition.pure:
             lowering.filtered[unmarked(f"[{param} {loop}]")] = (param, loop)
-        return PyExpr(f"[{param} {loop}]", kind if kind == k.LIST else k.LIST)
+        return PyExpr(f"[{param} {loop}]", k.LIST)
     if name == "find":
         return PyExpr(f"next(({param} {loop} if {condition.at(1)}), None)")
     if name == "count":

@@ -7,7 +7,7 @@ x => { let y = f(x)  y }    →       def _step(x): …
 
 from ...frontend import nodes as n
 from ...resolve.code.scopes import FunctionScope
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..python.literals import string
 from ..python.py_expr import (
     AWAIT,

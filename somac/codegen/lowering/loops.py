@@ -8,8 +8,8 @@ for i in range(0, n) {          for i in range(n):
 from ...frontend import nodes as n
 from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.code.scopes import Var
-from ..analysis import type_inference as k
-from ..analysis.type_inference import INTS
+from ..analysis import kinds as k
+from ..analysis.kinds import INTS
 from ..descriptions.policies import is_in_condition
 from ..python.py_expr import (
     DROP,
@@ -53,14 +53,13 @@ def declare_variable(lowering: Lowering, var: Var | None, source: str) -> None:
     if var is None or (not var.reads and var.writes <= 1):
         return
     is_mixed = var.writes > 1 or (lowering.trusted and "[" in source)
-    if is_mixed and lowering.kinds.variable(var) == k.ANY:
+    if is_mixed and lowering.variable_kind(var) == k.ANY:
         lowering.out.add(f"{lowering.py(var)}: {python_type(lowering, var)}")
 
 
 def _loop_result(lowering: Lowering, node: n.For, dest: Dest) -> Dest:
     """Return the destination for the value of the last iteration, or DROP if it is unused."""
-    kind = lowering.kinds.block(lowering.routine, node.body)
-    if dest.kind == "drop" or kind in (k.UNIT, k.NONE):
+    if dest.kind == "drop" or (lowering.trusted and lowering.types.of(node).kind == "Unit"):
         return DROP
     name = dest.name if dest.kind == "into" else lowering.temp("last")
     lowering.use("Value")

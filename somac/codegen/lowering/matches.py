@@ -9,7 +9,7 @@ match n {                       if n == 0:
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..python.py_expr import (
     ATOM,
     DROP,
@@ -24,7 +24,7 @@ from .syntax import needs_statements
 
 
 def match_value(lowering: Lowering, node: n.Match) -> PyExpr:
-    kind = lowering.kind(node) or k.ANY
+    kind = lowering.kind(node)
     match node:
         # `x ?? fail(…)` and `T { ...r }` do not branch, and end with the variable of their value.
         case n.Match(_, (n.Arm((pattern,), _, n.Block((first, n.ExprStmt(result)))),), sugar=True):

@@ -12,8 +12,7 @@ from ...frontend.catalogue.slot_operations import OPERATIONS
 from ...resolve.code.name_resolution import FoundSlot
 from ...resolve.data_flow.fresh_keys import inserting_handlers
 from ...resolve.stored.runtime_types import runtime_type
-from ..analysis import type_inference as k
-from ..analysis.collection_types import fields_of
+from ..analysis import kinds as k
 from ..analysis.counter_increments import Increment
 from ..python.literals import string
 from ..python.py_expr import (
@@ -36,16 +35,28 @@ def field(lowering: Lowering, node: n.Field) -> PyExpr:
         return PyExpr(f"self.soma_{access}({target.text}, {key})", static="Value")
     if (declared := _declared_field(lowering, node, target)) is not None:
         return declared
-    if not lowering.trusted or target.text.isidentifier():  # mypy joins the entries of a display
-        known = fields_of(target.kind).get(node.name)
-        if known is not None:
-            return PyExpr(f"{target.at(ATOM)}[{key}]", known or k.ANY, pure=target.pure)
-        if target.kind == k.MAP and access == "entry" and not lowering.trusted:
-            return PyExpr(f"{target.at(ATOM)}.get({key})", looks_up=True)
+    # Only a variable will do, because mypy joins the entries of a display.
+    if access == "entry" and target.text.isidentifier():
+        if _is_present(lowering, node, target):
+            return PyExpr(f"{target.text}[{key}]", pure=target.pure)
+        if target.kind == k.MAP:
+            return PyExpr(f"{target.text}.get({key})", pure=target.pure, looks_up=True)
     if target.kind in (k.LIST, k.STRING) and node.name in ("len", "length"):
         return PyExpr(f"len({target.text})", k.NAT)
     helper = "field" if node.name in ("first", "last") else _FIELD_READERS[access]
     return PyExpr(f"{lowering.use('ops')}.{helper}({target.text}, {key})", static="Value")
+
+
+def _is_present(lowering: Lowering, node: n.Field, target: PyExpr) -> bool:
+    """Return whether a Map with known fields, which is no declared record, has a field."""
+    owner = lowering.types.of(node.target)
+    entry = (owner.fields or {}).get(node.name)
+    if not lowering.trusted or entry is None or owner.absence:
+        return False
+    if entry.when_read.absence or entry.dynamic or entry.kind == "Unit":
+        return False  # it may come from a record that omits it
+    is_assumed = id(node.target) in lowering.types.facts.narrowed
+    return target.kind == k.MAP or (lowering.kind(node) != k.ANY and not is_assumed)
 
 
 def _declared_field(lowering: Lowering, node: n.Field, target: PyExpr) -> PyExpr | None:

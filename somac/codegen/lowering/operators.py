@@ -10,8 +10,8 @@ from somart.core.values.string_order import MILLISECOND_END
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
 from ...frontend.catalogue.operators import COMPARISONS
-from ..analysis import type_inference as k
-from ..analysis.type_inference import INTS
+from ..analysis import kinds as k
+from ..analysis.kinds import INTS
 from ..python.literals import string
 from ..python.py_expr import (
     AND,
@@ -59,7 +59,7 @@ def binary(lowering: Lowering, node: n.Binary) -> PyExpr:
         return PyExpr(f"{order}.holds({left.text}, {string(node.op)}, {right.text})", k.BOOL)
     operate = lowering.compare if node.op in COMPARISONS else lowering.arithmetic
     ex = operate(node.op, left, right, node)
-    if ex.form is Form.HELPER and ex.kind == k.ANY and node.op != "/":
+    if ex.form is Form.HELPER and lowering.kind(node) == k.ANY and node.op != "/":
         return ex._replace(static="Value")
     is_static = all(side.static == k.PYTHON_TYPES.get(side.kind) for side in (left, right))
     if is_static and ex.kind in SCALARS and ex.level < ATOM:
@@ -87,17 +87,15 @@ def arithmetic(
     lowering: Lowering, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None = None
 ) -> PyExpr:
     """Apply `+`, `-`, `*`, `/` or `%` to two lowered operands."""
-    kind = k.arithmetic(op, left.kind, right.kind)
     if _native(op, left, right, node):
+        kind = k.FLOAT if k.FLOAT in (left.kind, right.kind) else k.common([left.kind, right.kind])
         level = SUM if op in "+-" else PRODUCT
         text = f"{left.at(level)} {op} {right.at(level + 1)}"
-        return PyExpr(text, kind, level, pure=left.pure and right.pure)
+        return PyExpr(text, k.INT if kind == k.NAT else kind, level, pure=left.pure and right.pure)
     helper = _NAMES[op]
     if left.kind in INTS and right.kind in INTS:
         helper = {"/": "int_div", "%": "int_mod"}[op]
-    return PyExpr(
-        f"{lowering.use('ops')}.{helper}({left.text}, {right.text})", kind, form=Form.HELPER
-    )
+    return PyExpr(f"{lowering.use('ops')}.{helper}({left.text}, {right.text})", form=Form.HELPER)
 
 
 def _native(op: str, left: PyExpr, right: PyExpr, node: n.Binary | None) -> bool:
@@ -247,9 +245,9 @@ def _coalesce(lowering: Lowering, node: n.Binary) -> PyExpr:
     left = lowering.expr(node.left)
     # A key that the checker takes to be present may have been deleted in ways it cannot see.
     is_assumed = lowering.trusted and isinstance(node.left, n.Name | n.Method)
-    if left.kind not in (k.ANY, k.NONE, k.UNIT) and not is_assumed:
+    if left.kind not in (k.ANY, k.UNIT) and not is_assumed:
         return left
-    kind = lowering.kind(node) or k.ANY
+    kind = lowering.kind(node)
     stable = left.constant and left.pure
     name = left.text if stable else lowering.temp_for(node)
     with lowering.out.capture() as lines:

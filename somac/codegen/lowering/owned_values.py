@@ -15,7 +15,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...resolve.code.scopes import Var
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..analysis.ownership import Check, Ownership
 from ..python.py_expr import PyExpr, argument_list
 from .state import Lowering
@@ -66,7 +66,7 @@ def _may_have_writers(lowering: Lowering, region: n.Node) -> bool:
 
 def _is_fresh(lowering: Lowering, ownership: Ownership, region: n.Node) -> bool:
     """Return whether `escape_analysis.py` allows all updates in place, without a first copy."""
-    if ownership.checks or lowering.kinds.variable(ownership.var) not in (k.LIST, k.MAP):
+    if ownership.checks or lowering.variable_kind(ownership.var) not in (k.LIST, k.MAP):
         return False
     resolution, source = lowering.routines.resolution, lowering.routine.source
     assignments = (node for node in walk(region) if isinstance(node, n.Assign))
@@ -79,8 +79,6 @@ def update(lowering: Lowering, node: n.Node) -> PyExpr | None:
     if (found := _writer_of(lowering, node)) is None:
         return None
     writer, how = found
-    kind = lowering.kinds.by_rule(lowering.routine, node)
-    kind = k.ANY if kind in (k.UNIT, k.NONE) else kind
     if isinstance(node, n.Assign):
         var = lowering.routine.scopes.variables[id(node)]
         values = [PyExpr(lowering.py(var)), lowering.expr(node.value)]
@@ -90,9 +88,9 @@ def update(lowering: Lowering, node: n.Node) -> PyExpr | None:
         assert isinstance(node, n.Call)
         values = lowering.operands(node.args)
     if isinstance(how, Ownership):
-        call = lowering.in_place_call(how, f"{writer}, {argument_list(values)}", kind)
+        call = lowering.in_place_call(how, f"{writer}, {argument_list(values)}")
         return call._replace(static="Value")
-    return PyExpr(f"{writer}.{how}({argument_list(values)})", kind, static="Value")
+    return PyExpr(f"{writer}.{how}({argument_list(values)})", static="Value")
 
 
 def _writer_of(lowering: Lowering, node: n.Node) -> tuple[str, str | Ownership] | None:

@@ -11,8 +11,8 @@ from somart.core.model.http_options import OUTCOME_FIELDS
 from ...frontend import nodes as n
 from ...frontend.syntax.shorthands import is_unnamed
 from ...resolve.web.request_tests import may_test_requests
-from ..analysis import type_inference as k
-from ..analysis.type_inference import INTS
+from ..analysis import kinds as k
+from ..analysis.kinds import INTS
 from ..python.literals import float_literal, integer, string
 from ..python.py_expr import PyExpr
 from .failures import tested

@@ -33,7 +33,7 @@ from ...typecheck.rules.orders import (
     named_fields,
     sort_keys,
 )
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..python.code_writer import CodeLine, Method
 from ..python.fragments import Fragment, fragment_of
 from ..python.literals import dict_of, literal, string, tuple_of
@@ -82,7 +82,7 @@ class QueryLowering:
         if run.last and run.last.method == "loop":
             return self._at_first_stage(node, PyExpr(query.at(ATOM), k.LIST))
         waits = lowering.effects.query_waits(run)
-        kind = k.ANY if self._types.conversion(node) else lowering.kind(node) or k.ANY
+        kind = k.ANY if self._types.conversion(node) else lowering.kind(node)
         result = lowering.awaited(f"{query.at(ATOM)}.run{async_suffix(waits)}()", waits, kind)
         return self._at_first_stage(node, result)
 

@@ -23,7 +23,7 @@ from ...plan.policy_filters import PolicyFilter, Reading
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.scopes import Var
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..analysis.effect_analysis import EffectAnalysis
 from ..naming.routines import Routine, Routines
 from ..python.code_writer import CodeWriter, Method

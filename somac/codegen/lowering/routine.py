@@ -13,8 +13,7 @@ from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
 from ...resolve.code.scopes import Var
 from ...resolve.web.download_checks import granted_statements
 from ...resolve.web.request_tests import outcome_reads
-from ..analysis import type_inference as k
-from ..analysis.checked_types import refined
+from ..analysis import kinds as k
 from ..analysis.ownership import Ownership
 from ..python.code_writer import CodeWriter, Method
 from ..python.py_expr import (
@@ -58,7 +57,7 @@ class RoutineLowering(Lowering):
         inner = RoutineLowering(self.module, self.routines.of(body.root), self.out)
         return inner.hosted_by(self.host)
 
-    def in_place_call(self, ownership: Ownership, listed: str, kind: str) -> PyExpr:
+    def in_place_call(self, ownership: Ownership, listed: str) -> PyExpr:
         helper = ownership.routine
         position = helper.scopes.function.variables.index(ownership.var)
         names = self.routines.names.of(helper.cell)
@@ -66,12 +65,12 @@ class RoutineLowering(Lowering):
         if helper.cell is not self.home:
             name = f"soma_{names.class_name}_{name}"
             self._add_copy(name, ownership, RoutineLowering)
-            return PyExpr(f"self.{name}({listed})", kind)
+            return PyExpr(f"self.{name}({listed})")
         if self.is_straight and helper.is_async:
             self._add_copy(STRAIGHT_METHOD + name, ownership, type(self))
         else:
             self._add_copy(name, ownership, RoutineLowering)
-        return self.method_call(helper, name, listed, kind)
+        return self.method_call(helper, name, listed)
 
     def _add_copy(self, name: str, ownership: Ownership, lowering: type[RoutineLowering]) -> None:
         helper, module = ownership.routine, self.general_module
@@ -143,8 +142,7 @@ class RoutineLowering(Lowering):
         if how is not None:
             check = owned_values.partial_check(self, node)
             return converted(ex, how, self.routine.name, self.use, check)
-        kind = refined(self.kinds.checked.of(self.routine, node), ex.kind)
-        if kind != ex.kind:
+        if (kind := self.kind(node)) not in (k.ANY, ex.kind):
             return ex._replace(kind=kind)
         return ex._replace(static=k.PYTHON_TYPES[ex.kind]) if is_evident(node, ex) else ex
 

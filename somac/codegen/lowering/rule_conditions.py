@@ -15,7 +15,7 @@ from ...frontend import nodes as n
 from ...plan.pipelines import Instance
 from ...resolve.data_flow.rule_aggregates import Balances, Input, Position, RequiredTest, Sum
 from ...resolve.data_flow.rule_reads import RuleReads
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..naming.routines import Routine
 from ..naming.variable_names import RULE_PARAMETERS
 from ..python.code_writer import CodeWriter
@@ -106,10 +106,10 @@ class ConditionLowering(RoutineLowering):
             return f"self.app.{self.routines.names.of(cell).class_name}"
         return super().cell_path(cell)
 
-    def method_call(self, callee: Routine, method: str, listed: str, kind: str = k.ANY) -> PyExpr:
+    def method_call(self, callee: Routine, method: str, listed: str) -> PyExpr:
         if name := self._helpers.get(id(callee.source.root)):
             method, listed = name, ", ".join(filter(None, (PROBE, listed)))
-        return super().method_call(callee, method, listed, kind)
+        return super().method_call(callee, method, listed)
 
     def _written_rows(self, position: int, total: Sum) -> PyExpr:
         selector = self._input(total.selector) if total.selector else "(None, None)"

@@ -15,11 +15,11 @@ from ...resolve.code.name_resolution import BuiltinCall, FoundSlot, HandlerCall
 from ...resolve.code.scopes import FunctionScope, Var
 from ...resolve.data_flow.each_sources import EachSources
 from ...resolve.stored.backfills import backfills_of
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..analysis.counter_increments import increments_of
 from ..analysis.escape_analysis import EscapeAnalysis
+from ..analysis.kinds import INTS
 from ..analysis.ownership import HelperSummaries, Ownership, OwnershipAnalysis
-from ..analysis.type_inference import INTS
 from ..naming.routines import Routine
 from ..naming.value_names import value_name
 from ..python.code_writer import CodeLine, CodeWriter, Method
@@ -69,7 +69,7 @@ class Lowering(ABC):
         self.effects = module.effects
         self.kinds = module.kinds
         self.types = module.kinds.types
-        self.trusted = module.kinds.checked.trusts(routine)
+        self.trusted = module.kinds.trusts(routine)
         self.statics = module.parameters.annotations(routine)  # the types that mypy knows
         self.routine = routine
         self.out = writer
@@ -141,7 +141,10 @@ class Lowering(ABC):
         return self.temp(value_name(source))
 
     def kind(self, node: n.Node) -> str:
-        return self.kinds.expr(self.routine, node)
+        return self.kinds.of(self.routine, node)
+
+    def variable_kind(self, var: Var) -> str:
+        return self.kinds.variable(self.routine, var)
 
     def fail(self, error: str) -> PyExpr:
         """Return an expression that raises `error`."""
@@ -303,10 +306,10 @@ class Lowering(ABC):
 
     # --- the reads that straight-line code lowers differently ---
 
-    def method_call(self, callee: Routine, method: str, listed: str, kind: str = k.ANY) -> PyExpr:
+    def method_call(self, callee: Routine, method: str, listed: str) -> PyExpr:
         """Return a call of the method of a handler, or of a copy of one."""
         text = f"{self.cell_path(callee.cell)}.{method}({listed})"
-        return self.awaited(text, callee.is_async, kind)
+        return self.awaited(text, callee.is_async)
 
     def parameter_types(self, callee: Routine) -> Iterable[str]:
         """Return the annotations of the parameters of the method that `method_call` calls."""
@@ -331,7 +334,7 @@ class Lowering(ABC):
         """Return a lowering for expressions of a helper that are evaluated in this routine."""
 
     @abstractmethod
-    def in_place_call(self, ownership: Ownership, listed: str, kind: str) -> PyExpr:
+    def in_place_call(self, ownership: Ownership, listed: str) -> PyExpr:
         """Return a call of the copy of a helper that updates a parameter in place."""
 
     @abstractmethod

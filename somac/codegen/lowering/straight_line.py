@@ -19,7 +19,7 @@ from ...plan.pipelines import Instance, Run
 from ...resolve.access.policies import bypasses
 from ...resolve.code.bodies import Body
 from ...resolve.code.name_resolution import BuiltinCall, FoundSlot
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..analysis.effect_analysis import EffectAnalysis, RoutineEffect
 from ..naming.routines import Routine
 from ..python.code_writer import CodeWriter
@@ -74,14 +74,14 @@ class StraightLineLowering(RoutineLowering):
     def read_ahead(self, loop: n.For, items: str, rehearsal: RehearsedLoop | None) -> str:
         return items
 
-    def method_call(self, callee: Routine, method: str, listed: str, kind: str = k.ANY) -> PyExpr:
+    def method_call(self, callee: Routine, method: str, listed: str) -> PyExpr:
         if not callee.is_async:
-            return super().method_call(callee, method, listed, kind)
+            return super().method_call(callee, method, listed)
         function = f"{self.cell_path(callee.cell)}.{STRAIGHT_METHOD}{method}"
         args = ", ".join(filter(None, (SNAPSHOT, listed)))
         if bypasses(callee.source):
-            return PyExpr(f"{SNAPSHOT}.as_system({function}, {args})", kind)
-        return PyExpr(f"{function}({args})", kind)
+            return PyExpr(f"{SNAPSHOT}.as_system({function}, {args})")
+        return PyExpr(f"{function}({args})")
 
     def parameter_types(self, callee: Routine) -> Iterable[str]:
         return repeat("Value") if callee.is_async else super().parameter_types(callee)

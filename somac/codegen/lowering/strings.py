@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 
 from ...frontend import nodes as n
 from ...resolve.web.html_contexts import UNWRITTEN, Interpolation, Link, read_template
-from ..analysis import type_inference as k
-from ..analysis.type_inference import INTS
+from ..analysis import kinds as k
+from ..analysis.kinds import INTS
 from ..python.literals import format_text, string
 from ..python.py_expr import (
     Form,

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from ...frontend import nodes as n
 from ...typecheck.conversions import Action, Conversion
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 from ..analysis.ownership import Check
 from ..python.literals import literal
 from ..python.py_expr import Form, PyExpr

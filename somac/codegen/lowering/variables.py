@@ -8,8 +8,8 @@ total += 1                      total += 1
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...resolve.code.scopes import Var
-from ..analysis import type_inference as k
-from ..analysis.type_inference import INTS
+from ..analysis import kinds as k
+from ..analysis.kinds import INTS
 from ..python.literals import string
 from ..python.py_expr import (
     DROP,
@@ -30,7 +30,7 @@ def read(lowering: Lowering, node: n.Name) -> PyExpr:
     var = lowering.routine.scopes.var(node)
     if var is not None:
         once = var.writes <= 1 and var.origin != "assigned"
-        kind, bound = lowering.kinds.variable(var) or k.ANY, var.origin in ("param", "lambda")
+        kind, bound = lowering.variable_kind(var), var.origin in ("param", "lambda")
         return PyExpr(
             lowering.py(var),
             kind,
@@ -56,7 +56,7 @@ def read(lowering: Lowering, node: n.Name) -> PyExpr:
 def begin(lowering: Lowering) -> None:
     """Emit the prologue, which initializes append-only variables to empty lists."""
     for var in lowering.function.variables:
-        if var in lowering.fresh.starts_empty and lowering.kinds.variable(var) == k.LIST:
+        if var in lowering.fresh.starts_empty:
             lowering.annotated.add(var)
             lowering.use("Value")
             lowering.out.add(f"{lowering.py(var)}: list[Value] = []")
@@ -86,7 +86,7 @@ def _declare_type(lowering: Lowering, var: Var) -> None:
 
 
 def python_type(lowering: Lowering, var: Var) -> str:
-    kind = lowering.kinds.variable(var)
+    kind = lowering.variable_kind(var)
     text = k.PYTHON_TYPES.get(kind, "Value")
     if kind == k.MAP:
         text = "Value"  # to mypy, a `TypedDict` is no `dict`
@@ -150,7 +150,7 @@ def _assignment(lowering: Lowering, node: n.Assign, var: Var | None) -> bool:
         right = lowering.expr(value)
         unknown = lowering.fail(f"undefined_variable({string(node.name)})")
         return lowering.deliver(lowering.after([right], unknown), DROP)
-    left = PyExpr(lowering.py(var), lowering.kinds.variable(var) or k.ANY)
+    left = PyExpr(lowering.py(var), lowering.variable_kind(var))
     right = lowering.expr(value)
     ex = (
         _quotient(lowering, left, right)
@@ -165,7 +165,7 @@ def _possible_suffix(lowering: Lowering, node: n.Assign, var: Var) -> n.Expr | N
     """Return `e` of `s += e` or `s = s + e` in a loop, if `s` is a String without proof."""
     if lowering.trusted or lowering.routine.native or not lowering.loops:
         return None
-    if lowering.kinds.variable(var) != k.ANY or lowering.types.time_function(node):
+    if lowering.variable_kind(var) != k.ANY or lowering.types.time_function(node):
         return None
     # Reading an `assigned` variable can fail, and must do so before `e` is evaluated.
     if var.origin not in ("let", "param"):
@@ -219,7 +219,7 @@ def _update(
     lowering: Lowering, node: n.Assign, var: Var, name: str, args: tuple[n.Expr, ...]
 ) -> None:
     """Lower an update such as `x = push(x, a)`, in place if the value has no aliases."""
-    kind = lowering.kinds.variable(var)
+    kind = lowering.variable_kind(var)
     # A `CopyOnWrite` must know of each change to its variable.
     has_writer = any(var in ownership.holders for ownership in lowering.writers)
     in_place = lowering.fresh.allows(node) and not has_writer
@@ -243,7 +243,7 @@ def _update(
 
 def _update_map(lowering: Lowering, var: Var, args: tuple[n.Expr, ...], in_place: bool) -> None:
     key, value = lowering.operands(args[:2])
-    name, kind = lowering.py(var), lowering.kinds.variable(var)
+    name, kind = lowering.py(var), lowering.variable_kind(var)
     if in_place and kind == k.MAP:
         lowering.out.add(f"{name}[{lowering.string_of(key).text}] = {value.text}")
     else:

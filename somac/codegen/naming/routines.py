@@ -30,7 +30,7 @@ from .variable_names import VariableNames
 
 @dataclass(eq=False, repr=False)
 class Routine:
-    """A body to be lowered, with its scopes and the results of effect and type inference."""
+    """A body to be lowered, with its scopes and the results of effect analysis."""
 
     source: Body
     scopes: Scopes
@@ -40,7 +40,6 @@ class Routine:
     writes: bool = False
     outside: bool = False
     changes: bool = False
-    result: str = ""
 
     @cached_property
     def names(self) -> VariableNames:

@@ -7,7 +7,7 @@ from somart.core.values import Variant
 
 from ...resolve.code.scopes import Var
 from ...resolve.stored.constant_values import param_default
-from ..analysis.type_inference import TypeInference
+from ..analysis.checked_types import CheckedTypes
 from ..naming.routines import Routine
 from .literals import dict_of, literal, tuple_of
 from .python_types import PythonTypes
@@ -20,10 +20,9 @@ class ParameterWriter:
     and some call passes it a value of another type.
     """
 
-    def __init__(self, kinds: TypeInference) -> None:
+    def __init__(self, kinds: CheckedTypes) -> None:
         self.types = PythonTypes(kinds.routines)
         self._declarations = kinds.types.declarations
-        self._assigned = kinds.variables
 
     def annotations(self, routine: Routine) -> dict[Var, str]:
         """Return the annotation of each parameter of a handler."""
@@ -31,7 +30,7 @@ class ParameterWriter:
         params = routine.handler.params if routine.handler else ()
         found = {}
         for var, param in zip(variables, params, strict=False):
-            is_assigned = var in self._assigned
+            is_assigned = var.writes > 1
             found[var] = (
                 "Value" if is_assigned else self.types.of(self._declarations.type(param.type))
             )

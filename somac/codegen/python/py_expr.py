@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from enum import Enum, auto
 from typing import NamedTuple
 
-from ..analysis import type_inference as k
+from ..analysis import kinds as k
 
 # Python's precedence levels, lowest first. An operand of lower precedence needs parentheses.
 LOOSE, OR, AND, NOT, COMPARE, SUM, PRODUCT, SIGN, AWAIT, ATOM = range(10)

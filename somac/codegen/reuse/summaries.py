@@ -80,7 +80,7 @@ class Summaries:
         context, routines, program = self._context, self._routines, self._program
         yield self._streams_files, routines.enforces_rules
         yield routines.passes_failures, self._types.reads_failures
-        yield context.effects.lambdas, context.kinds.checked.assumptions
+        yield context.effects.lambdas, context.kinds.assumptions
         yield context.parameters.types.hidden, has_links(program)
         for cell in program.live:
             yield (
@@ -109,7 +109,7 @@ class Summaries:
         body, rights = routine.source, rights_of(self._program)
         annotations = context.parameters.annotations(routine)
         yield effect_of(routine), self._types.result(body)
-        yield [(kind, context.kinds.assumed.get(var)) for var, kind in annotations.items()]
+        yield [(kind, context.kinds.variable(routine, var)) for var, kind in annotations.items()]
         yield rights.is_restricted(body), rights.may_be_system(body), rights.kept_slots(body)
         yield bool(routines.graph.callers(body)), id(body.root) in routines.inner
         yield routine.handler and is_server_hook(program, routine.handler)

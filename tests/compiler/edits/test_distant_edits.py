@@ -55,7 +55,7 @@ OF_USED_PARTS = """
     _ui_cells
     BatchedReads.stored_lambdas ProgramEffects._summaries ProgramPipelines.__init__
     ResponseAnalysis.__init__ ResponseAnalysis._propagate Routines.__init__ Routines.first_recursion
-    Routines.looping TypeInference._solve _Analysis _cascades_by_parent _closed_policies
+    Routines.looping _Analysis _cascades_by_parent _closed_policies
     _contested_names _costs_by_plans _has_converging_cell _resolver
     backfills_of batched_reads call_graph effects_of checked_parts job_calls open_repetitions
     pipelines_of policies_of resolve stored_names tenant_of _parts_by_slot

@@ -38,7 +38,7 @@ class InventoryTests(_InventoryTestsBase):
 
     @test_assert("... == 404", op="==")
     async def _assert_6(self) -> tuple[Value, Value]:
-        return (await self.app.Inventory.order_of("O2")).get("_status"), 404
+        return ops.entry(await self.app.Inventory.order_of("O2"), "_status"), 404
 
     @test_assert("... == 6", op="==")
     async def _assert_7(self) -> tuple[Value, Value]:

@@ -123,15 +123,15 @@ class _OrdersBase(Cell):
 
         def _soma_query() -> Value:
             return std.slot_query(self.orders, "values").filter(
-                Lambda("o", lambda o: o["customer"] == ops.entry(req, "user")),
-                condition=std.Comparison(".customer:String", "==", lambda: ops.entry(req, "user")),
+                Lambda("o", lambda o: o["customer"] == req["user"]),
+                condition=std.Comparison(".customer:String", "==", lambda: req["user"]),
             )
 
         return std.DirectQuery(
             self.orders.local,
             "values",
             _PLANS.shape("filter by customer"),
-            lambda: (ops.entry(req, "user"),),
+            lambda: (req["user"],),
             _soma_query,
         )
 

@@ -108,7 +108,7 @@ class Orders(_OrdersBase):
         await self.orders.insert(
             id_,
             self.app.codecs.checked(
-                {"id": id_, "item": item, "cents": cents, "customer": ops.entry(req, "user")},
+                {"id": id_, "item": item, "cents": cents, "customer": req["user"]},
                 "orders",
                 "Order",
             ),
@@ -142,7 +142,7 @@ class Orders(_OrdersBase):
             _customer = None
         else:
             _customer = _order["customer"]
-        if ops.ne(_customer, ops.entry(req, "user")):
+        if ops.ne(_customer, req["user"]):
             raise ops.rejected(404, f"no order {id_}")
         return await self.advance(id_, "cancelled")
 

@@ -93,13 +93,15 @@ class Tests(_TestsBase):
         _test.call(self.app.Orders, "paid", [event])
         _test.call(self.app.Orders, "paid", [event])
         try:
-            _refund_outcome = ops.succeeded(_test.call(self.app.Orders, "refund", [event["order"]]))
+            _refund_outcome = ops.succeeded(
+                _test.call(self.app.Orders, "refund", [ops.entry(event, "order")])
+            )
         except FAILURES as _error:
             _refund_outcome = ops.failed(_error)
         _test.compare(_refund_outcome.get("error"), "!=", None)
         _test.as_user("bob", ["refunds"])
         _test.compare(
-            ops.entry(_test.call(self.app.Orders, "refund", [event["order"]]), "status"),
+            ops.entry(_test.call(self.app.Orders, "refund", [ops.entry(event, "order")]), "status"),
             "==",
             "refunded",
         )

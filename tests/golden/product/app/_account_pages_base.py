@@ -118,6 +118,8 @@ class _AccountPagesBase(Cell):
             "changes": False,
         },
         "home_accept_post": {
+            "returns": "Map",
+            "inferred": True,
             "responses": ("200 text/html", "303", "401", "404", "409"),
             "requests": ("req",),
             "memory_only": True,
@@ -148,6 +150,8 @@ class _AccountPagesBase(Cell):
             "changes": False,
         },
         "home_end_invitation_post": {
+            "returns": "Map",
+            "inferred": True,
             "responses": ("200 text/html", "303", "401", "404", "409"),
             "requests": ("req",),
             "memory_only": True,
@@ -495,9 +499,7 @@ class _AccountPagesBase(Cell):
                             _view,
                             "Decline",
                             "/-/end_invitation",
-                            ops.typed(
-                                {"row_org": _org, "_args": ops.entry(_digest_outcome, "value")}
-                            ),
+                            ops.typed({"row_org": _org, "_args": _digest_outcome.get("value")}),
                         )
                     ],
                 }
@@ -634,7 +636,7 @@ class _AccountPagesBase(Cell):
             self.app.codecs.typed(
                 (
                     _account_frame_outcome_value
-                    if (_account_frame_outcome_value := ops.entry(_account_frame_outcome, "value"))
+                    if (_account_frame_outcome_value := _account_frame_outcome.get("value"))
                     is not None
                     else {}
                 ),
@@ -724,7 +726,7 @@ class _AccountPagesBase(Cell):
                                     {
                                         "row_org": row_org,
                                         "_args": self.app.Ui.shown_digest(
-                                            req, ops.entry(_digest_outcome, "value")
+                                            req, ops.typed(_digest_outcome.get("value"))
                                         ),
                                     }
                                 ),
@@ -765,7 +767,7 @@ class _AccountPagesBase(Cell):
                 _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([i["email"]])))
             except FAILURES as _error:
                 _digest_outcome = self.soma_caught(_error)
-            if self.app.Ui.has_changed(req, ops.entry(_digest_outcome, "value")):
+            if self.app.Ui.has_changed(req, ops.typed(_digest_outcome.get("value"))):
                 raise ops.rejected(
                     409, "This has changed since the page was loaded. Check it, and try again."
                 )
@@ -858,7 +860,7 @@ class _AccountPagesBase(Cell):
             self.app.codecs.typed(
                 (
                     _account_frame_outcome_value
-                    if (_account_frame_outcome_value := ops.entry(_account_frame_outcome, "value"))
+                    if (_account_frame_outcome_value := _account_frame_outcome.get("value"))
                     is not None
                     else {}
                 ),
@@ -1142,7 +1144,7 @@ class _AccountPagesBase(Cell):
             self.app.codecs.typed(
                 (
                     _account_frame_outcome_value
-                    if (_account_frame_outcome_value := ops.entry(_account_frame_outcome, "value"))
+                    if (_account_frame_outcome_value := _account_frame_outcome.get("value"))
                     is not None
                     else {}
                 ),
@@ -1339,9 +1341,7 @@ class _AccountPagesBase(Cell):
                             _view,
                             "Decline",
                             "/-/end_invitation",
-                            ops.typed(
-                                {"row_org": _org, "_args": ops.entry(_digest_outcome, "value")}
-                            ),
+                            ops.typed({"row_org": _org, "_args": _digest_outcome.get("value")}),
                         )
                     ],
                 }
@@ -1472,7 +1472,7 @@ class _AccountPagesBase(Cell):
                                     {
                                         "row_org": row_org,
                                         "_args": self.app.Ui.shown_digest(
-                                            req, ops.entry(_digest_outcome, "value")
+                                            req, ops.typed(_digest_outcome.get("value"))
                                         ),
                                     }
                                 ),

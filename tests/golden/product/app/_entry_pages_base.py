@@ -242,8 +242,7 @@ class _EntryPagesBase(Cell):
             self.app.codecs.typed(
                 (
                     _entry_frame_outcome_value
-                    if (_entry_frame_outcome_value := ops.entry(_entry_frame_outcome, "value"))
-                    is not None
+                    if (_entry_frame_outcome_value := _entry_frame_outcome.get("value")) is not None
                     else {}
                 ),
                 "Frame",
@@ -345,8 +344,7 @@ class _EntryPagesBase(Cell):
             self.app.codecs.typed(
                 (
                     _entry_frame_outcome_value
-                    if (_entry_frame_outcome_value := ops.entry(_entry_frame_outcome, "value"))
-                    is not None
+                    if (_entry_frame_outcome_value := _entry_frame_outcome.get("value")) is not None
                     else {}
                 ),
                 "Frame",
@@ -443,8 +441,7 @@ class _EntryPagesBase(Cell):
             self.app.codecs.typed(
                 (
                     _entry_frame_outcome_value
-                    if (_entry_frame_outcome_value := ops.entry(_entry_frame_outcome, "value"))
-                    is not None
+                    if (_entry_frame_outcome_value := _entry_frame_outcome.get("value")) is not None
                     else {}
                 ),
                 "Frame",

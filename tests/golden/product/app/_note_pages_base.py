@@ -142,6 +142,8 @@ class _NotePagesBase(Cell):
             "changes": False,
         },
         "note_list_replace_note_post": {
+            "returns": "Map",
+            "inferred": True,
             "responses": ("200 text/html", "303", "404", "409", "422"),
             "requests": ("req",),
             "memory_only": True,
@@ -161,6 +163,8 @@ class _NotePagesBase(Cell):
             "changes": False,
         },
         "note_list_delete_note_post": {
+            "returns": "Map",
+            "inferred": True,
             "responses": ("200 text/html", "303", "404", "409"),
             "requests": ("req",),
             "memory_only": True,
@@ -187,6 +191,8 @@ class _NotePagesBase(Cell):
             "changes": False,
         },
         "org_settings_delete_org_post": {
+            "returns": "Map",
+            "inferred": True,
             "responses": ("200 text/html", "303", "403", "404", "409"),
             "requests": ("req",),
             "memory_only": True,
@@ -427,8 +433,7 @@ class _NotePagesBase(Cell):
             self.app.codecs.typed(
                 (
                     _org_frame_outcome_value
-                    if (_org_frame_outcome_value := ops.entry(_org_frame_outcome, "value"))
-                    is not None
+                    if (_org_frame_outcome_value := _org_frame_outcome.get("value")) is not None
                     else {}
                 ),
                 "Frame",
@@ -700,8 +705,7 @@ class _NotePagesBase(Cell):
             self.app.codecs.typed(
                 (
                     _org_frame_outcome_value
-                    if (_org_frame_outcome_value := ops.entry(_org_frame_outcome, "value"))
-                    is not None
+                    if (_org_frame_outcome_value := _org_frame_outcome.get("value")) is not None
                     else {}
                 ),
                 "Frame",

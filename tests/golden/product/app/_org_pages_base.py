@@ -111,6 +111,8 @@ class _OrgPagesBase(Cell):
             "changes": False,
         },
         "member_list_invite_post": {
+            "returns": "Map",
+            "inferred": True,
             "responses": ("200 text/html", "303", "404", "409"),
             "requests": ("req",),
             "memory_only": True,
@@ -136,6 +138,8 @@ class _OrgPagesBase(Cell):
             "changes": False,
         },
         "member_list_remove_member_post": {
+            "returns": "Map",
+            "inferred": True,
             "responses": ("200 text/html", "303", "404", "409"),
             "requests": ("req",),
             "memory_only": True,
@@ -164,6 +168,8 @@ class _OrgPagesBase(Cell):
             "changes": False,
         },
         "member_list_set_role_post": {
+            "returns": "Map",
+            "inferred": True,
             "responses": ("200 text/html", "303", "404", "409"),
             "requests": ("req",),
             "memory_only": True,
@@ -184,6 +190,8 @@ class _OrgPagesBase(Cell):
             "changes": False,
         },
         "member_list_set_owner_post": {
+            "returns": "Map",
+            "inferred": True,
             "responses": ("200 text/html", "303", "403", "404", "409"),
             "requests": ("req",),
             "memory_only": True,
@@ -204,6 +212,8 @@ class _OrgPagesBase(Cell):
             "changes": False,
         },
         "member_list_remove_member_2_post": {
+            "returns": "Map",
+            "inferred": True,
             "responses": ("200 text/html", "303", "404", "409"),
             "requests": ("req",),
             "memory_only": True,
@@ -224,6 +234,8 @@ class _OrgPagesBase(Cell):
             "changes": False,
         },
         "member_list_end_invitation_post": {
+            "returns": "Map",
+            "inferred": True,
             "responses": ("200 text/html", "303", "404", "409"),
             "requests": ("req",),
             "memory_only": True,
@@ -305,7 +317,7 @@ class _OrgPagesBase(Cell):
                     _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
                 except FAILURES as _error:
                     _digest_outcome = self.soma_caught(_error)
-                _map: Value = {"row_user": _user, "_args": ops.entry(_digest_outcome, "value")}
+                _map: Value = {"row_user": _user, "_args": _digest_outcome.get("value")}
                 _by_remove_member_opening_outcome: Value
                 try:
                     _remove_member_opening_outcome = ops.succeeded(
@@ -336,10 +348,7 @@ class _OrgPagesBase(Cell):
                     _digest_outcome_2 = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
                 except FAILURES as _error_3:
                     _digest_outcome_2 = self.soma_caught(_error_3)
-                _map_2: Value = {
-                    "row_user": _user_2,
-                    "_args": ops.entry(_digest_outcome_2, "value"),
-                }
+                _map_2: Value = {"row_user": _user_2, "_args": _digest_outcome_2.get("value")}
                 _by_set_role_opening_outcome: Value
                 try:
                     _set_role_opening_outcome = ops.succeeded(
@@ -379,10 +388,7 @@ class _OrgPagesBase(Cell):
                             "Make owner",
                             _text_3,
                             ops.typed(
-                                {
-                                    "row_user": _user_3,
-                                    "_args": ops.entry(_digest_outcome_3, "value"),
-                                }
+                                {"row_user": _user_3, "_args": _digest_outcome_3.get("value")}
                             ),
                         )
                     ]
@@ -395,10 +401,7 @@ class _OrgPagesBase(Cell):
                     _digest_outcome_4 = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
                 except FAILURES as _error_6:
                     _digest_outcome_4 = self.soma_caught(_error_6)
-                _map_3: Value = {
-                    "row_user": _user_4,
-                    "_args": ops.entry(_digest_outcome_4, "value"),
-                }
+                _map_3: Value = {"row_user": _user_4, "_args": _digest_outcome_4.get("value")}
                 _by_remove_member_opening2_outcome: Value
                 try:
                     _remove_member_opening2_outcome = ops.succeeded(
@@ -521,8 +524,7 @@ class _OrgPagesBase(Cell):
             self.app.codecs.typed(
                 (
                     _org_frame_outcome_value
-                    if (_org_frame_outcome_value := ops.entry(_org_frame_outcome, "value"))
-                    is not None
+                    if (_org_frame_outcome_value := _org_frame_outcome.get("value")) is not None
                     else {}
                 ),
                 "Frame",
@@ -687,7 +689,7 @@ class _OrgPagesBase(Cell):
                                     {
                                         "row_user": row_user,
                                         "_args": self.app.Ui.shown_digest(
-                                            req, ops.entry(_digest_outcome, "value")
+                                            req, ops.typed(_digest_outcome.get("value"))
                                         ),
                                     }
                                 ),
@@ -743,7 +745,7 @@ class _OrgPagesBase(Cell):
                 _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
             except FAILURES as _error:
                 _digest_outcome = self.soma_caught(_error)
-            if self.app.Ui.has_changed(req, ops.entry(_digest_outcome, "value")):
+            if self.app.Ui.has_changed(req, ops.typed(_digest_outcome.get("value"))):
                 raise ops.rejected(
                     409, "This has changed since the page was loaded. Check it, and try again."
                 )
@@ -819,7 +821,7 @@ class _OrgPagesBase(Cell):
                                         {
                                             "row_user": row_user,
                                             "_args": self.app.Ui.shown_digest(
-                                                req, ops.entry(_digest_outcome, "value")
+                                                req, ops.typed(_digest_outcome.get("value"))
                                             ),
                                         }
                                     ),
@@ -891,7 +893,7 @@ class _OrgPagesBase(Cell):
                     _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
                 except FAILURES as _error:
                     _digest_outcome = self.soma_caught(_error)
-                if self.app.Ui.has_changed(req, ops.entry(_digest_outcome, "value")):
+                if self.app.Ui.has_changed(req, ops.typed(_digest_outcome.get("value"))):
                     raise ops.rejected(
                         409, "This has changed since the page was loaded. Check it, and try again."
                     )
@@ -984,7 +986,7 @@ class _OrgPagesBase(Cell):
                                             {
                                                 "row_user": row_user,
                                                 "_args": self.app.Ui.shown_digest(
-                                                    req, ops.entry(_digest_outcome, "value")
+                                                    req, ops.typed(_digest_outcome.get("value"))
                                                 ),
                                             }
                                         ),
@@ -1040,7 +1042,7 @@ class _OrgPagesBase(Cell):
                         _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
                     except FAILURES as _error:
                         _digest_outcome = self.soma_caught(_error)
-                    if self.app.Ui.has_changed(req, ops.entry(_digest_outcome, "value")):
+                    if self.app.Ui.has_changed(req, ops.typed(_digest_outcome.get("value"))):
                         raise ops.rejected(
                             409,
                             "This has changed since the page was loaded. Check it, and try again.",
@@ -1122,7 +1124,7 @@ class _OrgPagesBase(Cell):
                                         {
                                             "row_user": row_user,
                                             "_args": self.app.Ui.shown_digest(
-                                                req, ops.entry(_digest_outcome, "value")
+                                                req, ops.typed(_digest_outcome.get("value"))
                                             ),
                                         }
                                     ),
@@ -1177,7 +1179,7 @@ class _OrgPagesBase(Cell):
                     _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
                 except FAILURES as _error:
                     _digest_outcome = self.soma_caught(_error)
-                if self.app.Ui.has_changed(req, ops.entry(_digest_outcome, "value")):
+                if self.app.Ui.has_changed(req, ops.typed(_digest_outcome.get("value"))):
                     raise ops.rejected(
                         409, "This has changed since the page was loaded. Check it, and try again."
                     )
@@ -1379,7 +1381,7 @@ class _OrgPagesBase(Cell):
                     _digest_outcome = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
                 except FAILURES as _error:
                     _digest_outcome = self.soma_caught(_error)
-                _map: Value = {"row_user": _user, "_args": ops.entry(_digest_outcome, "value")}
+                _map: Value = {"row_user": _user, "_args": _digest_outcome.get("value")}
                 _by_remove_member_opening_outcome: Value
                 try:
                     _remove_member_opening_outcome = ops.succeeded(
@@ -1412,10 +1414,7 @@ class _OrgPagesBase(Cell):
                     _digest_outcome_2 = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
                 except FAILURES as _error_3:
                     _digest_outcome_2 = self.soma_caught(_error_3)
-                _map_2: Value = {
-                    "row_user": _user_2,
-                    "_args": ops.entry(_digest_outcome_2, "value"),
-                }
+                _map_2: Value = {"row_user": _user_2, "_args": _digest_outcome_2.get("value")}
                 _by_set_role_opening_outcome: Value
                 try:
                     _set_role_opening_outcome = ops.succeeded(
@@ -1455,10 +1454,7 @@ class _OrgPagesBase(Cell):
                             "Make owner",
                             _text_3,
                             ops.typed(
-                                {
-                                    "row_user": _user_3,
-                                    "_args": ops.entry(_digest_outcome_3, "value"),
-                                }
+                                {"row_user": _user_3, "_args": _digest_outcome_3.get("value")}
                             ),
                         )
                     ]
@@ -1471,10 +1467,7 @@ class _OrgPagesBase(Cell):
                     _digest_outcome_4 = ops.succeeded(self.app.Ui.digest(ops.typed([m["email"]])))
                 except FAILURES as _error_6:
                     _digest_outcome_4 = self.soma_caught(_error_6)
-                _map_3: Value = {
-                    "row_user": _user_4,
-                    "_args": ops.entry(_digest_outcome_4, "value"),
-                }
+                _map_3: Value = {"row_user": _user_4, "_args": _digest_outcome_4.get("value")}
                 _by_remove_member_opening2_outcome: Value
                 try:
                     _remove_member_opening2_outcome = ops.succeeded(
@@ -1676,7 +1669,7 @@ class _OrgPagesBase(Cell):
                                     {
                                         "row_user": row_user,
                                         "_args": self.app.Ui.shown_digest(
-                                            req, ops.entry(_digest_outcome, "value")
+                                            req, ops.typed(_digest_outcome.get("value"))
                                         ),
                                     }
                                 ),
@@ -1758,7 +1751,7 @@ class _OrgPagesBase(Cell):
                                         {
                                             "row_user": row_user,
                                             "_args": self.app.Ui.shown_digest(
-                                                req, ops.entry(_digest_outcome, "value")
+                                                req, ops.typed(_digest_outcome.get("value"))
                                             ),
                                         }
                                     ),
@@ -1848,7 +1841,7 @@ class _OrgPagesBase(Cell):
                                             {
                                                 "row_user": row_user,
                                                 "_args": self.app.Ui.shown_digest(
-                                                    req, ops.entry(_digest_outcome, "value")
+                                                    req, ops.typed(_digest_outcome.get("value"))
                                                 ),
                                             }
                                         ),
@@ -1924,7 +1917,7 @@ class _OrgPagesBase(Cell):
                                         {
                                             "row_user": row_user,
                                             "_args": self.app.Ui.shown_digest(
-                                                req, ops.entry(_digest_outcome, "value")
+                                                req, ops.typed(_digest_outcome.get("value"))
                                             ),
                                         }
                                     ),

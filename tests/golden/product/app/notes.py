@@ -46,9 +46,7 @@ class Notes(_NotesBase):
             {"id": await self.next_id_async(), "org": org, "author": ops.entry(req, "user")},
             std.with_(draft),
         )
-        await self.notes.insert(
-            ops.entry(note, "id"), self.app.codecs.checked(note, "notes", "Note")
-        )
+        await self.notes.insert(note["id"], self.app.codecs.checked(note, "notes", "Note"))
         return ops.typed(self.app.codecs.returned(note, "Note", "add_note"))
 
     @handler("show_note", "id: Int", http_route="GET /api/notes/{id}", returns="Note", user=True)

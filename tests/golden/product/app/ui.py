@@ -22,8 +22,8 @@ class Ui(_UiBase):
             ],
         )
         own: str = std.url_encode(query) if ops.eq(ops.entry(req, "method"), "GET") else ""
-        place: str = self._carried(req) if std.contains(ops.entry(req, "query"), "_back") else own
-        back: str = "" if place == "" else std.url_encode({"_back": place})
+        place: Value = self._carried(req) if std.contains(ops.entry(req, "query"), "_back") else own
+        back: str = "" if ops.eq(place, "") else std.url_encode({"_back": place})
         done: str = std.to_string(
             _done if (_done := ops.index(ops.entry(req, "query"), "_done")) is not None else ""
         )
@@ -422,7 +422,7 @@ class Ui(_UiBase):
                 (
                     row
                     for row in preempt.paced(rows)
-                    if ops.method(row["cells"], "get", [ops.entry(column, "index")]) is not None
+                    if ops.method(row["cells"], "get", [column["index"]]) is not None
                 ),
                 None,
             )
@@ -432,7 +432,7 @@ class Ui(_UiBase):
                 _cells = _row["cells"]
             sample: list[Value] = _cells if _cells is not None else []
             is_number = self._is_number(
-                std.type_of(ops.method(sample, "get", [ops.entry(column, "index")], "sample"))
+                std.type_of(ops.method(sample, "get", [column["index"]], "sample"))
             )
             return self._column(view, prefix, ops.entry(column, "value"), is_number, sort, dir_)
 
@@ -864,7 +864,7 @@ class Ui(_UiBase):
             _chosen = "If you had entered this, enter it again."
         else:
             return None
-        text: str = _chosen
+        text: Value = _chosen
         return std.markup(f"<p class='ui-reminder'>{std.in_text(self.word(view, text))}</p>")
 
     @handler("_is_search", "field: FormField", returns="Bool")
