@@ -5,9 +5,12 @@ import re
 
 import pytest
 
+from somac.codegen import generate
+from somac.load import load
+from somac.manifest import Manifest
 from tests.support.paths import ROOT, TESTS
 
-PACKAGES = sorted((TESTS / "golden").glob("*/app"))
+PACKAGES = sorted(path.parent for path in (TESTS / "golden").glob("*/app/app.cell"))
 FORBIDDEN = {
     *("answer", "answers", "ask", "asked", "refuse", "refused", "refusal", "told", "hears"),
     *("arrow", "arrows", "moves", "life", "stay", "demand", "story", "stem", "mishap", "lane"),
@@ -58,17 +61,28 @@ def test_the_search_finds_each_kind_of_name():
     assert forbidden_in(identifiers(source)) == {"Arrow", "answer", "_ask", "kept", "answers"}
 
 
-@pytest.mark.parametrize("package", PACKAGES, ids=lambda package: package.parent.name)
-def test_generated_packages(package):
-    sources = "\n".join(path.read_text("utf-8") for path in package.rglob("*.cell"))
-    code = re.sub(r"//.*", "", sources)
+def assert_standard_names(sources, modules):
+    code = re.sub(r"//.*", "", "\n".join(sources))
     written_by_user = set(re.findall(r"\w+", code))
-    modules = [path.read_text("utf-8") for path in package.glob("*.py")]
     assert modules
     names = {name for module in modules for name in identifiers(module)}
     assert forbidden_in(names - written_by_user) == set()
     assert set(filter(MEANINGLESS.fullmatch, names)) == set()
     assert [copy for module in modules for copy in copied_temporaries(module)] == []
+
+
+@pytest.mark.parametrize("package", PACKAGES, ids=lambda package: package.parent.name)
+def test_generated_packages(package):
+    sources = [path.read_text("utf-8") for path in package.rglob("*.cell")]
+    assert_standard_names(sources, [path.read_text("utf-8") for path in package.glob("*.py")])
+
+
+@pytest.mark.slow
+def test_the_product_starter():
+    program = load(ROOT / "somac" / "starters" / "product" / "main.cell").program
+    generated = generate(program, Manifest())
+    modules = [module.text for module in (*generated.modules, generated.client)]
+    assert_standard_names([source.text for source in generated.sources], modules)
 
 
 def test_templates_of_emitted_tests():
