@@ -12,6 +12,7 @@ HELPERS = """
     on _page() { markup("<b></b>") }
     on _size(text: String) { len(text) }
     on _row() { { id: 1 } }
+    on _label(n: Int) { "#{n}" }
 """
 
 
@@ -83,6 +84,7 @@ def test_a_sign_is_not_assumed_of_a_result_that_a_test_may_replace():
             'm[f"{i}"] = i',
         ),
         ('let s = ""\n for i in range(0, 3) { s += "{i}" }\n s', "012", 's += f"{i}"'),
+        ('let s = ""\n for i in range(0, 2) { s += _label(i) }\n s', "#0#1", " s += "),
     ],
 )
 def test_local_maps_and_strings_use_pythons_operators(body, result, python):
