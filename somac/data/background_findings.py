@@ -62,7 +62,9 @@ def interrupted_loops(deployed: ProgramSpec, old: Schema, spec: ProgramSpec) -> 
 def loop_findings(versions: Versions) -> Iterator[MigrationFinding]:
     """Yield the loops of jobs and timers that must not be under way during the deploy."""
     if versions.deployed is not None:
-        for text in interrupted_loops(versions.deployed, versions.old, versions.spec):
+        # A loop may be declared under several digests.
+        texts = interrupted_loops(versions.deployed, versions.old, versions.spec)
+        for text in dict.fromkeys(texts):
             yield warning(
                 text, f"`soma migrate DATA NEW.cell` tells if there is one; {FINISH_FIRST}"
             )

@@ -1,8 +1,11 @@
 """An `each` that 0.9.0 has interrupted is found under the digest that it stored."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from somac.codegen import generate, load_in_memory
+from somac.data.background_findings import loop_findings
 from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App, StandaloneEngine
@@ -72,3 +75,10 @@ def test_a_loop_resumes_under_a_digest_with_a_more_specific_kind(value, digest, 
 def test_a_loop_does_not_resume_with_a_value_that_its_code_cannot_take(value, digest):
     with started(value) as app:
         assert digest not in continuations_of(app.A)
+
+
+def test_a_changed_loop_with_several_digests_is_reported_once():
+    with started('_size("abc")') as deployed, started("0.5") as changed:
+        assert len(continuations_of(deployed.A)) == 2
+        versions = SimpleNamespace(deployed=deployed.spec, old=None, spec=changed.spec)
+        assert len(list(loop_findings(versions))) == 1
