@@ -61,7 +61,6 @@ lazy from .api import (
     failed,
     handler,
     invariant,
-    native,
     no_handler,
     ops,
     preempt,

@@ -42,7 +42,6 @@ from .core.model.program_spec import (
 from .core.model.rule_spec import RulePart, RuleRead, RuleSpec
 from .core.model.workflow_spec import StepSpec, WorkflowSpec
 from .core.ops import fail, failed, succeeded
-from .core.std import native
 from .core.txn import preempt
 from .core.txn.cell import (
     Cell,

@@ -35,7 +35,6 @@ from .effects.schedules import check_times
 from .effects.workflows import check_workflows, worded_in_steps
 from .handlers.advice import advise, check_invariants, check_requires, check_start_hooks
 from .handlers.foreign_operators import check_confusable_syntax
-from .handlers.native_handlers import check_native
 from .handlers.python_handlers import check_python
 from .handlers.unused_expressions import check_stray
 from .http.blamed_inputs import check_blamed_inputs
@@ -116,7 +115,6 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_former_names,
     check_decimals,
     check_values,
-    check_native,
     check_steps,
     check_migrations,
     check_later,

@@ -30,7 +30,6 @@ REQUIREMENTS = {
     "anyio": "anyio>=4.17",
     "httpx": "httpx>=0.29",
     "re2": "google-re2>=1.1.20261208",
-    "regex": "regex>=2027.1.8",
     "jwt": "PyJWT[crypto]>=2.16",
     "authlib": "Authlib>=1.10",
     "joserfc": "joserfc>=1.8",
@@ -71,7 +70,6 @@ PARTS = {
     "tokens": Part(("bearer_tokens",), ("jwt",)),
     "login": Part(("login_providers",), ("authlib", "joserfc", "jwt"), needs=("tokens",)),
     "password_hashes": Part(("check_password",), ("bcrypt", "argon2")),
-    "native_regex": Part(("regex_count", "regex_match", "regex_replace"), ("regex",)),
 }
 """The parts that a package can have. Only the `soma` command uses the others."""
 

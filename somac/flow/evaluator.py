@@ -99,7 +99,7 @@ class Evaluator:
         trace, outer_rights = self._trace, self._trace.as_system
         trace.as_system |= is_exempt(body)
         is_recursive = any(caller.root is body.root for caller in self._stack)
-        if body.native or self._nodes > NODES_PER_ROUTE or is_recursive:
+        if self._nodes > NODES_PER_ROUTE or is_recursive:
             result = self._operations.unfollowed([body], args, body.handler or body.root)
         else:
             trace.has_commits |= self._program.is_in_workflow(body.root.span)

@@ -100,8 +100,6 @@ class TermEvaluator(Evaluator):
 
     def call(self, body: Body, args: Sequence[Value], written: Sequence[n.Node] = ()) -> Value:
         terms = [self.term_of(arg) for arg in args]
-        if body.native:  # its buffers change in place
-            return value_of(t.Derived("native code", terms))
         return value_of(t.Invocation(partial(self._function_of, body), terms))
 
     def _converted(self, node: n.Node, value: Value) -> Value:

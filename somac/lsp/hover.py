@@ -141,7 +141,7 @@ def typed_name(program: Program, path: str, offset: int, word: str) -> str:
     program = without_generated_code(program)
     resolution = resolve(program)
     for body in resolution.bodies():
-        if body.native or not _covers(body.root, path, offset):
+        if not _covers(body.root, path, offset):
             continue
         scopes, nodes = resolution.scopes(body), resolution.nodes(body)
         for node in reversed(nodes):  # inner nodes first

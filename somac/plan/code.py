@@ -96,7 +96,7 @@ class Code:
         callee = target.body
         if bypasses(callee):  # its reads would run with the rights of its caller
             return None, ()
-        is_plain = not callee.native and not self.effects.summary(callee) & Effect.COMMIT
+        is_plain = not self.effects.summary(callee) & Effect.COMMIT
         return (callee, args) if is_plain and id(callee.root) not in self.recursive else (None, ())
 
     @cached_property

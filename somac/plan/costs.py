@@ -150,7 +150,7 @@ class ProgramCosts:
             unknown = Bound.of(Symbol(f"the arguments of {instance.body.name}", open=True))
             args = [Amount(None, unknown, unknown)] * len(args)
         body, key = instance.body, (id(instance), repr(args))
-        if body.native or id(body.root) in self._active:
+        if id(body.root) in self._active:
             return _FREE, None
         if key not in self._known or instance.params or instance.result:
             self._active.add(id(body.root))

@@ -136,7 +136,7 @@ class ProgramPipelines:
         """Return the instance that takes and returns ordinary values."""
         if id(body.root) not in self._instances:
             instance = self._instances[id(body.root)] = Instance(body)
-            if id(body.root) in self.listing and not body.native and body.cell.kind != "test":
+            if id(body.root) in self.listing and body.cell.kind != "test":
                 _Tracer(self, instance, Demand.ALL).trace()
         return self._instances[id(body.root)]
 

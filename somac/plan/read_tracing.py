@@ -74,7 +74,7 @@ class Trace:
         as_system: bool = False,
     ) -> Symbol:
         """Return the result of a handler. Raises Unplannable."""
-        is_opaque = body.native or only_draws(self.code.program, body)
+        is_opaque = only_draws(self.code.program, body)
         if is_opaque or body.handler is None or id(body.root) in self.code.recursive:
             if self.code.effects.summary(body) & READING:
                 raise Unplannable(f"'{body.name}' reads recursively")

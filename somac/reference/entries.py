@@ -1,6 +1,5 @@
 """Parser for builtins.txt. The format is described at the top of that file."""
 
-from collections.abc import Iterator
 from functools import cache
 from importlib.resources import files
 from typing import NamedTuple
@@ -8,14 +7,12 @@ from typing import NamedTuple
 from ..frontend.catalogue.builtins import (
     BUILTINS,
     FURTHER_FORMS,
-    NATIVE,
     ROUND_PLACES,
-    Builtin,
     has_trait,
 )
 
 _EXAMPLE = "> "
-_HIDDEN_FAMILIES = ("bits", "native", "text in bulk")
+_HIDDEN_FAMILIES = ("bits", "text in bulk")
 
 
 class BuiltinDoc(NamedTuple):
@@ -31,7 +28,7 @@ class BuiltinDoc(NamedTuple):
     @property
     def signatures(self) -> list[str]:
         """The documented ways to call it, such as `trim(text: String) -> String`."""
-        declared = (BUILTINS.get(self.name) or NATIVE[self.name]).signatures
+        declared = BUILTINS[self.name].signatures
         if self.name == ROUND_PLACES.name:
             declared += ROUND_PLACES.signatures
         elif self.name in FURTHER_FORMS:
@@ -50,7 +47,7 @@ class BuiltinDoc(NamedTuple):
     @property
     def is_hidden(self) -> bool:
         """Whether completion omits the builtin, because new programs rarely need it."""
-        family = (BUILTINS.get(self.name) or NATIVE[self.name]).family
+        family = BUILTINS[self.name].family
         return (
             self.is_deprecated or family in _HIDDEN_FAMILIES or has_trait(self.name, "superseded")
         )
@@ -74,9 +71,3 @@ def _entry(block: str) -> BuiltinDoc:
         lines[at].strip().removeprefix(_EXAMPLE),
         "\n".join(line.removeprefix("  ") for line in results),
     )
-
-
-def documented() -> Iterator[Builtin]:
-    """Yield the builtins that need an entry, in catalog order."""
-    yield from (builtin for builtin in BUILTINS.values())
-    yield from (builtin for builtin in NATIVE.values() if builtin.name not in BUILTINS)

@@ -1,7 +1,7 @@
 """Generator of docs/reference/builtins.md, with the common builtins first."""
 
 from ..frontend.catalogue.builtins import BUILTINS
-from .entries import BuiltinDoc, documented, entries
+from .entries import BuiltinDoc, entries
 
 SETTING = """\
 cell type Note { title: String }
@@ -63,14 +63,11 @@ def page() -> str:
     """Return the contents of docs/reference/builtins.md."""
     families: dict[str, list[str]] = {family: [] for family in _COMMON_FAMILIES}
     hidden = [_RARELY_NEEDED]
-    native = ["## In `[native]` handlers only\n"]
-    for builtin in documented():
+    for builtin in BUILTINS.values():
         entry = entries()[builtin.name]
         if entry.is_deprecated:
             continue
-        if builtin.family == "native":
-            native.append(_section(entry))
-        elif entry.is_hidden:
+        if entry.is_hidden:
             hidden.append(_section(entry))
         else:
             families.setdefault(builtin.family, []).append(_section(entry))
@@ -78,7 +75,7 @@ def page() -> str:
     for family, sections in families.items():
         title = _TITLES.get(family, family[0].upper() + family[1:])
         parts += [f"## {title}\n", *sections]
-    return "\n".join([*parts, *hidden, *native, _precedence()])
+    return "\n".join([*parts, *hidden, _precedence()])
 
 
 def _precedence() -> str:

@@ -96,7 +96,7 @@ class BatchedReads:
 
     def is_rehearsed(self, body: Body, part: n.For | n.Lambda) -> bool:
         """Return whether later items may be rehearsed, and would read rows that no key names."""
-        if not self._is_shared or body.kind == "test" or body.native:
+        if not self._is_shared or body.kind == "test":
             return False
         named = {id(step.node) for step in flattened(self.key_slice(body, part).steps)}
         operations = self.effects.within(body, walk(part.body))
@@ -166,7 +166,7 @@ class BatchedReads:
         root = body.root if part is None else part.body
         if id(root) not in self._slices:
             self._slices[id(root)] = KeySlice()
-            if self._is_shared and body.kind != "test" and not body.native:
+            if self._is_shared and body.kind != "test":
                 effects = combined(self.effects.within(body, walk(root)))
                 if effects and not effects & _LONG_WAITS:
                     self._slices[id(root)] = _Slicer(self, body, root).slice()
@@ -301,7 +301,7 @@ class _Slicer:
             return is_early and all(map(self._is_known, args))
         if isinstance(target, HandlerCall):
             callee = target.body
-            if callee.native or not all(map(self._is_known, args)) or self._is_recursive(callee):
+            if not all(map(self._is_known, args)) or self._is_recursive(callee):
                 return False
             return _Slicer(self._reads, callee, callee.root).is_formula()
         if not isinstance(node, _KEY_NODES) or self._reads.effects.at(self._body, node):

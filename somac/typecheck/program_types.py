@@ -75,8 +75,6 @@ def _first_of_each_cause(mismatches: list[Mismatch]) -> Iterator[Mismatch]:
 
 class ProgramTypes:
     """The type of each expression, and the `mismatches` body by body.
-
-    `[native]` handlers have a type system of their own, so only their signatures are used.
     `only` limits the check to the bodies with these roots, and must include their callees, unless
     those are `known` from another reading of the program.
     """
@@ -99,7 +97,7 @@ class ProgramTypes:
         # Tests come last, because a stub needs the result of a handler that its test never calls.
         for group in sorted(self.signatures.graph.components(), key=lambda one: one[0].is_test):
             if self._covers(group[0]):
-                self._check_group([body for body in group if not body.native])
+                self._check_group(group)
         for body in filter(self._covers, self.signatures.graph.bodies):
             if body.kind in ENTITY_BODIES:
                 self._check_with_typed_id(body)

@@ -351,8 +351,6 @@ def _translate(exc: BaseException) -> SomaError:
         name = exc.name or (found.group(1) if found else str(exc))
         # The compiler appends "_" to names that Python or the runtime reserves, or that end in "_".
         return undefined_variable(name[:-1] if name[1:].endswith("_") else name)
-    if isinstance(exc, IndexError):  # native handlers index buffers with Python's own indexing
-        return SomaError("buffer index out of range")
     if isinstance(exc, MemoryError):
         return SomaError("out of memory", INTERNAL)
     return SomaError(f"internal error: {type(exc).__name__}: {exc}", INTERNAL)

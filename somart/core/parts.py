@@ -35,7 +35,6 @@ MISSING = {
     "tokens": "this package cannot use bearer tokens because its soma.toml configures none",
     "login": "this package cannot log users in because its soma.toml names no provider",
     "password_hashes": "this package cannot verify passwords because its program checks none",
-    "native_regex": "this package cannot match patterns in `[native]` handlers because none does",
 }
 """Each part that a node may load, with the error in a package that lacks it."""
 

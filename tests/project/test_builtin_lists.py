@@ -34,7 +34,6 @@ EXCEPTIONS = {
         machines/trace_arguments._THROUGH model/input_values._LISTS symbolic/list_queries.QUERIES
         symbolic/builtin_calls._COUNTED symbolic/builtin_calls._STORING""",
     "each has its own rule for types": """
-        analysis/native_types.builtin
         rules/builtin_calls._SPREAD_COUNTS rules/orders.AGGREGATES typecheck/narrowing._TYPE_TESTS
         typecheck/units.SELECTORS typecheck/units._KEEP_UNIT
         uses/result_sources._COMBINING""",

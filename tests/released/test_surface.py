@@ -33,6 +33,9 @@ REMOVED = (
     r"python somart\.(Arrow|ops\.record|node\.main|tracing\.locate|Slot\.among|Slot\.first)",
     r"python somac\.(frontend\.load\.load|fixing\.(find_fixes|apply_edits)|linting\.lint)",
     r"python somac\.verify\.verify",
+    # `[native]`, `[sampled]` and `types = "loose"`.
+    r"builtin \w+\(.*\) \[native\]|python somart\.native|diagnostic E220",
+    r"property sampled|soma\.toml \[serve\] types",
 )
 """Patterns of the lines that the changelog lists as removed."""
 

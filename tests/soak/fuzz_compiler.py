@@ -15,7 +15,6 @@ import signal
 import sys
 import tempfile
 import time
-import traceback
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,7 +22,6 @@ from types import FrameType
 from typing import Any
 
 from somac.check import check
-from somac.check.handlers.native_handlers import native_errors
 from somac.codegen import generate, load_in_memory
 from somac.frontend.diagnostics import Severity
 from somac.frontend.program import Program
@@ -129,7 +127,7 @@ def compile_if_accepted(program: Program) -> ProgramSpec | None:
     """Checks and generates; None if `soma run` would reject the program."""
     begin = time.process_time()
     has_errors = any(one.severity is Severity.ERROR for one in check(program, Manifest()))
-    if native_errors(program) or has_errors:
+    if has_errors:
         return None
     generated = generate(program, Manifest(), runtime="somart")
     for module in generated.modules:
@@ -157,12 +155,6 @@ def alarm(seconds: float) -> Iterator[list[bool]]:
         signal.signal(signal.SIGALRM, before)
 
 
-def in_native(error: SomaError) -> bool:
-    """Whether native code failed: its kinds are static, so a mutation can make it ill-kinded."""
-    frames = traceback.extract_tb((error.__cause__ or error).__traceback__)
-    return any(frame.name.endswith("_native") for frame in frames)
-
-
 def draw_arguments(app: App, info: HandlerInfo, rng: random.Random) -> list[Any] | None:
     """Return random arguments that pass the entry points' check."""
     for _ in range(ARGUMENT_DRAWS):
@@ -187,7 +179,7 @@ def call_handlers(spec: ProgramSpec, rng: random.Random, tally: Tally) -> None:
                     tally.values += 1
                 except SomaError as error:
                     tally.errors += 1
-                    if "internal error" in str(error) and not in_native(error):
+                    if "internal error" in str(error):
                         raise
                 except BaseException:
                     if not rang:

@@ -40,7 +40,7 @@ def _stale_items(program: Program) -> Iterator[Diagnostic]:
     bodies = [body for body in resolution.bodies() if has_each(resolution.written(body.root))]
     graph = call_graph(program) if bodies else None
     for body in bodies:
-        if graph is None or body.native:
+        if graph is None:
             continue
         sources = EachSources(graph, body)
         for node in resolution.nodes(body):
@@ -66,8 +66,6 @@ def step_errors(program: Program) -> tuple[Diagnostic, ...]:
 
 
 def _body(body: Body, resolution: Resolution) -> Iterator[Diagnostic]:
-    if body.native:
-        return  # already reported by the `[native]` check
     possible = body.kind in TRANSACTIONS
     standing = {id(node) for node in tail_each_nodes(body.root)} if possible else set()
     running = {id(node) for node in resolution.nodes(body)}

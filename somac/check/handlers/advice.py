@@ -39,8 +39,7 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
                 body.root,
                 "use a comparison, such as `slot.len <= 100`",
             )
-        if not body.native:
-            yield from _lost_pairs(nodes)
+        yield from _lost_pairs(nodes)
         yield from _patterns(context, nodes)
 
 

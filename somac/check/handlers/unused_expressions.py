@@ -18,7 +18,6 @@ def check_stray(context: CheckContext) -> Iterator[Diagnostic]:
     """Report attempted indexing, and on operators and calls used as in other languages."""
     builtin = "range" not in context.handler_names
     for body in context.bodies:
-        takes_lists = not body.native
         for block in context.nodes(body.root):
             if isinstance(block, n.Block):
                 for before, after in pairwise(block.statements):
@@ -42,7 +41,7 @@ def check_stray(context: CheckContext) -> Iterator[Diagnostic]:
             elif isinstance(block, n.Binary) and block.op == "||":
                 yield from _default(block)
             elif isinstance(block, n.Call) and builtin and not block.piped:
-                yield from _single_argument_calls(block, takes_lists)
+                yield from _single_argument_calls(block)
 
 
 def _touches(before: n.Stmt, after: n.Stmt) -> bool:
@@ -70,16 +69,13 @@ def _indexing(node: n.Node) -> Iterator[Diagnostic]:
     yield diagnose("A340", message, node, "write one index in each pair of brackets: `grid[1][2]`")
 
 
-def _single_argument_calls(node: n.Call, takes_lists: bool) -> Iterator[Diagnostic]:
-    """Report calls with other languages' arguments: `range(3)`, `max(xs)`, `list(m.keys())`."""
+def _single_argument_calls(node: n.Call) -> Iterator[Diagnostic]:
+    """Report calls with other languages' arguments: `range(3)`, `list(m.keys())`."""
     if len(node.args) != 1:
         return
     inner = node.args[0]
     if node.name == "range":
         yield foreign_idiom(node, "`range` fails with only one argument", hints()["range"])
-    elif node.name in ("min", "max") and not takes_lists:
-        message = f"`{node.name}` returns a single argument unchanged"
-        yield foreign_idiom(node, message, hints()["extremes"])
     elif node.name == "list" and isinstance(inner, n.Method) and inner.name in ("keys", "values"):
         yield foreign_idiom(node, "this creates a List that contains one List", hints()["keys"])
 

@@ -24,8 +24,6 @@ def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
     graph, finder = term_graph(context.program), TextFinder(_HTML)
     headers = ResponseHeaders(graph)
     for body in context.bodies:
-        if body.native:
-            continue
         for node in calls(context.resolution.nodes(body)):
             if not (node.args and context.resolution.builtin(body, node)):
                 continue

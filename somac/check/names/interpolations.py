@@ -16,8 +16,8 @@ from .name_errors import NameChecker
 
 
 def check_interpolations(context: CheckContext) -> Iterator[Diagnostic]:
-    """Check all string literals, except in `[native]` handlers, which do not interpolate."""
-    for body in (body for body in context.bodies if not body.native):
+    """Check all string literals."""
+    for body in context.bodies:
         nodes = context.nodes(body.root)
         parts = [node for node in nodes if isinstance(node, n.Hole)]
         if parts:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.base.spelling import is_related, misspelt, nearest
-from ...frontend.catalogue.builtins import BUILTINS, IN_TESTS, NATIVE, Builtin, Effect
+from ...frontend.catalogue.builtins import BUILTINS, IN_TESTS, Builtin, Effect
 from ...frontend.catalogue.slot_operations import LIST_SLOT, OPERATIONS, slot_kind
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import bare_name, handlers_of, slots_of
@@ -169,8 +169,6 @@ class NameChecker:
         target = self.resolution.call(self.body, node)
         if isinstance(target, VariantCall):
             yield from self._payload(node, name, len(target.info.decl.types), len(args))
-        elif self.body.native:
-            return  # checked by `native_handlers`
         elif isinstance(target, BuiltinCall) and name == "delegate" and len(args) >= 2:
             yield from self._delegate(node, args)
         elif isinstance(target, BuiltinCall):
@@ -235,26 +233,16 @@ class NameChecker:
         if name == "fail" and isinstance(node, n.Call):
             return self._malformed_failure(node)
         near = nearest(name, self.handlers_below | self._related_builtins(name))
-        if (
-            name not in NATIVE
-            and not misspelt(name, self.handlers_below)
-            and (foreign := library_hint(name))
-        ):
+        if not misspelt(name, self.handlers_below) and (foreign := library_hint(name)):
             return foreign.added_to(self._undefined_function(node, name, ""))
-        if name in NATIVE:
-            hint: str | None = f"'{name}' exists only in [native] handlers"
-            owner = "a cell" if self.body.cell.is_test_file else f"cell '{self.body.cell.name}'"
-            fix = f"move the call into a handler marked [native] of {owner}"
-        else:
-            hint = None
-            fix = f"write `{near}(…)`" if near else f"define `on {name}(…)`"
-            if not self.body.cell.is_test_file:
-                fix = f"{fix} in cell '{self.body.cell.name}'"
-            elif not near:
-                fix = f"{fix} in a cell, or as a helper in a `cell test`"
-        meant = f" (did you mean '{near}'?)" if near and hint is None else ""
-        undefined = self._error("E202", f"undefined function: {name}{meant}", node, fix, hint)
-        return undefined.about(name, near if meant else None)
+        fix = f"write `{near}(…)`" if near else f"define `on {name}(…)`"
+        if not self.body.cell.is_test_file:
+            fix = f"{fix} in cell '{self.body.cell.name}'"
+        elif not near:
+            fix = f"{fix} in a cell, or as a helper in a `cell test`"
+        meant = f" (did you mean '{near}'?)" if near else ""
+        undefined = self._error("E202", f"undefined function: {name}{meant}", node, fix)
+        return undefined.about(name, near or None)
 
     def _related_builtins(self, name: str) -> set[str]:
         """Return the builtins that are worth suggesting in place of an undefined function."""
@@ -377,7 +365,7 @@ class NameChecker:
 
     def _method(self, node: n.Field | n.Method) -> Iterator[Diagnostic]:
         """Check a method call on an ordinary value. Fields pass, as any may be a Map entry."""
-        if isinstance(node, n.Field) or self.body.native:
+        if isinstance(node, n.Field):
             return
         name = node.name
         if name in (n.INDEX, n.ARGUMENT):

@@ -15,6 +15,7 @@ from ...frontend.declarations.cell_guards import RATE_LIMIT
 from ...frontend.declarations.identity_handlers import IDENTITY_KINDS, identity_kind
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, python_of, sections
+from ...frontend.syntax.foreign_syntax import library_hint
 from ...resolve.access.policies import ROWS, has_public_rows, policies_of
 from ...resolve.annotations.access_control import (
     EVENTS,
@@ -107,7 +108,9 @@ def _unused_annotation(
 ) -> Diagnostic:
     if near := misspelt(word, usable):
         return misspelt_property(word, near, owner, node)
-    return diagnose("A107", f"'{word}' has no effect on {owner}", node, fix)
+    unused = diagnose("A107", f"'{word}' has no effect on {owner}", node, fix)
+    removed = library_hint(f"annotation.{word}")
+    return removed.added_to(unused) if removed else unused
 
 
 def _handler_fix(word: str, handler: n.Handler) -> str:

@@ -11,6 +11,7 @@ from ...frontend.declarations.foreign_keys import ARROW, REFERENCES
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.expansion.builtin_types import formatted_types, tuple_key
 from ...frontend.program import Program, sections
+from ...frontend.syntax.foreign_syntax import library_hint
 from ...resolve.annotations.slot_properties import (
     INDEXED,
     PROPERTIES,
@@ -46,13 +47,15 @@ def _unknown(slot: n.Slot) -> Iterator[Diagnostic]:
         elif near := misspelt(prop.name, PROPERTIES):
             yield misspelt_property(prop.name, near, f"'{slot.name}'", prop)
         else:
-            yield Diagnostic(
+            unknown = Diagnostic(
                 "W101",
                 Severity.ERROR,
                 f"unknown property '{prop.name}' on '{slot.name}'",
                 prop.span,
                 fix=_unknown_property_fix(prop.name, slot),
             )
+            removed = library_hint(f"annotation.{prop.name}")
+            yield removed.added_to(unknown) if removed else unknown
 
 
 def _unknown_property_fix(name: str, slot: n.Slot) -> str:

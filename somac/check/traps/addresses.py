@@ -107,8 +107,6 @@ def check_redirects(context: CheckContext) -> Iterator[Diagnostic]:
     graph, finder = term_graph(context.program), TextFinder(_REDIRECT)
     numbers, headers = TextFinder(_CHECKED_NUMERIC_URL), ResponseHeaders(graph)
     for body in graph.bodies:
-        if body.native:
-            continue
         for use in builtin_uses(context, body):
             for address in _unchecked_addresses(headers, use):
                 term = graph.term(body, address)

@@ -45,8 +45,6 @@ class _NoEquivalent(Exception):
 def check_deprecations(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield a warning for each deprecated spelling."""
     for body in context.bodies:
-        if body.native:
-            continue
         for use in builtin_uses(context, body):
             if use.node.site.text.endswith(")"):
                 yield from _builtin(use)

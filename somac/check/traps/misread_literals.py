@@ -26,8 +26,6 @@ _NO_SEPARATOR = re.compile(r"[A-Za-z][A-Za-z_-]+|[$€£¥%]")
 
 def check_misread_literals(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Check the calls of builtins in one body."""
-    if body.native:
-        return
     for use in builtin_uses(context, body):
         if len(use.args) < 2:
             continue

@@ -31,8 +31,8 @@ _SEND_FILE = (
 
 
 def check_misread_values(context: CheckContext) -> Iterator[Diagnostic]:
-    """Check all bodies but the `[native]` ones."""
-    bodies = [body for body in context.bodies if not body.native]
+    """Check all bodies."""
+    bodies = context.bodies
     uses = [*builtin_uses(context, body) for body in bodies]
     has_markup = "markup" in {use.name for use in uses}
     holds_whole_files = not streams_files(context.program)  # else `streamed_files.py` reports them

@@ -33,9 +33,8 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_strings(context)
     for body in context.bodies:
         yield from check_statements(context, body)
-        if not body.native:
-            yield from check_calls(context, body)
-            yield from check_missing_arguments(context, body)
+        yield from check_calls(context, body)
+        yield from check_missing_arguments(context, body)
     yield from check_stored_input(context)
     yield from check_slot_kinds(context)
     yield from check_propagation(context)
@@ -57,7 +56,7 @@ def _futile_code(context: CheckContext) -> Iterator[Diagnostic]:
     if context.types.facts.too_deep:
         return
     for body in context.bodies:
-        if body.is_test or body.native or body.cell.kind == "test":
+        if body.is_test or body.cell.kind == "test":
             continue
         yield from check_rollbacks(context, body)
         yield from check_framework_habits(context, body)
@@ -96,7 +95,7 @@ def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -
     consequences = {
         (mismatch.kind, mismatch.span)
         for body in context.bodies
-        if not body.native and any(map(hidden_handler, builtin_uses(context, body)))
+        if any(map(hidden_handler, builtin_uses(context, body)))
         for mismatch in context.types.mismatches
         if mismatch.span.source == body.root.span.source
         and body.root.span.start <= mismatch.span.start < body.root.span.end

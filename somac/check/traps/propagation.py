@@ -19,7 +19,7 @@ _IN_LAMBDA = "`?` only leaves the lambda: use it in a `for` loop, or test `.erro
 
 def check_propagation(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield the calls that lose a helper's failure, and the routes that send one as a success."""
-    bodies = [body for body in context.bodies if not (body.is_test or body.native)]
+    bodies = [body for body in context.bodies if not body.is_test]
     for body in bodies:
         yield from _failing_lambdas(context, body)
     passing = [body for body in bodies if _propagations(context, body)]

@@ -24,13 +24,12 @@ def check_statements(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     kinds = set(map(type, nodes))
     if n.Assign in kinds:
         yield from _assignments(context.resolution.scopes(body), nodes)
-    if not body.native:
-        for value in discarded(body, nodes):
-            if _has_no_effect(context, body, value):
-                fix = "assign or return it: values are immutable; `let _ = …` discards it"
-                if isinstance(value, n.Call) and value.name in RESPONSE_BUILDERS:
-                    fix = "write `return` before it, or reject the request with `fail(…)`"
-                yield trap("A428", "the result of this expression is not used", value, fix)
+    for value in discarded(body, nodes):
+        if _has_no_effect(context, body, value):
+            fix = "assign or return it: values are immutable; `let _ = …` discards it"
+            if isinstance(value, n.Call) and value.name in RESPONSE_BUILDERS:
+                fix = "write `return` before it, or reject the request with `fail(…)`"
+            yield trap("A428", "the result of this expression is not used", value, fix)
     yield from _reordered_arguments(context, body, nodes)
     if not kinds & {n.Match, n.For}:
         return

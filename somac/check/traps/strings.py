@@ -22,7 +22,7 @@ _LITERAL = "write `{{` and `}}` for literal braces"
 def check_strings(context: CheckContext) -> Iterator[Diagnostic]:
     """Check every string literal."""
     program = context.program
-    for body in (one for one in context.bodies if not one.native):
+    for body in context.bodies:
         for node in context.nodes(body.root):
             if _interpolates_count(node):
                 fix = f"write the pattern in the call, or {_LITERAL}"
@@ -33,29 +33,21 @@ def check_strings(context: CheckContext) -> Iterator[Diagnostic]:
         nodes = () if _has_items(item) else context.nodes(item)
         if not [one for one in nodes if type(one) is n.Str and "{" in one.span.text]:
             continue
-        is_native = isinstance(item, n.Handler) and "native" in item.annotations
-        for span, place in _literals(nodes, is_native):
-            if found := _holes(span):
-                message = f"a string in {place} is not interpolated"
-                yield trap("A425", message, found[0], f"use `+`, or {_LITERAL}")
+        for span in _patterns_with_braces(nodes):
+            if holes := _holes(span):
+                message = "a string in a pattern is not interpolated"
+                yield trap("A425", message, holes[0], f"use `+`, or {_LITERAL}")
 
 
 def _has_items(node: n.Node) -> bool:
     return isinstance(node, n.Module | n.Cell | n.Interior)
 
 
-def _literals(nodes: Sequence[n.Node], is_native: bool) -> Iterator[tuple[Span, str]]:
-    """Yield the strings with a brace that are not interpolated, each with its place."""
-    patterns = {id(one.value) for one in nodes if isinstance(one, n.LiteralPattern)}
-    covered = {id(arg) for one in nodes if isinstance(one, n.Property) for arg in one.args}
+def _patterns_with_braces(nodes: Sequence[n.Node]) -> Iterator[Span]:
     for node in nodes:
-        if isinstance(node, n.Str) and "{" in node.value and id(node) not in covered:
-            covered.update(map(id, walk(node)))
-            place = "a [native] handler" if is_native else ""
-            if id(node) in patterns:
-                place = "a pattern"
-            if place and node.type is None:
-                yield node.span, place
+        match node:
+            case n.LiteralPattern(value=n.Str(type=None) as literal) if "{" in literal.value:
+                yield literal.span
 
 
 def _holes(literal: Span) -> list[n.Hole]:

@@ -33,7 +33,7 @@ def check_stored_input(context: CheckContext) -> Iterator[Diagnostic]:
         return
     inputs = _Inputs(context)
     for body in context.bodies:
-        if body.handler is None or body.native or not route_of(body.handler):
+        if body.handler is None or not route_of(body.handler):
             continue
         for write in context.effects.own(body, Effect.WRITE_SLOT):
             if write.slot and write.slot[1].type.args and write.args and write.name != "delete":

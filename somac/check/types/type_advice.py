@@ -25,8 +25,6 @@ def check_type_misuse(context: CheckContext) -> Iterator[Diagnostic]:
     """Report code like `"n: " + n` (fails), `xs.size` (is `()`) or an unused `push(xs, 1)`."""
     kinds = context.types
     for body in context.bodies:
-        if body.native:
-            continue
         for node in context.nodes(body.root):
             if type(node) not in _JUDGED:
                 continue

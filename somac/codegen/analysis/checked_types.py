@@ -37,7 +37,7 @@ class CheckedTypes:
 
     def trusts(self, routine: Routine) -> bool:
         """Return whether a routine's values have their checked types."""
-        return self._enforced and routine.cell.kind != "test" and not routine.native
+        return self._enforced and routine.cell.kind != "test"
 
     def of(self, routine: Routine, node: n.Node) -> str:
         """Return the kind of an expression after its conversion."""

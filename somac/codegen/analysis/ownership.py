@@ -301,7 +301,7 @@ class OwnershipAnalysis:
         if not isinstance(target, HandlerCall) or self.is_query(call):
             return None
         helper = self.routines.of(target.body.root)
-        is_opaque = helper.native or helper.in_steps or is_outside(helper.source)
+        is_opaque = helper.in_steps or is_outside(helper.source)
         if is_opaque or not helper.source.takes(len(call.args)):
             return None
         summary = self._helpers.of(helper, position)

@@ -69,7 +69,6 @@ from ..python.code_writer import CodeLine, CodeWriter, Method
 from ..python.literals import value_of
 from ..python.py_expr import RETURN, PyExpr
 from ..python.unused_variables import mark_unused
-from .native_handlers import NativeHandler, NativeLowering
 from .rules import RuleLowering, spec_text
 from .scenario_lowering import ScenarioLowering
 lazy from ...workflows.conditions import with_conditions
@@ -126,7 +125,6 @@ class Handler(NamedTuple):
     facts: dict[str, object]  # the fields of `HandlerInfo` that the compiler derived
     is_written: bool  # in the source, rather than generated for a policy, migration or workflow
     method: Method
-    native: NativeHandler | None
 
 
 class Timer(NamedTuple):
@@ -448,12 +446,7 @@ class CellLowering:
         self._module.annotations.update(
             self._module.parameters.annotations(routine).values(), [result]
         )
-        native = None
-        if routine.native:
-            native = NativeLowering(self._module, routine, CodeWriter(handler.span)).lower(public)
-            method = Method(public, params, [])
-        else:
-            method = self._method(public, params, routine, handler.span)._replace(result=result)
+        method = self._method(public, params, routine, handler.span)._replace(result=result)
         self._note_loops(method, routine)
         return Handler(
             span=handler.span,
@@ -466,7 +459,6 @@ class CellLowering:
             facts=self._handler_facts(handler, routine),
             is_written=_is_written(handler),
             method=method,
-            native=native,
         )
 
     def _copies(self) -> Iterator[Method]:

@@ -86,7 +86,7 @@ def _condition_text(program: Program, policy: RowPolicy) -> str:
 
 def is_in_condition(routines: Routines, body: Body) -> bool:
     """Return whether the condition of a policy may run a body."""
-    return not body.native and id(body.root) in _condition_roots(routines.program)
+    return id(body.root) in _condition_roots(routines.program)
 
 
 @per_program
@@ -136,7 +136,7 @@ def _is_claims(node: n.Node) -> bool:
 def _recursive_tests(routines: Routines, bodies: list[Body]) -> Iterator[tuple[str, str]]:
     graph = routines.graph
     for body in bodies:
-        is_test = body.handler and body.handler.returns == n.TypeRef("Bool") and not body.native
+        is_test = body.handler and body.handler.returns == n.TypeRef("Bool")
         if is_test and any(
             callee.root is body.root for callee in graph.reachable(graph.callees(body))
         ):

@@ -55,7 +55,7 @@ def rehearsal_writers(lowering: Lowering) -> list[str]:
 
 def _may_have_writers(lowering: Lowering, region: n.Node) -> bool:
     """Key methods, inlined helpers and conditions are expressions, which cannot create one."""
-    if lowering.routine.native or lowering.host is not lowering or lowering.key_methods.is_lowering:
+    if lowering.host is not lowering or lowering.key_methods.is_lowering:
         return False
     is_block = not isinstance(region, n.Call) or (
         isinstance(function := region.args[-1], n.Lambda) and isinstance(function.body, n.Block)
@@ -101,9 +101,7 @@ def _writer_of(lowering: Lowering, node: n.Node) -> tuple[str, str | Ownership] 
         if id(node) in ownership.updates:
             return writer, ownership.updates[id(node)]
     # A recursion is a region too. Its first call makes the copies, and the deeper ones share them.
-    may_recur = (
-        lowering.first_recursion and not lowering.routine.native and lowering.host is lowering
-    )
+    may_recur = lowering.first_recursion and lowering.host is lowering
     if may_recur and isinstance(node, n.Call) and (helper := lowering.ownership.of_recursion(node)):
         return f"{lowering.use('std')}.CopyOnWrite()", helper
     return None

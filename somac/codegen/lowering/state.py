@@ -203,7 +203,7 @@ class Lowering(ABC):
 
     def dynamic_annotation(self, kind: str = k.ANY) -> str:
         """Return the annotation that keeps mypy from inferring too narrow a type, or ""."""
-        is_needed = not self.routine.native and kind not in SCALARS
+        is_needed = kind not in SCALARS
         return f": {self.use('Value')}" if is_needed else ""
 
     def branch_target(self, source: n.If | n.Match) -> str:
@@ -327,7 +327,7 @@ class Lowering(ABC):
         """Return what a loop iterates over, so that its iterations share round trips."""
         return self.key_methods.loop_items(loop, items, rehearsal)
 
-    # --- nested code, and what native handlers and tests lower differently ---
+    # --- nested code, and what tests lower differently ---
 
     @abstractmethod
     def inlining(self, body: Body) -> Lowering:

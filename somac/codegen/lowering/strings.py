@@ -19,8 +19,6 @@ from .state import Lowering
 
 def text(lowering: Lowering, node: n.Str) -> PyExpr:
     """Lower a string literal. Interpolations that do not resolve remain literal text."""
-    if lowering.routine.native:
-        return PyExpr(string(node.value), k.STRING, constant=True, pure=True)
     parts = lowering.routine.scopes.parts(node)
     values = iter(_values(lowering, [part for part in parts if not isinstance(part, str)]))
     return _formatted(

@@ -163,7 +163,7 @@ def _assignment(lowering: Lowering, node: n.Assign, var: Var | None) -> bool:
 
 def _possible_suffix(lowering: Lowering, node: n.Assign, var: Var) -> n.Expr | None:
     """Return `e` of `s += e` or `s = s + e` in a loop, if `s` is a String without proof."""
-    if lowering.routine.native or not lowering.loops:
+    if not lowering.loops:
         return None
     if lowering.variable_kind(var) != k.ANY or lowering.types.time_function(node):
         return None

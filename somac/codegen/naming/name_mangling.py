@@ -55,7 +55,6 @@ RUNTIME_NAMES = frozenset(
         "handler",
         "invariant",
         "lru_cache",
-        "native",
         "no_handler",
         "ops",
         "preempt",
@@ -136,7 +135,7 @@ _LOOK_ALIKES = frozenset({"l", "I", "O"})  # pycodestyle E741
 # Annotations in a class body use these, so attributes must not shadow them.
 _ANNOTATIONS = frozenset({"bool", "dict", "float", "int", "list", "str", "tuple"})
 _OUR_METHODS = re.compile(
-    r"_\w+_(native|checked|\d+)|_each_\w{16}"
+    r"_\w+_(checked|\d+)|_each_\w{16}"
 )  # generated methods; see cell_classes.py
 
 

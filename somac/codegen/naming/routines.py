@@ -72,10 +72,6 @@ class Routine:
         return self.source.handler
 
     @property
-    def native(self) -> bool:
-        return self.source.native
-
-    @property
     def bare(self) -> bool:
         """Whether this is a guard, in which slot names evaluate to Maps and `==` is loose."""
         return self.source.kind == "guard"
@@ -89,7 +85,6 @@ class Routines:
         self.names = ProgramNames(program)
         self.resolution = resolution = resolve(program)
         self.graph = call_graph(program)
-        self.natives: dict[Routine, object] = {}  # the cache of `infer_native_types`
         self.inner = internal_handlers(program)
         self._by_root = {
             id(body.root): Routine(body, resolution.scopes(body), resolution.written(body.root))

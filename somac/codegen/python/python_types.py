@@ -52,7 +52,7 @@ class PythonTypes:
 
     def result(self, routine: Routine) -> str:
         """Return the annotation for the declared result of a routine's method."""
-        if routine.native or routine.in_steps:
+        if routine.in_steps:
             return "Value"
         return self.of(self._types.declarations.result(routine.source))
 

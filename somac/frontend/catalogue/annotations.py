@@ -44,7 +44,7 @@ class Target(Enum):
 
 HANDLER_TARGETS = (Target.HANDLER, Target.ROUTE, Target.GET_ROUTE, Target.HOOK, Target.WEBSOCKET)
 """The targets that a handler with a body can be."""
-HIDDEN_ANNOTATIONS = ("deterministic", "native")
+HIDDEN_ANNOTATIONS = ("deterministic",)
 """The annotations that completion omits, because new programs rarely need them."""
 
 
@@ -145,9 +145,6 @@ policies#annotations-of-handlers
 
 cells#handlers
     deterministic           HANDLER        it uses no clock, randomness, network or files
-
-cells#native-handlers
-    native                  HANDLER        restricted, statically typed code
 
 imports#stable-names-for-clients
     main                    CELL           its operation ids and client methods have no prefix
@@ -293,7 +290,6 @@ schema-changes#numbered-migrations
 
 cells#rare-slot-properties
     replicated(3)           SLOT           the number of stored copies
-    sampled                 SLOT           reads may be sampled
     max_element_bytes(1024)   SLOT         larger items of a List are rejected
 """
 

@@ -44,11 +44,11 @@ otherwise follow from the signatures:
 ROWS = """
 [core]
 to_string(value: Any) -> String
-    -     EIC-- --K native borrows polls-on-items prints
+    -     EIC-- --K borrows polls-on-items prints
 to_int(value: Any) -> Int?
-    -     EIC-S --- native escapes pathless
+    -     EIC-S --- escapes pathless
 to_float(value: Any) -> Float?
-    -     EIC-- --- native escapes
+    -     EIC-- --- escapes
 to_json(value: Any) -> String
     -     --C-- --- borrows orders polls-on-items sends serializes
 from_json(text: as String) -> Any
@@ -68,32 +68,32 @@ next_id() -> Int
 
 [numbers]
 abs(number: Number) -> Number
-    -     EIC-- --- native returns=Any
+    -     EIC-- --- returns=Any
 round(number: Number) -> Int
-    -     -IC-- --- native
+    -     -IC-- ---
 floor(number: Number) -> Int
-    -     EIC-- --- native
+    -     EIC-- ---
 ceil(number: Number) -> Int
-    -     EIC-- --- native
+    -     EIC-- ---
 sqrt(number: Int | Float [Decimal]) -> Float
-    -     -IC-- --- native
+    -     -IC-- ---
 log(number: Int | Float [Decimal]) -> Float
-    -     -IC-- --- native
+    -     -IC-- ---
 log10(number: Int | Float [Decimal]) -> Float
     -     -IC-- ---
 exp(number: Int | Float [Decimal]) -> Float
-    -     -IC-- --- native
+    -     -IC-- ---
 pow(base: Int | Float [Decimal], exponent: Int | Float [Decimal]) -> Float
 also pow(base: Number)
-    -     -IC-- --- native min_args=0
+    -     -IC-- --- min_args=0
 min(a: Number, b: Number) -> Number
 min(a: Date | DateTime, b: Date | DateTime) -> Date | DateTime
 also min(a: Number)
-    -     EIC-- --- native returns=Any orders polls-on-items
+    -     EIC-- --- returns=Any orders polls-on-items
 max(a: Number, b: Number) -> Number
 max(a: Date | DateTime, b: Date | DateTime) -> Date | DateTime
 also max(a: Number)
-    -     EIC-- --- native returns=Any orders polls-on-items
+    -     EIC-- --- returns=Any orders polls-on-items
 clamp(number: Number, least: Number, most: Number) -> Number
     -     EIC-- --- min_args=0 returns=Any
 idiv(a: Number, b: Number) -> Int
@@ -103,37 +103,37 @@ sum(numbers: List) -> Number
 
 [bits]
 band(a: Int, b: Int) -> Int
-    -     -IC-- --- native
+    -     -IC-- ---
 bor(a: Int, b: Int) -> Int
-    -     -IC-- --- native
+    -     -IC-- ---
 bxor(a: Int, b: Int) -> Int
-    -     -IC-- --- native
+    -     -IC-- ---
 bnot(a: Int) -> Int
-    -     -IC-- --- native
+    -     -IC-- ---
 shl(a: Int, places: Int) -> Int
-    -     -IC-- --- native
+    -     -IC-- ---
 shr(a: Int, places: Int) -> Int
-    -     -IC-- --- native
+    -     -IC-- ---
 bit_test(a: Int, place: Int) -> Int
-    -     -IC-- --- native natural
+    -     -IC-- --- natural
 bit_set(a: Int, place: Int) -> Int
-    -     -IC-- --- native
+    -     -IC-- ---
 bit_clr(a: Int, place: Int) -> Int
-    -     -IC-- --- native
+    -     -IC-- ---
 bit_next(a: Int, place: Int) -> Int
-    -     --C-- --- native
+    -     --C-- ---
 bit_len(a: Int) -> Int
-    -     -IC-- --- native natural
+    -     -IC-- --- natural
 gcd(a: Int, b: Int) -> Int
-    -     -IC-- --- native natural
+    -     -IC-- --- natural
 sqrt_int(number: Int) -> Int
-    -     -IC-- --- native natural
+    -     -IC-- --- natural
 pow_mod(base: Int, exponent: Int, modulus: Int) -> Int
-    -     --C-- --- native
+    -     --C-- ---
 
 [strings]
 len(value: List | Map | String | Bytes) -> Int
-    -     EICR- --- native borrows natural one-way orders passes-files
+    -     EICR- --- borrows natural one-way orders passes-files
 concat(a: as Text, b: as Text) -> String
 also concat(a: Any)
     -     EICR- --- min_args=0 returns=Any copies-fields joins leads prints
@@ -167,11 +167,11 @@ also join(left: List, right: Any, key: as String)
 escape_html(text: maybe String) -> String
     -     --C-- --- min_args=0 escapes
 str_len(text: String) -> Int
-    -     --C-- --- native natural superseded
+    -     --C-- --- natural superseded
 str_at(text: maybe String, index: maybe Int) -> Int
-    -     --C-- --- native superseded
+    -     --C-- --- superseded
 str_eq(a: maybe String, b: maybe String) -> Bool
-    -     --C-- --- native superseded
+    -     --C-- --- superseded
 
 [regular expressions]
 regex_test(text: String, pattern: String) -> Bool
@@ -204,9 +204,9 @@ push(items: List, item: Any…) -> List
 also push()
     -     -IC-- --- copies-fields fresh passes-files updates
 nth(items: List, index: Int) -> Any
-    one   EIC-- --- native min_args=0 borrows leads orders passes-files
+    one   EIC-- --- min_args=0 borrows leads orders passes-files
 range(start: Int, end: Int) -> List
-    -     --C-- --- native min_args=0 fresh
+    -     --C-- --- min_args=0 fresh
 reverse(items: List) -> List
     some  EIC-- --- borrows orders passes-files updates
 sort(items: List, order: PlainString = "asc") -> List
@@ -236,7 +236,7 @@ last(items: List) -> Any
 [maps]
 map(items: List, change: maybe Lambda) -> List
 also map(key: Any…, value: Any…)
-    each  --C-- --- native returns=Any borrows fresh passes-files
+    each  --C-- --- returns=Any borrows fresh passes-files
 with(entries: Map, key: as Key…, value: Any…) -> Map
     -     --C-- --- min_args=0 borrows copies-fields fresh passes-files updates
 without(entries: Map, key: as Key | List<Key>…) -> Map
@@ -408,7 +408,7 @@ load_template(path: maybe String, key: as Text…, value: as Data…) -> String
 random() -> Float
 random(end: Int) -> Int
 random(start: Int, end: Int) -> Int
-    -     ----- --- RANDOM native returns=Int|Float orders
+    -     ----- --- RANDOM returns=Int|Float orders
 shuffle(items: List) -> List
     -     ----- --- RANDOM late orders rearranges polls
 uuid() -> UUID
@@ -420,7 +420,7 @@ env(name: String) -> String?
 
 [files]
 read_file(path: String, encoding: maybe PlainString?) -> Any
-    -     ----- --- READ_FILE native min_args=0
+    -     ----- --- READ_FILE min_args=0
 read_csv(path: String, options: maybe Map | PlainString?) -> List
 read_csv(path: String, row: Type, options: maybe Map | PlainString?) -> List
     -     ----- --- READ_FILE min_args=0 returns=Any polls
@@ -497,7 +497,7 @@ check_password(password: String, hash: maybe PlainString | ()) -> Bool
 
 [higher order]
 filter(items: List, test: maybe Lambda) -> List
-    some  ----- --- lambda native min_args=0 borrows fresh passes-files
+    some  ----- --- lambda min_args=0 borrows fresh passes-files
 find(items: List, test: maybe Lambda) -> Any
     one   ----- --- lambda min_args=0 borrows passes-files
 any(items: List, test: maybe Lambda) -> Bool
@@ -507,7 +507,7 @@ all(items: List, test: maybe Lambda) -> Bool
 count(items: List, test: maybe Lambda) -> Int
     -     ----- --- lambda min_args=0 borrows natural passes-files
 reduce(items: List, start: Any, step: maybe Lambda) -> Any
-    -     ----- --- lambda native min_args=0 borrows orders passes-files
+    -     ----- --- lambda min_args=0 borrows orders passes-files
 """
 
 ROUND_PLACES_ROW = """
@@ -548,60 +548,4 @@ send_request(method: maybe PlainString, path: maybe PlainString, options: maybe 
     -     ----- --- ENVIRONMENT sends
 advance_clock(milliseconds: maybe Int) -> Unit
     -     ----- --- ENVIRONMENT
-"""
-
-NATIVE_ROWS = """
-[native]
-sin(angle: Float) -> Float
-    -     ----- ---
-cos(angle: Float) -> Float
-    -     ----- ---
-buffer(size: Int) -> Buffer
-    -     ----- --- returns=Any
-buffer_f(size: Int) -> Buffer
-    -     ----- --- returns=Any
-buf_get(buffer: Buffer, index: Int) -> Int
-    -     ----- ---
-buf_set(buffer: Buffer, index: Int, value: Int) -> Unit
-    -     ----- ---
-buf_get_f(buffer: Buffer, index: Int) -> Float
-    -     ----- ---
-buf_set_f(buffer: Buffer, index: Int, value: Float) -> Unit
-    -     ----- ---
-hashmap() -> HashMap
-    -     ----- --- returns=Any
-hm_get(table: HashMap, key: Int) -> Int
-    -     ----- ---
-hm_set(table: HashMap, key: Int, value: Int) -> Unit
-    -     ----- ---
-hm_inc(table: HashMap, key: Int) -> Unit
-    -     ----- ---
-hm_has(table: HashMap, key: Int) -> Int
-    -     ----- --- natural
-hm_len(table: HashMap) -> Int
-    -     ----- --- natural
-strbuf(capacity: Int) -> StringBuffer
-    -     ----- --- min_args=0 returns=Any
-sb_push(buffer: StringBuffer, text: String) -> Unit
-    -     ----- ---
-sb_push_int(buffer: StringBuffer, number: Int) -> Unit
-    -     ----- ---
-sb_push_char(buffer: StringBuffer, code: Int) -> Unit
-    -     ----- ---
-sb_len(buffer: StringBuffer) -> Int
-    -     ----- --- natural
-sb_finish(buffer: StringBuffer) -> String
-    -     ----- ---
-regex_count(text: String, pattern: String) -> Int
-    -     ----- --- natural
-regex_match(text: String, pattern: String) -> Int
-    -     ----- --- natural
-regex_replace(text: String, pattern: String, new: String) -> String
-    -     ----- ---
-read_stdin() -> String
-    -     ----- --- READ_FILE
-write_str(text: String) -> Unit
-    -     ----- --- PRINT
-fold(items: List, start: Int, step: Lambda) -> Int
-    -     ----- --- min_args=0 returns=Any
 """

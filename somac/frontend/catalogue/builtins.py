@@ -19,7 +19,6 @@ from . import operators
 from .builtin_signatures import Signature, parse_signature
 from .builtin_table import (
     FURTHER_FORM_ROWS,
-    NATIVE_ROWS,
     ROUND_PLACES_ROW,
     ROWS,
     TEST_ROWS,
@@ -110,7 +109,6 @@ class Builtin(Frozen):
     * A `late` builtin was added after programs already existed. For compatibility, handlers,
       variables and literal text in braces take precedence over it.
     * A `rare` one leaves its name to a handler, as `builtin_names.py` decides.
-    * A `native` one may also be called by `[native]` handlers, with native semantics.
     """
 
     name: str
@@ -118,14 +116,12 @@ class Builtin(Frozen):
     effects: Effect = Effect.NONE
     returns: str = "Any"
     family: str = "core"
-    native_only: bool = False
     pipe: bool = True
     signatures: tuple[Signature, ...] = ()
     lambda_only: bool = False
     late: bool = False
     rare: bool = False
     convention: str = "plain"
-    native: bool = False
     items: Items = Items.NONE
     runs_early: bool = False
     runs_in_index: bool = False
@@ -148,8 +144,7 @@ class Builtin(Frozen):
     @property
     def max_args(self) -> int | None:
         """The most arguments besides a selector, or None for any number. More are ignored."""
-        is_variadic = any(signature.repeated for signature in self.signatures)
-        if is_variadic or self.native_only:  # the native compiler ignores further arguments
+        if any(signature.repeated for signature in self.signatures):
             return None
         counts = (len(form.parameters) - form.has_selector for form in self.signatures)
         return max(counts, default=None)
@@ -226,7 +221,7 @@ def parse_row(entry: str, family: str) -> Builtin:
                 returns = result
             case ["async" | "context"]:
                 members["convention"] = note
-            case ["late" | "native" | "rare"]:
+            case ["late" | "rare"]:
                 members[note] = True
             case ["lambda"]:
                 members["lambda_only"] = True
@@ -242,7 +237,6 @@ def parse_row(entry: str, family: str) -> Builtin:
         effects,
         returns,
         family,
-        native_only=family == "native",
         signatures=signatures,
         items=Items(items),
         runs_early="E" in places,
@@ -263,7 +257,7 @@ def _parse_table(table: str) -> Iterable[Builtin]:
 
 
 BUILTINS: dict[str, Builtin] = {b.name: b for b in _parse_table(ROWS)}
-"""The builtins of ordinary (not `[native]`) handlers, by name."""
+"""The builtins of handlers, by name."""
 
 
 ROUND_PLACES = parse_row(ROUND_PLACES_ROW, "numbers")
@@ -309,9 +303,6 @@ RUN_OPERATIONS: dict[str, Builtin] = {
 }
 """What a lowered workflow asks of `somart/core/workflows`. No program can write these names."""
 
-NATIVE: dict[str, Builtin] = {builtin.name: builtin for builtin in _parse_table(NATIVE_ROWS)}
-"""The builtins of `[native]` handlers. Other handlers have their own `regex_…` builtins."""
-
 TEST_REQUEST = "test request"  # no program can write this name
 EVAL_HANDLER = "_soma_eval"
 """The handler that holds the code of `soma eval`. Like a test, it passes no `Request` arguments."""
@@ -321,9 +312,6 @@ IN_TESTS: dict[str, Builtin] = {
     TEST_REQUEST: Builtin(TEST_REQUEST, 0, Effect.ENVIRONMENT, family="tests"),
 }
 """The builtins that exist only in `test` blocks. A handler of the same name takes precedence."""
-
-NATIVE_SHARED = frozenset(name for name, builtin in BUILTINS.items() if builtin.native)
-"""Ordinary builtins that `[native]` handlers may also call, with native semantics."""
 
 HIGHER_ORDER: frozenset[str] = frozenset(
     {"map"} | {b.name for b in BUILTINS.values() if b.lambda_only}

@@ -13,8 +13,7 @@ def with_preferred_names[N: n.Node](program: Program, cell: n.Cell, section: N) 
     """Return a section of `cell` without synonyms. A handler may have the name of a rare one."""
     nodes = list(walk(section))
     names = {node.name for node in nodes if isinstance(node, n.Call | n.Name | n.Field | n.Method)}
-    is_native = isinstance(section, n.Handler) and "native" in section.annotations
-    if is_native or names.isdisjoint((*BUILTIN_SYNONYMS, *SLOT_SYNONYMS)):
+    if names.isdisjoint((*BUILTIN_SYNONYMS, *SLOT_SYNONYMS)):
         return section
     variables = variable_starts(nodes)
 

@@ -87,7 +87,7 @@ class _CellRewriter:
         self.handlers = handlers_of(cell)
         self.has_fail_handler = "fail" in self.handlers or bool(program.handlers_for(cell, "fail"))
         self.variables: dict[str, int] = {}  # the offset from which a name may be a variable
-        self.native = self.is_test = False
+        self.is_test = False
         self.helper: n.Handler | None = None  # the section, if it is a handler of a test cell
         self.without_request: set[Span] = set()  # the calls in helpers that omit a `Request`
         self.piped: set[Span] = set()  # the calls that get their first argument from a pipe
@@ -100,7 +100,6 @@ class _CellRewriter:
         nodes = list(walk(section))
         binders = list(filter(bound_names, nodes))
         self.variables = variable_starts(binders)
-        self.native = isinstance(section, n.Handler) and "native" in section.annotations
         is_eval = isinstance(section, n.Handler) and section.name == EVAL_HANDLER
         self.is_test = is_eval or isinstance(section, n.Test)
         self.helper = None
@@ -122,7 +121,7 @@ class _CellRewriter:
     def _whole_lists(self, section: n.Section, nodes: Sequence[n.Node]) -> set[int]:
         # A guard reads a bare slot as a Map, and a workflow has other names, as in `end shipped`.
         is_code = isinstance(section, n.Handler | n.Test | n.Every | n.After | n.DataRule)
-        if not is_code or self.native:
+        if not is_code:
             return set()
         return {
             id(name)
@@ -223,8 +222,7 @@ class _CellRewriter:
             return self.constants.qualified(node)
         if isinstance(node, n.Not):
             return bind_tightly(node)
-        exact = not self.native
-        if exact and isinstance(node, n.Assign) and node.op == "/=":
+        if isinstance(node, n.Assign) and node.op == "/=":
             quotient = n.Binary("/", n.Name(node.name, span=node.span), node.value, span=node.span)
             return n.Assign(node.name, "=", quotient, span=node.span)
         node = self.constants.substitute(node)
@@ -247,7 +245,7 @@ class _CellRewriter:
         )
 
     def _may_be_builtin(self, call: n.Call) -> bool:
-        return not (self.native or self.program.handlers_for(self.cell, call.name))
+        return not self.program.handlers_for(self.cell, call.name)
 
     def _shorthand(self, node: n.Node) -> n.Node:
         match node:
@@ -266,7 +264,7 @@ class _CellRewriter:
                 return shorthands.record_with_spread(node)
             case n.Let(value=n.Name() | n.Field() as value):
                 return replace(node, value=self._function(value))
-            case n.Call() if not self.native:
+            case n.Call():
                 node = self._call(node)
         is_shadowed = self.has_fail_handler or "fail" in self.variables
         return node if is_shadowed else shorthands.with_failures(node)
@@ -387,8 +385,6 @@ class _CellRewriter:
             return replace(node, target=n.Field(node.target, "list", span=node.target.span))
         if slot is not None:
             return replace(node, name="get")
-        if self.native:
-            return n.Call("nth", (node.target, *node.args), span=node.span)
         return node
 
 

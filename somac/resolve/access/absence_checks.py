@@ -334,7 +334,7 @@ class _Finder:
         is_running = any(frame.body.root is body.root for frame in self._frames)
         # Without policies, a body can only miss the rows that its caller has read for it.
         is_unaffected = is_exempt(body) and not any(arg.absent for arg in args)
-        if is_unaffected or body.native or is_running or only_draws(self._program, body):
+        if is_unaffected or is_running or only_draws(self._program, body):
             self._trigger(self._effects.summary(body))
             return self._new(*args)
         self._calls += 1

@@ -25,7 +25,7 @@ KINDS = (USER, *NAMED, PUBLIC)
 EVENTS = "events"
 """The annotation of `on ws` that names the events that its clients receive."""
 
-_OTHER_ANNOTATIONS = frozenset({"native", "outside", "embed", "pure", "process"})
+_OTHER_ANNOTATIONS = frozenset({"outside", "embed", "pure", "process"})
 _LOGIN_WORD = re.compile(
     r"auth(?!or$)|log(ged)?_?in|sign(ed)?_?in|jwt|token|session|api_?key|secure"
 )

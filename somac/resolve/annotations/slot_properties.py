@@ -38,7 +38,6 @@ BUILT_IN: tuple[PropertyInfo, ...] = (
     PropertyInfo("evict", None, ("immutable",), (), ("capacity",), parameterised=True),
     PropertyInfo("replicated", None, (), ("persistent",), parameterised=True),
     PropertyInfo("encrypted"),
-    PropertyInfo("sampled"),
     PropertyInfo("max_key_bytes"),
     PropertyInfo("max_value_bytes"),
     PropertyInfo("max_element_bytes"),

@@ -54,11 +54,6 @@ class Body(Frozen):
         """Whether this is test code, which only other test code can call."""
         return self.kind in ("assert", "property", "test")
 
-    @property
-    def native(self) -> bool:
-        """Whether this is a `[native]` handler, which has its own scoping rules and builtins."""
-        return self.handler is not None and "native" in self.handler.annotations
-
 
 def handler_bodies(cell: n.Cell) -> list[Body]:
     """Return the handlers in order of first declaration. The last of a duplicate name wins."""

@@ -17,8 +17,6 @@ from ...frontend.catalogue.builtins import (
     BUILTINS,
     HIGHER_ORDER,
     IN_TESTS,
-    NATIVE,
-    NATIVE_SHARED,
     RUN_OPERATIONS,
     SETTING,
     Builtin,
@@ -106,7 +104,7 @@ class Resolution:
         """Return the scopes and variables of a body."""
         found = self._scopes.get(id(body.root))
         if found is None:
-            resolver = ScopeResolver(_BodyEnvironment(self, body), body.native)
+            resolver = ScopeResolver(_BodyEnvironment(self, body))
             nodes = self.written(body.root)
             found = self._scopes[id(body.root)] = resolver.resolve(body.params, nodes)
         return found
@@ -226,7 +224,7 @@ class Resolution:
         if handler and source in self.program.migration_files:
             # The handlers of the program may change, and a migration must not.
             handler = handler if handler.root.span.source is source else None
-        builtin = self._native(name) if body.native else self._builtin(name, args, handler)
+        builtin = self._builtin(name, args, handler)
         if builtin is not None and (builtin.pipe or not call.piped):
             return BuiltinCall(builtin)
         builtin = IN_TESTS.get(name) if handler is None and body.kind == "test" else None
@@ -277,10 +275,6 @@ class Resolution:
         yields = not builtin.lambda_only and yields_to_handlers(self.program, builtin)
         return None if yields and handler else builtin
 
-    def _native(self, name: str) -> Builtin | None:
-        """Look up a builtin that is available in `[native]` handlers."""
-        return NATIVE.get(name) or (BUILTINS.get(name) if name in NATIVE_SHARED else None)
-
     def runs_code(self, body: Body, call: n.Call) -> bool:
         """Return whether a call may run program code other than its own inline lambdas."""
         target, name = self.call(body, call), call.name
@@ -294,7 +288,7 @@ class Resolution:
         Return the function and its other arguments, or None for any other assignment. `append`
         exists only in such statements, and only if no handler has that name.
         """
-        if node.op != "=" or body.native or not isinstance(node.value, n.Call):
+        if node.op != "=" or not isinstance(node.value, n.Call):
             return None
         name, args, piped = node.value.name, node.value.args, node.value.piped
         if len(args) < 2 or not (isinstance(args[0], n.Name) and args[0].name == node.name):

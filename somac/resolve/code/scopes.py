@@ -42,8 +42,7 @@ class Scopes:
     """The resolved scopes of a body. All keys are node ids.
 
     `variables` maps a node to the variable that it reads, writes or calls. `uninterpolated` maps
-    each interpolation that stays literal text to its first unresolved node, or to itself in a
-    `[native]` handler.
+    each interpolation that stays literal text to its first unresolved node.
     """
 
     function: FunctionScope
@@ -93,11 +92,10 @@ class NameEnvironment(Protocol):
 
 
 class ScopeResolver:
-    """Resolver of one body, in source order. A `native` body has no string interpolation."""
+    """Resolver of one body, in source order."""
 
-    def __init__(self, around: NameEnvironment, native: bool = False) -> None:
+    def __init__(self, around: NameEnvironment) -> None:
         self.around = around
-        self.native = native
         self.function = FunctionScope()
         self.scopes = Scopes(self.function)
         self.blocks: list[tuple[FunctionScope, dict[str, Var]]] = [(self.function, {})]
@@ -237,9 +235,7 @@ class ScopeResolver:
     def _string(self, node: n.Str) -> None:
         for part in node.parts:
             if isinstance(part, n.Hole) and part.expr is not None:
-                stranger = (
-                    part if self.native else self._first_unresolved(part.expr, _binds(part.expr))
-                )
+                stranger = self._first_unresolved(part.expr, _binds(part.expr))
                 if stranger is None:
                     self._visit(part.expr)
                 else:

@@ -37,7 +37,7 @@ _TIME_CODES = {
 
 def check_literals(context: BodyContext, name: str, args: Sequence[n.Expr]) -> None:
     """Report the first literal argument of the builtin `name` that its parser rejects."""
-    if name not in PARSERS or context.body.native:
+    if name not in PARSERS:
         return
     values = [_value(context, argument) for argument in args]
     match args:

@@ -48,7 +48,7 @@ def lost_types(program: Program) -> list[Trap]:
     hidden, traps = HiddenTypes(types), dict[int, Trap]()
     reported = {*by_code for by_code in types.facts.traps.values()}
     for body in types.signatures.graph.bodies:
-        if not (body.native or body.is_test):
+        if not body.is_test:
             operations = _Operations(types, hidden, body, reported)
             for trap in (*stored_reads(operations.context, hidden), *operations.traps()):
                 traps.setdefault(id(trap.node), trap)

@@ -483,12 +483,6 @@ REGEX_CACHED = 64
 REGEX_STEPS = 500_000_000
 """The size of a compiled pattern times the bytes of the subject, which bounds one search."""
 
-NATIVE_REGEX_SECONDS = 1
-"""The time for a search in a `[native]` handler, and again for each million characters."""
-
-NATIVE_REGEX_SIZE = 1_000_000
-"""The size of such a pattern with its repetitions unrolled, since compiling has no time limit."""
-
 REGEX_SECONDS = 2
 """The CPU time for finding all matches in one String."""
 

@@ -11,7 +11,6 @@ Reading order, from the lowest layer up:
 5. `csv/`: reads and writes CSV.
 6. `web/`: responses, forms, sessions and outgoing connections.
 7. `conversions`, `files` and `queries`: conversions, files, and pipelines over slots.
-8. `native/`: the builtins of `[native]` handlers.
 """
 
 # Every imported name is offered.

@@ -17,18 +17,3 @@ async def http_post(*args: Value) -> Value:
 async def http_request(*args: Value) -> Value:
     """Send a request and return the whole response."""
     return await parts.load("http_client").http_request(*args)
-
-
-def regex_count(s: str, pattern: str) -> int:
-    """Count the non-overlapping matches of `pattern`, in a `[native]` handler."""
-    return int(parts.load("native_regex").regex_count(s, pattern))
-
-
-def regex_match(s: str, pattern: str) -> int:
-    """Return 1 if `pattern` matches anywhere, else 0, in a `[native]` handler."""
-    return int(parts.load("native_regex").regex_match(s, pattern))
-
-
-def regex_replace(s: str, pattern: str, new: str) -> str:
-    """Replace all matches of `pattern`, in a `[native]` handler."""
-    return str(parts.load("native_regex").regex_replace(s, pattern, new))

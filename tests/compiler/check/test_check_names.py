@@ -105,14 +105,6 @@ def test_assertions_of_test_cells_are_checked() -> None:
     assert codes(text) == ["E201", "E202"]
 
 
-def test_native_handlers_may_use_the_native_builtins() -> None:
-    text = (
-        "cell A { on f(n: Int) [native] { let b = buffer(n) buf_set(b, 0, gcd(n, 4))"
-        " for i in range(0, n) { n = n / 2 } g(n) + buf_get(b, 0) } on g(n: Int) [native] { n } }"
-    )
-    assert codes(text) == []
-
-
 @pytest.mark.parametrize("name", sorted(n for n, b in BUILTINS.items() if not b.lambda_only))
 def test_builtins_are_known(name: str) -> None:
     info = BUILTINS[name]

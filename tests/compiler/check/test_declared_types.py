@@ -59,7 +59,7 @@ def test_unknown_type_names_are_not_checked(cell):
 CALLS = """
 cell A {
     on page(first: Int, limit: Int = 20, from: String?) { list(first, limit, from) }
-    on fast(n: Int, m: Int = 3) [native] { return n * m }
+    on fast(n: Int, m: Int = 3) { return n * m }
     on sum(n: Int, step: Int = 2) { let s = 0 for i in range(0, n) { s += step } s }
     on run() { [page(1), page(1, 2), page(1, 2, "x"), fast(2), fast(2, 2), sum(3), sum(3, 1)] }
     on told() { delegate("A", "page", 5) }

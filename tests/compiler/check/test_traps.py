@@ -101,7 +101,6 @@ def test_a_trap_is_an_error(code, text):
         ("A302", 'let p = 1  "{ p:>5 }"'),
         ("A302", 'let p = 1  "{p p}"'),
         ("A425", 'match "a" { "/u/{id}" -> 1  _ -> 2 }'),
-        ("A425", 'on f(n: Int) [native] { "{n}" } @ 1'),
         ("E005", r'"\q"'),
         ("E005", r'"\ud800"'),
         ("E005", r'"\u{110000}"'),

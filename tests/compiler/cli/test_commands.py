@@ -107,14 +107,6 @@ def test_at_least_512_activations_work(soma, cell) -> None:
     assert soma("run", cell(source)).out == "510\n"
 
 
-def test_native_handlers_support_deep_recursion(soma, cell) -> None:
-    source = (
-        "cell Main { on run() { sum(20000) }"
-        " on sum(n: Int) [native] { if n == 0 { return 0 } return n + sum(n - 1) } }"
-    )
-    assert soma("run", cell(source)).out == "200010000\n"
-
-
 def test_huge_integers_print(soma, cell) -> None:
     source = "cell Main { on run() { let n = 1 for i in range(0, 20000) { n = n * 10 } n } }"
     assert len(soma("run", cell(source)).out) == 20_002

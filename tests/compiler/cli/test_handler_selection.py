@@ -41,7 +41,7 @@ cell Main {
     on maps(a: Map<String, Int>) { "{type_of(a)} {a}" }
     on lists(a: List<Int>) { "{type_of(a)} {a}" }
     on any_kind(a: Any) { "{type_of(a)} {a}" }
-    on total(a: List<Int>) [native] {
+    on total(a: List<Int>) {
         let sum = 0
         for i in range(0, len(a)) { sum = sum + nth(a, i) }
         return sum

@@ -30,11 +30,6 @@ cell test Tests {
 
 DEEP = """
 cell Deep {
-    on sum(n: Int) [native] { if n == 0 { return 0 } return n + sum(n - 1) }
-    on grid(i: Int, j: Int) [native] {
-        if i == 0 || j == 0 { return 1 }
-        return grid(i - 1, j) + grid(i, j - 1)
-    }
     on plain(n: Int) { if n == 0 { 0 } else { plain(n - 1) + 1 } }
     on mapped(n: Int) { if n == 0 { 0 } else { nth(list(n) |> map(x => mapped(x - 1)), 0) + 1 } }
     on kept(n: Int) { if n == 0 { true } else { len(list(n) |> filter(x => kept(x - 1))) == 1 } }
@@ -46,13 +41,12 @@ cell Deep {
     on asked(n: Int) { if n == 0 { 0 } else { delegate("Deep", "asked", n - 1) + 1 } }
     on tried(n: Int) { if n == 0 { 0 } else { try { tried(n - 1) }.value + 1 } }
     on run() {
-        print(sum(20000), grid(300, 300) > 0)
         print(plain(510), mapped(510), kept(510), found(510), some(510), each(510))
         print(counted(510), reduced(510), asked(510), tried(510))
     }
 }
 """
-DEEP_SAYS = "200010000 true\n510 510 true 510 true true\n1 510 510 510\nnull\n"
+DEEP_SAYS = "510 510 true 510 true true\n1 510 510 510\nnull\n"
 
 
 @dataclass(frozen=True)

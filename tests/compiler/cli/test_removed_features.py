@@ -109,3 +109,41 @@ def test_a_removed_construct_is_one_located_error(source, message):
     assert done.output.count("error: ") == 1
     assert f"error: {message}" in done.output
     assert "--> app.cell:1:" in done.output
+
+
+@pytest.mark.parametrize("command", ["check", "run", "test", "build", "verify"])
+def test_a_native_handler_is_an_error_that_names_idiv(command):
+    Path("app.cell").write_text(
+        "cell A { on half(n: Int) [native] { n / 2 } on run() { half(7) } }"
+    )
+    done = call_soma(command, "app.cell")
+    assert done.code == 1
+    assert "write `idiv(a, b)` where `a / b` divided Ints" in done.output
+    assert "--> app.cell:1:" in done.output
+
+
+NATIVE_BUILTINS = {
+    "buffers no longer exist": "buffer buffer_f buf_get buf_set buf_get_f buf_set_f",
+    "write a Map as a literal": "hashmap",
+    "hash maps no longer exist": "hm_get hm_set hm_inc hm_has hm_len",
+    "string buffers no longer exist": "strbuf sb_push sb_push_int sb_push_char sb_len sb_finish",
+    "use an argument or `read_file`, and `print`": "read_stdin write_str",
+    "call it in Python": "sin cos",
+    "fold a List with `reduce`": "fold",
+}
+
+
+@pytest.mark.parametrize(("hint", "names"), NATIVE_BUILTINS.items())
+def test_a_builtin_of_native_handlers_names_its_replacement(hint, names):
+    for name in names.split():
+        Path("app.cell").write_text(f"cell A {{ on run() {{ {name}(1) }} }}")
+        done = call_soma("check", "app.cell")
+        assert f"undefined function: {name}" in done.output
+        assert hint in done.output
+
+
+def test_a_sampled_slot_is_an_error():
+    Path("app.cell").write_text("cell A { memory { hits: Map<String, Int> [sampled] } }")
+    done = call_soma("check", "app.cell")
+    assert done.code == 1
+    assert "`[sampled]` no longer exists" in done.output

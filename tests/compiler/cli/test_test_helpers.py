@@ -261,7 +261,7 @@ def test_reports_name_files(project, capfd, only, headings):
         ("ann()", "on ann() {}", "E445", "'ann' is a test helper"),
         ("later ann()", "on ann() {}", "E445", "'ann' is a test helper"),
         ("", "on a() { assert true  later go() }", "E446", "cannot use `assert`: its `later`"),
-        ("", "on a() { assert true } on b() [native] { a() }", "E446", "'b' cannot call `a`"),
+        ("", "on a() { assert true } on b() [bounded] { a() }", "E446", "'b' cannot call `a`"),
         ("", "on a() { assert true } on b() { later a() }", "E446", "'b' cannot enqueue `a`"),
         ("", "on a() { as_user(()) } rules { assert a() }", "E446", "only as part of a test"),
         ("", "on a() { PORT = 1 }", "E055", "'PORT' is not a setting"),

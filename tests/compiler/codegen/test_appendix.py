@@ -98,9 +98,8 @@ def test_a_handler_with_declared_types_agrees_with_its_generic_version(
 ) -> None:
     source = """cell Main {
         on fib(n: Int) { if n < 2 { return n } fib(n - 1) + fib(n - 2) }
-        on slow(n: Int) [native] { if n < 2 { return n } return slow(n - 1) + slow(n - 2) }
         on real(n: Float) { if n < 2 { return n } real(n - 1) + real(n - 2) }
-        on run() { print(fib(15), real(15.0), slow(90)) }
+        on run() { print(fib(15), real(15.0)) }
     }"""
     run(tmp_path, source)
-    assert capsys.readouterr().out == "610 610.0 2880067194370816120\n"
+    assert capsys.readouterr().out == "610 610.0\n"

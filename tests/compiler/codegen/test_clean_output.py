@@ -13,7 +13,6 @@ from random import Random
 
 import pytest
 
-from somac.check.handlers.native_handlers import native_errors
 from somac.codegen import generate
 from somac.codegen.package import format_module
 from somac.load import load
@@ -29,7 +28,7 @@ MODULES_AT_LEAST = 100
 def write_package(path: Path, folder: Path) -> int:
     """Write a program's formatted modules, if it compiles, and return their number."""
     loaded = load(path)
-    if loaded.program is None or native_errors(loaded.program):
+    if loaded.program is None:
         return 0
     generated = generate(loaded.program, Manifest(), runtime="somart")
     modules = (*generated.modules, generated.client)

@@ -27,7 +27,7 @@ ANY_TEXT = st.text(st.characters(exclude_categories=())) | st.sampled_from(
 )
 NAMES = st.sampled_from(
     """self class None ops std print len range type match __import__ __init__ __x handler app Cell
-    emit savepoint lambda x x_ x_2 _ native _fib_native _every_1 l str dict""".split()  # noqa: SIM905
+    emit savepoint lambda x x_ x_2 _ _fib_checked _every_1 l str dict""".split()  # noqa: SIM905
 )
 
 

@@ -166,10 +166,10 @@ def test_an_every_timer_may_use_a_calendar_schedule(rhythm: str, calendar: n.Cal
 
 
 def test_handler_return_type() -> None:
-    handler = section_of("on f(a: Int, state: x.y,) -> Map<Int> [native scan] { }")
+    handler = section_of("on f(a: Int, state: x.y,) -> Map<Int> [public scan] { }")
     params = (n.Param("a", INT), n.Param("state", n.TypeRef("x.y")))
     returns = n.TypeRef("Map", (INT,))
-    assert handler == n.Handler("f", params, ("native", "scan"), n.Block(()), returns)
+    assert handler == n.Handler("f", params, ("public", "scan"), n.Block(()), returns)
 
 
 def test_handler_annotations_accept_arguments() -> None:

@@ -25,7 +25,7 @@ from somac.lsp.completion import complete_at
         ("cell type T { photo: File [", "max_size", "body"),
         ("setting KEY: String [", "secret", "body"),
         ("cell A {\n  on f(id: Int) { let xs = [", "id", "user"),
-        ("cell A {\n  on f() [", "user", "native"),
+        ("cell A {\n  on f() [", "user", "deterministic"),
         ("cell A {\n  on f() { let xs = [", "http_request", "http_get"),
         ("cell A {\n  on f() { let xs = [", "filter", "filter_by"),
     ],

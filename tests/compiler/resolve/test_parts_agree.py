@@ -127,15 +127,6 @@ def test_a_handler_named_append_takes_precedence() -> None:
     assert run(text, "g") == "error: append() expected 2 arguments, got 1"
 
 
-def test_a_native_handler_with_piped_output_is_not_memoized(
-    capfd: pytest.CaptureFixture[str],
-) -> None:
-    text = """cell A { on f() { _w(2) + _w(2) }
-        on _w(x: Int) [native] { if x == 0 { return 0 }  "a" |> write_str  return _w(x - 1) } }"""
-    assert run(text, "f") == 0
-    assert capfd.readouterr().out == "aaaa"
-
-
 def test_a_cycle_through_a_test_cell_is_detected() -> None:
     text = "cell A { on f(x: Int) { g(x) } } cell test T { on g(x: Int) { f(x) } }"
     assert run(text, "f", 1) == "error: stack overflow (recursion depth exceeded)"

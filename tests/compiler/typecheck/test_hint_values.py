@@ -30,6 +30,10 @@ PROGRAM = f"""cell A {{
 }}"""
 
 VALUES = {
+    "removed-native": N // 2,
+    "removed-native-buffer": [0] * 3,
+    "removed-native-map": {**USER, "visits": 1},
+    "removed-native-string": "ab",
     "sql-select": [OLD_ROW],
     "sql-like": NAME.startswith("Ada"),
     "lambda": [x * 2 for x in XS],
@@ -154,6 +158,7 @@ EFFECTS = {
 }
 """For each example that is a statement, an expression and its value afterwards."""
 PRINTED = {
+    "removed-native-input": ["done"],
     "counting-loop": list(map(str, range(N))),
     "loop-variables": [f"{i} {x}" for i, x in enumerate(XS)],
     "for-each": list(map(str, XS)),

@@ -3,7 +3,6 @@
 import re
 from pathlib import Path
 
-from somac.frontend.catalogue.builtins import BUILTINS
 from somac.reference.entries import BuiltinDoc
 from somac.reference.page import ROWS, SETTING
 from tests.project.docs.pages import MANIFEST
@@ -38,10 +37,8 @@ def builtins_program(examples: list[BuiltinDoc]) -> str:
     """Return a program with a handler for each example, and one that prints all the results."""
     handlers, shows = [], []
     for number, entry in enumerate(examples):
-        native = entry.name not in BUILTINS
-        rows = ROWS if USES_ROWS.search(entry.example) and not native else ""
-        mark = " [native]" if native else ""
-        handlers.append(f"on example{number}(){mark} {{ {rows} {entry.example} }}")
+        rows = ROWS if USES_ROWS.search(entry.example) else ""
+        handlers.append(f"on example{number}() {{ {rows} {entry.example} }}")
         passes_error = "?" if ")? " in entry.example else ""
         shows.append(f'_show(example{number}(){passes_error}) print("{MARK}{entry.name}")')
     handlers.append("on _show(value: Any) { if value != () { print(to_json(value)) } }")

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from somac.cli.source_commands.inspect_commands import explain_code
-from somac.frontend.catalogue.builtins import BUILTINS, NATIVE
+from somac.frontend.catalogue.builtins import BUILTINS
 from somac.frontend.expansion.builtin_types import FORMATTED
-from somac.reference.entries import BuiltinDoc, documented, entries
+from somac.reference.entries import BuiltinDoc, entries
 from somac.reference.page import page
 from tests.project.docs.example_programs import MARK, builtins_program
 from tests.project.docs.pages import MANIFEST, Shell
@@ -26,7 +26,7 @@ cell Doubles [public] {
 
 
 def test_each_builtin_has_an_entry_and_each_entry_a_builtin() -> None:
-    names = {builtin.name for builtin in documented()}
+    names = set(BUILTINS)
     missing, too_many = names - entries().keys(), entries().keys() - names
     assert not missing, "these need an entry in somac/reference/builtins.txt"
     assert not too_many
@@ -47,14 +47,14 @@ def test_the_manual_lists_the_hidden_builtins() -> None:
     text = PAGE.with_name("command-line.md").read_text("utf-8")
     section = text.partition("## Hidden builtins and annotations")[2].partition("\n## ")[0]
     for name, entry in entries().items():
-        if entry.is_hidden and name in BUILTINS:
+        if entry.is_hidden:
             assert f"`{name}`" in section
 
 
 @pytest.mark.parametrize("entry", entries().values(), ids=lambda entry: entry.name)
 def test_signatures_match_the_catalog(entry: BuiltinDoc) -> None:
     """The parameter count matches, as does the result type where it is fixed."""
-    builtin = BUILTINS.get(entry.name) or NATIVE[entry.name]
+    builtin = BUILTINS[entry.name]
     assert entry.signatures
     for signature in entry.signatures:
         parsed = re.fullmatch(rf"{entry.name}\((.*)\) -> (.+)", signature)

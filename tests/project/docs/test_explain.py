@@ -8,7 +8,7 @@ import pytest
 from somac import manifest
 from somac.cli.source_commands.explain import explain_word
 from somac.frontend.catalogue.annotations import ANNOTATIONS
-from somac.frontend.catalogue.builtins import BUILTINS, IN_TESTS, NATIVE
+from somac.frontend.catalogue.builtins import BUILTINS, IN_TESTS
 from somac.frontend.syntax.lexer import CONTEXTUAL_KEYWORDS, HARD_KEYWORDS
 from somac.lsp.completion import SECTIONS, STATEMENTS, TYPES
 from somac.reference.__main__ import FOLDER, GENERATORS
@@ -82,7 +82,7 @@ def test_no_keyword_or_annotation_leads_to_a_design_page():
 
 
 def test_every_builtin_has_its_entry(explain):
-    for name in NATIVE | BUILTINS:
+    for name in BUILTINS:
         assert f"{name}(" in explain(name)
 
 

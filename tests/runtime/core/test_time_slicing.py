@@ -38,8 +38,6 @@ cell A {
         let xs = range(0, 100000)
         reduce(xs, 0, p => p.acc + reduce(xs, 0, q => q.acc + q.val))
     }
-    on fast(step: Int) [native] { let i = 0  while i < 100 { i += step }  i }
-    on native_spin() { fast(0) }
     on stubborn() { while true { try { spin() } } }
     on delegated() { delegate("A", "spin") }
     on after_wait() { sleep(1)  spin() }
@@ -63,7 +61,7 @@ cell A {
     on ratio(steps: Int) { work(steps) / 0 }
 }
 """
-ENDLESS = "spin count_up recurse nested fold native_spin stubborn delegated after_wait beside"
+ENDLESS = "spin count_up recurse nested fold stubborn delegated after_wait beside"
 
 
 @cache

@@ -10,10 +10,9 @@ import trio.testing
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somac.frontend.catalogue.builtins import BUILTINS, HIGHER_ORDER, NATIVE, NATIVE_SHARED, suggest
+from somac.frontend.catalogue.builtins import BUILTINS, HIGHER_ORDER, suggest
 from somart import std
 from somart.core.errors import SomaError
-from somart.core.std import native
 from somart.core.values import Lambda, Value, text
 
 words = st.text("ab,\"'\n\r;é =").map(str.strip)
@@ -163,8 +162,6 @@ def test_the_catalog_and_the_library_agree() -> None:
         assert inspect.iscoroutinefunction(function) == (name in asynchronous)
     for name in HIGHER_ORDER:
         assert inspect.iscoroutinefunction(getattr(std, f"{name}_async"))
-    for name in (*NATIVE, *NATIVE_SHARED):
-        assert callable(getattr(native, name))
 
 
 @pytest.mark.parametrize(

@@ -96,8 +96,6 @@ class Interpreter:
         if not body.takes(len(args)):
             self.run.fail()
             return NOTHING
-        if body.native:
-            return self.ops.opaque(TRUE, "a native handler", node)
         if only_draws(self.context.program, body):
             return self.ops.opaque(TRUE, "the library `ui`", node)
         # A policy runs as the system, and may call the helper whose read it is checking.

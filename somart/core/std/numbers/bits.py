@@ -1,7 +1,6 @@
 """Bit operations and number theory.
 
-Functions that take a bit position work on 64-bit integers, with the position modulo 64. Their
-counterparts for `[native]` handlers, in `somart.core.std.native`, work on integers of any size.
+Functions that take a bit position work on 64-bit integers, with the position modulo 64.
 """
 
 import math

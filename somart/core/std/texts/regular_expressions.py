@@ -105,7 +105,7 @@ def regex_test(subject: Value, pattern: Value, *_: Value) -> bool:
 
 
 def regex_match(subject: Value, pattern: Value, *_: Value) -> int:
-    """Return 1 or 0, as the builtin of this name does in `[native]` handlers."""
+    """Return 1 if the pattern matches anywhere, and otherwise 0."""
     search = _Search("regex_match", subject, pattern)
     return int(search.regex.search(search.subject) is not None)
 

@@ -1,1 +1,0 @@
-"""The regular expressions of `[native]` handlers, on the `regex` library."""
