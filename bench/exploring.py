@@ -18,7 +18,6 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from somac.load import load
 from somac.manifest import load_manifest
-from somac.properties.data_rules import with_rules
 from somac.verify.search.explorer import ProgramExplorer
 from somac.verify.search.model.search_budget import SearchBudget
 
@@ -46,7 +45,7 @@ def soma(problem: str) -> tuple[float, float, float]:
     program = load(folder / "right.cell").program
     (manifest, _) = load_manifest(folder / "right.cell")
     assert program is not None
-    place = ProgramExplorer(with_rules(program, manifest)[0], manifest)
+    place = ProgramExplorer(program, manifest)
     begin = time.thread_time()
     found = place.search_exhaustively(SearchBudget(seconds=2, states=10**9), count=4)
     seconds = time.thread_time() - begin

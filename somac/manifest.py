@@ -32,6 +32,7 @@ lazy from somart.core.model.user_prefixes import is_reserved
 from .frontend import manifest_file
 from .frontend.diagnostics import Diagnostic, Severity
 from .frontend.source import Source, Span
+lazy from .frontend.syntax.foreign_syntax import hints
 
 FILE_NAME = manifest_file.MANIFEST
 SIZE_MAX = manifest_file.MANIFEST_BYTES
@@ -139,7 +140,6 @@ class ServeSection(Frozen):
     * `max_body`: the request body limit in bytes.
     * `timeout`: the seconds a client has to send a request or read a response.
     * `static`: a folder, relative to the source file.
-    * `types`: whether input is validated ("strict") or passed through ("loose").
     * `grace`: the seconds that in-flight requests get when a node stops.
     * `docs`: whether `/openapi.json` and `/docs` are served.
     * `proxies`: the addresses and networks in `trusted_proxies`.
@@ -163,7 +163,6 @@ class ServeSection(Frozen):
     static: str | None = None
     host: str | None = None
     port: _Port = None
-    types: Annotated[str | None, _one_of("strict", "loose")] = None
     grace: Positive = None
     docs: bool = True
     proxies: Annotated[Strings, Must("a list of addresses and networks", _are_networks)] = ()
@@ -298,7 +297,7 @@ class Manifest(Frozen):
 VERIFY_KEYS = frozenset(
     {"deadlock_free", "eventually", "never", "always", "after", "final", "fair", "ctl"}
 )
-DATA_KEYS = frozenset({"rules", "together", "at_most_one", "once", "possible"})
+DATA_KEYS = frozenset({"together", "at_most_one", "once", "possible"})
 """Keys valid only in the top-level `[verify]`: properties of data and of multiple entities."""
 REQUIRE_PROOF = "require_proof"
 """The key of the top-level `[verify]` that makes every unproved data property a failure."""
@@ -535,7 +534,10 @@ def _serve(table: _Table) -> ServeSection:
     for key in ("max_body", "max_buffered"):
         if isinstance(size := table.data.get(key), str):
             table.data[key] = bytes_of(size) or 0
-    return table.read(ServeSection, proxies="trusted_proxies")
+    if table.data.get("types", "strict") != "strict":
+        hint = hints()["removed-loose-types"]
+        table.report("E271", "types", f"soma.toml: {hint.message}", "remove `types` from [serve]")
+    return table.read(ServeSection, ("types",), proxies="trusted_proxies")
 
 
 def _history(table: _Table) -> HistorySection:

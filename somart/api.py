@@ -34,7 +34,6 @@ from .core.model.program_spec import (
     SettingSpec,
     SourceMap,
     StorageFacts,
-    TestAssert,
     TestProperty,
     TimerInfo,
     TransitionSpec,
@@ -49,7 +48,6 @@ from .core.txn.cell import (
     every,
     handler,
     invariant,
-    test_assert,
     test_block,
     test_property,
 )

@@ -139,9 +139,8 @@ class EmbeddedApp:
     def _contract(self, cell: str, handler: str) -> HandlerContract:
         for found in self._spec.cells:  # among namesakes, the first with the handler wins
             if found.soma_name == cell and handler in found.soma_handlers:
-                loose = self._spec.manifest.serve.types == "loose"
                 info = found.soma_handlers[handler]
-                return HandlerContract(info.given if self._request else info, self._codecs, loose)
+                return HandlerContract(info.given if self._request else info, self._codecs)
         raise no_handler(handler, cell)
 
 

@@ -19,7 +19,7 @@ from ..frontend.linking.file_links import links_of
 from ..frontend.program import Program
 from ..frontend.source import Source
 from ..manifest import DATA_KEYS, Manifest
-from ..properties.data_rules import state_rules, with_rules
+from ..properties.data_rules import state_rules
 from ..resolve.annotations.access_control import credential_source
 from ..resolve.annotations.claims import claims_record
 from ..resolve.code.effects import has_external_calls
@@ -73,9 +73,7 @@ def generate(
     A `cache` must always be used with the same `runtime`.
     Raises `CompileError` if the program is nested too deeply for Python.
     """
-    if "rules" in manifest.verify:
-        program = with_rules(program, manifest)[0]
-    new_context = _contexts(program, manifest)
+    new_context = _contexts(program)
     context = new_context()
     routines, parameters, responses = context.routines, context.parameters, context.responses
     cells = [CellModules(x, new_context(), runtime) for x in program.cells if not is_plain_type(x)]
@@ -98,14 +96,14 @@ def generate(
 
 def generate_cell(program: Program, cell: n.Cell, runtime: str) -> CellFiles:
     """Generate one top-level cell as a single module, which `soma eval` can run alone."""
-    return CellModules(cell, _contexts(program, Manifest())(), runtime).generate(split=False)
+    return CellModules(cell, _contexts(program)(), runtime).generate(split=False)
 
 
-def _contexts(program: Program, manifest: Manifest) -> Callable[[], ModuleContext]:
+def _contexts(program: Program) -> Callable[[], ModuleContext]:
     """Analyze a program, and return a function that makes the context of each module."""
     routines = Routines(program)
     effects = EffectAnalysis(routines)
-    kinds = CheckedTypes(routines, validated=manifest.serve.types != "loose")
+    kinds = CheckedTypes(routines)
     parameters, responses = ParameterWriter(kinds), ResponseAnalysis(routines)
     analyses = routines, effects, kinds, parameters, responses, StraightLineCode(routines)
     return partial(ModuleContext, *analyses)

@@ -65,7 +65,7 @@ def judges_of(kind: type[Declaration]) -> tuple[Judge, ...]:
         return layout.package_findings, access.credential_findings
     if issubclass(kind, n.Const | n.Alias | n.Use):
         return ()  # loading replaces them, so they are judged where they are used
-    if issubclass(kind, n.Face | n.Rules | n.Test):
+    if issubclass(kind, n.Face | n.PropertyTest | n.Test):
         return ()  # they concern only the compiler
     assert_never(kind)
 

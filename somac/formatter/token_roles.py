@@ -93,7 +93,6 @@ class _RoleAssigner:
             n.Transition: self.transition,
             n.Face: self.section,
             n.Interior: self.section,
-            n.Rules: self.rules,
             n.DataRule: self.data_rule,
             n.Policy: self.data_rule,
             n.ForRows: self.for_rows,
@@ -115,7 +114,6 @@ class _RoleAssigner:
             n.Variants: self.row,
             n.Every: self.every,
             n.PropertyTest: self.property_test,
-            n.Assert: self.head,
             n.Promise: self.head,
         }
 
@@ -307,9 +305,6 @@ class _RoleAssigner:
             self.marks.entries.update(heads)
             if len(heads) != (node.guard is not None) + (node.effect is not None):
                 raise UncoveredToken  # Of two effects, the tree keeps only the last.
-
-    def rules(self, node: n.Rules) -> None:
-        self.begin(node.rules)
 
     def data_rule(self, node: n.DataRule | n.Policy) -> None:
         start = self.at[node.span.start]

@@ -1030,10 +1030,6 @@ class RecordFields(Node):
     partial: bool = False
 
 
-class Assert(Node):
-    value: Expr
-
-
 class PropertyTest(Node):
     name: str
     variable: str
@@ -1042,16 +1038,6 @@ class PropertyTest(Node):
     high: int
     count: int | None
     ensures: Expr
-
-
-Rule = Assert | PropertyTest
-
-
-class Rules(Node):
-    """A `rules` section or, if `bare`, assertions and property tests directly in a cell body."""
-
-    rules: tuple[Rule, ...]
-    bare: bool = False
 
 
 CHANGES = "changes"
@@ -1264,7 +1250,7 @@ Section = (
     | Memory
     | Interior
     | Handler
-    | Rules
+    | PropertyTest
     | Machine
     | Every
     | After

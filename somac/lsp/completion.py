@@ -44,7 +44,6 @@ SECTIONS = {
     "migrate": "a numbered migration of its slots",
     "interior": "nested cells",
     "rule": "a property of its data, which `soma verify` checks",
-    "rules": "the assertions of a test cell",
 }
 STATEMENTS = (
     "let",

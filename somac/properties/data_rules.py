@@ -1,4 +1,4 @@
-"""The rules of a program, from its cells and from `[verify.rules]` of soma.toml."""
+"""The rules of a program's cells, and the properties of its states in `[verify]` of soma.toml."""
 
 import re
 from collections import Counter
@@ -12,17 +12,10 @@ from somart.core.model.rule_spec import AT_MOST_ONE, ONCE, TOGETHER, StateRule, 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
 from ..frontend.catalogue.builtins import Effect, builtins_with
-from ..frontend.declarations.row_rules import expanded
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.expansion.preferred_names import with_preferred_names
-from ..frontend.linking.slot_names import resolve_slot_names
-from ..frontend.parser import parse
-from ..frontend.program import Program, sections, slots_of, stated_rules
+from ..frontend.program import Program, per_program, sections, stated_rules
 from ..frontend.source import Source, Span
-from ..frontend.syntax.shorthands import optional_chain
 from ..manifest import DATA_KEYS, Manifest, span_of_key
 from ..resolve.data_flow.rule_reads import RULE_HANDLER
-from .per_manifest import per_manifest
 
 TRANSITION = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 _BY_KEY = builtins_with(Effect.READ_STATE) | {"get", "has"}
@@ -37,44 +30,8 @@ class ClientCall(NamedTuple):
     user: str = ""
 
 
-@per_manifest
-def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diagnostic]]:
-    """Return the program with the rules from soma.toml added to their cells, and any errors."""
-    wrong: list[Diagnostic] = []
-    added: dict[int, list[n.DataRule]] = {}
-    rules = manifest.verify.get("rules")
-    if any(one.name == "rules" for cell in program.all_cells for one in sections(cell, n.Machine)):
-        rules = _string_entries(rules)  # The other entries configure the machine named "rules".
-    if not isinstance(rules, Mapping | None):
-        wrong.append(_rule_error("rules", 'write it as a table: [verify.rules] name = "EXPR"'))
-    for name, written in (rules if isinstance(rules, Mapping) else {}).items():
-        rule = _parse_rule(name, written, manifest.source)
-        if isinstance(rule, Diagnostic):
-            wrong.append(rule)
-            continue
-        rule = rewrite(rule, optional_chain)
-        cell = _owner(program, rule)
-        if cell is not None:
-            rule = with_preferred_names(program, cell, resolve_slot_names(program, cell, rule))
-        if cell is not None and isinstance(rule := expanded(program, cell, rule), Diagnostic):
-            wrong.append(rule)
-        elif cell is not None and rule not in cell.sections:
-            added.setdefault(id(cell), []).append(rule)
-    if not added:
-        return program, wrong
-    cells = tuple(
-        replace(cell, sections=(*cell.sections, *added.get(id(cell), ()))) for cell in program.cells
-    )
-    return program.with_cells(cells), wrong
-
-
-@per_manifest
-def as_verified(program: Program, manifest: Manifest) -> tuple[Program, list[Diagnostic]]:
-    """Return the result of `with_rules`, with the names that the rules have in a report."""
-    return with_rules(_with_distinct_titles(program), manifest)
-
-
-def _with_distinct_titles(program: Program) -> Program:
+@per_program
+def as_verified(program: Program) -> Program:
     """Put its cell before each title that several cells use, since verdicts go by the title."""
     titles = ({rule.name for rule in sections(cell, n.DataRule)} for cell in program.all_cells)
     shared = {title for title, count in Counter(chain.from_iterable(titles)).items() if count > 1}
@@ -98,31 +55,6 @@ def possible_title(state: str) -> str:
     return f"{state} is possible"
 
 
-def _string_entries(table: object) -> dict[str, str]:
-    items = table.items() if isinstance(table, Mapping) else ()
-    return {name: value for name, value in items if isinstance(value, str)}
-
-
-def _rule_error(name: str, why: str) -> Diagnostic:
-    return Diagnostic("E280", Severity.ERROR, f"soma.toml: the rule `{name}`: {why}")
-
-
-def _parse_rule(name: str, written: object, manifest: Source | None) -> n.DataRule | Diagnostic:
-    if not isinstance(written, str):
-        return _rule_error(name, "the expression must be a quoted string")
-    source = Source(f"soma.toml: {name}", f'cell Rules {{ rule "rule" {written}\n}}')
-    parsed = parse(source)
-    found = parsed.module.cells[0].sections if parsed.module is not None else ()
-    if len(found) == 1 and isinstance(found[0], n.DataRule):
-        if found[0].enforced:
-            return _rule_error(name, "only a rule in a cell can be `[enforced]`")
-        return replace(
-            found[0], name=name, span=manifest_line("verify.rules", name, manifest) or found[0].span
-        )
-    why = parsed.diagnostics[0].message if parsed.diagnostics else "expected an expression"
-    return _rule_error(name, why)
-
-
 def manifest_line(section: str, name: str, manifest: Source | None) -> Span | None:
     """Return the span from a key in soma.toml to the end of its line."""
     if manifest is None:
@@ -130,22 +62,6 @@ def manifest_line(section: str, name: str, manifest: Source | None) -> Span | No
     key = span_of_key(manifest, section, name)
     end = manifest.text.find("\n", key.start)
     return Span(manifest, key.start, len(manifest.text) if end < 0 else end)
-
-
-def _owner(program: Program, rule: n.DataRule) -> n.Cell | None:
-    """Return the cell that a rule belongs to: the one with the most slots that the rule names.
-
-    If the rule calls `get_status`, cells with a state machine take precedence.
-    """
-    names = {node.name for node in walk(rule) if isinstance(node, n.Name)}
-    reads_state = any(isinstance(node, n.Call) and node.name == "get_status" for node in walk(rule))
-
-    def fit(cell: n.Cell) -> tuple[bool, int]:
-        sites = bool(sections(cell, n.Machine))
-        qualified = (name for name in names if name.partition(".")[0] == cell.name)
-        return reads_state and sites, len(names & {*slots_of(cell), *qualified})
-
-    return max(program.live, key=fit, default=None)
 
 
 def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:

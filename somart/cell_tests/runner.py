@@ -20,14 +20,13 @@ from ..core.errors import FAILURES, SomaError, as_soma_error, type_error
 from ..core.executor.app import App, configured
 from ..core.executor.row_bounds import assert_row_bounds
 from ..core.model.error_location import Location, call_stack, callers, locate, trace_lines
-from ..core.model.program_spec import TestAssert, TestBlock, TestProperty
+from ..core.model.program_spec import TestBlock, TestProperty
 from ..core.node.doubles import Doubles
 from ..core.std.numbers.randomness import generator
 from ..core.txn.program import ProgramSpec, served_cell
 from ..core.validation.handler_signature import start_hook
 from ..core.values import Value
-from ..core.values.file_references import described_text
-from .scenario import AssertionFailed, Scenario, compares
+from .scenario import AssertionFailed, Scenario
 lazy from ..core.txn.cell import Cell
 
 FAILED = "FAILED"
@@ -146,7 +145,7 @@ def _title(program: ProgramSpec, cell: type[Cell]) -> str:
 
 def _selected(
     program: ProgramSpec, cell: type[Cell], only: str
-) -> Sequence[TestAssert | TestBlock | TestProperty] | None:
+) -> Sequence[TestBlock | TestProperty] | None:
     """Return the checks of a cell that `only` selects, or None to skip the cell."""
     if only.lower() in _title(program, cell).lower():
         return cell.soma_checks
@@ -166,16 +165,13 @@ class _TestRunner:
         self._details: list[str] = []
         self.outcomes: list[CheckOutcome] = []
 
-    def run_cell(self, cell: Cell, checks: Sequence[TestAssert | TestBlock | TestProperty]) -> None:
+    def run_cell(self, cell: Cell, checks: Sequence[TestBlock | TestProperty]) -> None:
         self._out.write(f"test {_title(self._app.spec, type(cell))} ...\n")
         for check in checks:
             self._failure, self._details = "", []
             started = perf_counter()
             file, line = _location(self._app.spec, type(cell), check.method)
-            if isinstance(check, TestAssert):
-                label = f"assert {check.source}"
-                self._check_assert(cell, check, label)
-            elif isinstance(check, TestBlock):
+            if isinstance(check, TestBlock):
                 label = f'test "{check.name}"'
                 self._check_block(cell, check, label)
             else:
@@ -216,25 +212,6 @@ class _TestRunner:
     def _detail(self, line: str) -> None:
         self._details.append(line)
         self._err.write(f"{DETAIL}{line}\n")
-
-    # --- assert ----------------------------------------------------------------------------------
-
-    def _check_assert(self, cell: Cell, check: TestAssert, label: str) -> None:
-        try:
-            value = self._call(cell, check.method)
-        except SomaError as error:
-            self._report(label, f"ERROR: {error}")
-            self._detail_calls(error)
-            return
-        if check.op is None:
-            self._report(label, "" if ops.truthy(value) else FAILED)
-            return
-        left, right = value
-        passed = compares(check.op, left, right)
-        self._report(label, "" if passed else FAILED)
-        if not passed:
-            self._detail(f"left:  {described_text(left)}")
-            self._detail(f"right: {described_text(right)}")
 
     # --- test blocks -----------------------------------------------------------------------------
 

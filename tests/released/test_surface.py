@@ -33,9 +33,10 @@ REMOVED = (
     r"python somart\.(Arrow|ops\.record|node\.main|tracing\.locate|Slot\.among|Slot\.first)",
     r"python somac\.(frontend\.load\.load|fixing\.(find_fixes|apply_edits)|linting\.lint)",
     r"python somac\.verify\.verify",
-    # `[native]`, `[sampled]` and `types = "loose"`.
+    # `[native]`, `[sampled]`, `[verify.rules]` and single assertions.
+    r"python somart\.(TestAssert|test_assert)",
     r"builtin \w+\(.*\) \[native\]|python somart\.native|diagnostic E220",
-    r"property sampled|soma\.toml \[serve\] types",
+    r"property sampled|soma\.toml \[verify\.rules\].*",
 )
 """Patterns of the lines that the changelog lists as removed."""
 

@@ -113,10 +113,8 @@ def _section(section: n.Section, indent: int) -> str:
             return _machine(section, indent)
         case n.Face(declarations):
             return _braces("face", [_face_item(d, indent + 1) for d in declarations], indent)
-        case n.Rules(rules, bare):
-            if bare:
-                return ("\n" + "    " * indent).join(_rule(r, indent) for r in rules)
-            return _braces("rules", [_rule(r, indent + 1) for r in rules], indent)
+        case n.PropertyTest():
+            return _property_test(section, indent)
         case n.Every(milliseconds, body, calendar):
             rhythm = calendar_text(calendar) if calendar else _duration(milliseconds)
             return f"every {rhythm} {ExpressionPrinter(indent).block(body)}"
@@ -273,15 +271,11 @@ def _signature(item: n.Signature) -> str:
     return f"{item.kind} {item.name}({params_text(item.params)}){returns}"
 
 
-def _rule(rule: n.Rule, indent: int) -> str:
-    match rule:
-        case n.Assert(value):
-            return f"assert {_expr(value, indent)}"
-        case n.PropertyTest():
-            count = f" count {rule.count}" if rule.count is not None else ""
-            variable = f"{rule.variable}: {rule.type} in {rule.low}..{rule.high}"
-            ensures = _expr(rule.ensures, indent)
-            return f"property {quoted(rule.name)} forall {variable}{count} ensures {ensures}"
+def _property_test(test: n.PropertyTest, indent: int) -> str:
+    count = f" count {test.count}" if test.count is not None else ""
+    variable = f"{test.variable}: {test.type} in {test.low}..{test.high}"
+    ensures = _expr(test.ensures, indent)
+    return f"property {quoted(test.name)} forall {variable}{count} ensures {ensures}"
 
 
 def _scale_entry(entry: n.ScaleEntry) -> str:

@@ -4,7 +4,7 @@
 ((identifier) @type (#match? @type "^[A-Z]"))
 ((identifier) @keyword
   (#any-of? @keyword
-    "memory" "face" "scale" "rules" "invariant" "initial" "guard" "effect"
+    "memory" "face" "scale" "invariant" "initial" "guard" "effect"
     "signal" "emit" "each" "later" "cancel" "property" "forall" "ensures" "rule"
     "const" "setting" "test" "policy" "migrate" "convert" "into" "drop" "backfill"
     "workflow" "step" "until" "undo" "abort" "tenant"))

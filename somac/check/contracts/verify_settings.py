@@ -11,6 +11,7 @@ from ...frontend import nodes as n
 from ...frontend.base.spelling import misspelt, nearest
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import sections
+from ...frontend.syntax.foreign_syntax import hints
 from ...manifest import DATA_KEYS, REQUIRE_PROOF, VERIFY_KEYS, span_of_key
 from ..context import CheckContext
 
@@ -22,6 +23,11 @@ def check_verify_config(context: CheckContext) -> Iterator[Diagnostic]:
     machines = {m.name for c in context.program.all_cells for m in sections(c, n.Machine)}
     table = context.manifest.verify
     known = VERIFY_KEYS | DATA_KEYS | {REQUIRE_PROOF} | machines
+    if "rules" in table and "rules" not in machines:
+        yield hints()["removed-manifest-rules"].added_to(
+            _unknown(context, "verify", "rules", known)
+        )
+        return
     yield from _section(context, "verify", table, known)
     for name in machines - VERIFY_KEYS:
         inner = table.get(name)

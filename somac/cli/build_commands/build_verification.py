@@ -74,12 +74,9 @@ def _required_only(
         replace(machine, verdicts=tuple(x for x in machine.verdicts if not _needs_search(x)))
         for machine in report.temporal
     )
-    mistakes = as_verified(program, manifest)[1]
-    report = replace(report, temporal=temporal, diagnostics=(*report.diagnostics, *mistakes))
+    report = replace(report, temporal=temporal)
     parts = (*cell.sections for cell in program.all_cells)
     if any(isinstance(x, n.DataRule | n.Policy) and is_needed_by_build(program, x) for x in parts):
-        if mistakes:  # They must not excuse a missing proof.
-            manifest = replace(manifest, verify={})
         report = _with_required_proofs(report, program, manifest, cache)
     return summary(report) | ({"partial": True} if is_partial else {})
 
@@ -88,7 +85,7 @@ def _with_required_proofs(
     report: VerifyReport, program: Program, manifest: Manifest, cache: ModelCache | None
 ) -> VerifyReport:
     options = RunOptions(cache=cache, is_short=True, trusts_proofs=True)
-    ruled = as_verified(program, manifest)[0]
+    ruled = as_verified(program)
     selection = required_selection(ruled, manifest)
     required = with_verdicts(report, program, manifest, options._replace(selection=selection))
     # The search for the other rules of a cell reaches further states, which suggest lemmas.

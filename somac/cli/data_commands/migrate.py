@@ -25,7 +25,7 @@ lazy from somart.postgres.database_checks import check_program
 
 from ...frontend.base.gc_pause import gc_paused
 from ..base.process_setup import with_deep_stack
-from ..base.terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
+from ..base.terminal import print_error, print_stderr, print_stdout, progress
 lazy from ...data.access_findings import SIGN_IN_AGAIN, has_guards
 lazy from ...data.background_findings import reads_job_results
 lazy from ...data.data_check import DataCheck
@@ -38,7 +38,7 @@ lazy from ...data.schema_file import acknowledged_removals
 lazy from ...frontend.linking.migration_files import as_written
 lazy from ...frontend.nodes import DataRule
 lazy from ...frontend.program import Program, sections
-lazy from ...properties.data_rules import has_manifest_properties, has_properties, with_rules
+lazy from ...properties.data_rules import has_manifest_properties, has_properties
 lazy from ...resolve.data_flow.rule_checks import PROVED, is_checked
 lazy from ...verify.scheduler.rule_verification import assumptions_of
 lazy from ..pipeline.certificate_cache import cached_verdicts, store_verdicts
@@ -205,10 +205,6 @@ def _try_on_data(
     """Return the report for a copy of the data, or print an error and return None."""
     if (unit := read_runnable(new)) is None:
         return None
-    program, errors = with_rules(unit.program, unit.manifest)
-    if report_diagnostics(errors):
-        return None
-    unit = replace(unit, program=program)
     spec = compile_in_memory(unit)
     try:
         if isinstance(source, DatabaseUrl):

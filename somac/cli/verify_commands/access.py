@@ -45,7 +45,7 @@ def _show(unit: CompilationUnit) -> int:
 
 
 def _check(unit: CompilationUnit) -> int:
-    review = AccessReview(as_verified(unit.program, unit.manifest)[0])
+    review = AccessReview(as_verified(unit.program))
     with progress("comparing access"):
         review.decide(unit.manifest)
     if not (findings := review.findings()):

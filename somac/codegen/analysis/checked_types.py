@@ -20,10 +20,10 @@ from . import kinds as k
 class CheckedTypes:
     """The checker's types as the kinds of `kinds.py`. An uncertain type is ANY."""
 
-    def __init__(self, routines: Routines, validated: bool = True) -> None:
+    def __init__(self, routines: Routines) -> None:
         self.routines = routines
         self.types = infer(routines.program)
-        self._enforced = validated and self.types.are_enforced
+        self._enforced = self.types.are_enforced
         # Markup passes for a String, but is no `str`.
         names = {call.name for routine in routines for call in calls(routine.nodes)}
         self._has_markup = not names.isdisjoint(("markup", "trusted_html"))

@@ -9,13 +9,11 @@ from somart.core.model.program_spec import STRAIGHT_METHOD
 from somart.core.model.read_plan import CALL, SEARCH_OPERAND
 from somart.core.model.slot_properties import MILLISECONDS
 from somart.core.values.each_steps import Loop
-from somart.core.values.string_format import float_text
 
 from ...check.storage.affinity import affinity_of
 from ...check.storage.slot_properties import has_retention
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.catalogue.operators import COMPARISONS
 from ...frontend.declarations.program_scale import is_local
 from ...frontend.expansion.builtin_types import has_int_keys, tuple_key
 from ...frontend.program import Program, handlers_of, per_program, python_of, sections
@@ -145,14 +143,6 @@ class TransitionHook(NamedTuple):
     method: Method
 
 
-class Assertion(NamedTuple):
-    span: Span
-    source: str
-    operator: str | None  # of a comparison, whose method returns both operands
-    method: Method
-    decorator: str = "test_assert"
-
-
 class PropertyTest(NamedTuple):
     span: Span
     name: str
@@ -205,7 +195,7 @@ class CellClass(NamedTuple):
     timers: Sequence[Timer] = ()
     continuations: Mapping[str, tuple[Loop, Method]] = {}  # by digest
     transition_hooks: Sequence[TransitionHook] = ()
-    tests: Sequence[Assertion | PropertyTest | BlockTest] = ()
+    tests: Sequence[PropertyTest | BlockTest] = ()
     scenario_helpers: Sequence[tuple[Span, Method]] = ()
     key_methods: Mapping[str, Method] = {}
     queries: Sequence[QueryMethod] = ()
@@ -630,20 +620,15 @@ class CellLowering:
 
     # --- test cells ---
 
-    def _tests(self) -> Iterator[Assertion | PropertyTest | BlockTest]:
+    def _tests(self) -> Iterator[PropertyTest | BlockTest]:
         """Yield the tests in source order, in which they are reported."""
-        assertions, properties = count(1), count(1)
+        properties = count(1)
         for number, section in enumerate(self.cell.sections, 1):
             if isinstance(section, n.Test):
                 method = self._scenario_method(f"_test_{number}", section)
                 yield BlockTest(section.span, section.name, method)
-            if not isinstance(section, n.Rules):
-                continue
-            for rule in section.rules:
-                if isinstance(rule, n.Assert):
-                    yield self._assertion(f"_assert_{next(assertions)}", rule)
-                elif isinstance(rule, n.PropertyTest):
-                    yield self._property_test(f"_property_{next(properties)}", rule)
+            elif isinstance(section, n.PropertyTest):
+                yield self._property_test(f"_property_{next(properties)}", section)
 
     def _scenario_helpers(self) -> Iterator[tuple[Span, Method]]:
         parameters = self._module.parameters
@@ -666,18 +651,6 @@ class CellLowering:
         mark_unused(out.lines, lowering.routine)
         return Method(name, params, out.lines)
 
-    def _assertion(self, name: str, rule: n.Assert) -> Assertion:
-        value, routine = rule.value, self._routines.of(rule.value)
-        if not (isinstance(value, n.Binary) and value.op in COMPARISONS):
-            method = self._method(name, (), routine, rule.span)
-            return Assertion(rule.span, _assertion_text(value), None, method)
-        out = CodeWriter(rule.span)
-        lowering = RoutineLowering(self._module, routine, out)
-        left, right = lowering.operands((value.left, value.right))
-        out.add(f"return {left.text}, {right.text}")
-        method = Method(name, (), out.lines, routine.is_async, "tuple[Value, Value]")
-        return Assertion(rule.span, _assertion_text(value), value.op, method)
-
     def _property_test(self, name: str, rule: n.PropertyTest) -> PropertyTest:
         routine = self._routines.of(rule.ensures)
         param = routine.names.of(routine.scopes.function.variables[0])
@@ -698,27 +671,6 @@ def _property(node: n.Property) -> Property:
     if has_retention(node):
         return node.name, value_of(node.args[0]), MILLISECONDS
     return (node.name, *map(value_of, node.args))
-
-
-def _assertion_text(node: n.Node) -> str:
-    """Return an asserted expression as `soma test` prints it."""
-    if isinstance(node, n.Binary):
-        return f"{_assertion_text(node.left)} {node.op} {_assertion_text(node.right)}"
-    if isinstance(node, n.Call) and not node.piped:
-        return f"{node.spelling}({', '.join(_assertion_text(a) for a in node.args)})"
-    if isinstance(node, n.Name):
-        return node.name
-    if isinstance(node, n.Bool):
-        return "true" if node.value else "false"
-    if isinstance(node, n.Int):
-        return str(node.value) if -(2**63) <= node.value < 2**63 else "?"
-    if isinstance(node, n.Float):
-        return float_text(node.value).removesuffix(".0")
-    if isinstance(node, n.Str):
-        return f'"{node.value}"'
-    if isinstance(node, n.Unary) and node.op == "-":
-        return f"0 - {_assertion_text(node.operand)}"
-    return "?" if isinstance(node, n.Unit | n.Duration | n.Percent) else "..."
 
 
 @per_program

@@ -117,7 +117,7 @@ class CellModules:
         text, lines = render_mapped(template, cells=self._classes)
         check_nesting(unmarked(text), lines, self.cell.span)
         paths = {source.path for source in self.context.routines.program.sources}
-        # The rules of soma.toml are in no source file.
+        # A rule that the prover suggests is in no source file.
         located = ((at, x if x.source.path in paths else self.cell.span) for at, x in lines)
         return _Classes(text, tuple(located))
 

@@ -109,9 +109,9 @@ def _call_in_steps(
 ) -> PyExpr:
     """Lower a call to a handler that contains `each`.
 
-    A test runs all steps in its own transaction. From anywhere else the call is an error.
+    A property test runs all steps in its own transaction. From anywhere else the call is an error.
     """
-    if lowering.routine.source.kind not in ("assert", "property"):
+    if lowering.routine.source.kind != "property":
         return lowering.after(values, lowering.type_error(several_transactions(name).message))
     method = lowering.routines.names.of(routine.cell).handlers[routine.source.name]
     listed = handler_arguments(lowering, routine, values)

@@ -67,7 +67,6 @@ RUNTIME_NAMES = frozenset(
         "soma_rows",
         "std",
         "succeeded",
-        "test_assert",
         "test_block",
         "test_property",
         "type_error",

@@ -21,7 +21,7 @@ _MARK = re.compile(f"\1(\\d+) (\\d+) (\\d+)\2|{_END}")
 
 def marked(code: str, span: Span, sources: Sequence[Source]) -> str:
     """Return an expression that the source map locates at `span`."""
-    if span.source not in sources:  # such as the rules of soma.toml
+    if span.source not in sources:  # such as a rule that the prover suggests
         return code
     return f"\1{sources.index(span.source)} {span.start} {span.end}\2{code}{_END}"
 

@@ -160,8 +160,8 @@ class ProgramParts:
         cell, node, part, routines = section
         nodes = self._resolution.written(node)
         tree = flattened(nodes)
-        is_assertion = cell.kind == "test" and isinstance(node, n.Rules)
-        if not (isinstance(node, _FOLLOWED) or is_assertion):
+        is_property = cell.kind == "test" and isinstance(node, n.PropertyTest)
+        if not (isinstance(node, _FOLLOWED) or is_property):
             self._shared.append((part.name, tree))
         self._encoder.type_names = set()
         summaries = [self._summaries.of_nodes(nodes), *map(self._summaries.of_routine, routines)]

@@ -64,7 +64,9 @@ def _fits_handler(program: Program, cell: n.Cell, section: n.Node, name: str, co
     if isinstance(section, n.Const):  # it can call only builtins
         return False
     handler = handlers_of(cell).get(name)
-    is_test = isinstance(section, n.Test) or (cell.kind == "test" and isinstance(section, n.Rules))
+    is_test = isinstance(section, n.Test) or (
+        cell.kind == "test" and isinstance(section, n.PropertyTest)
+    )
     if handler is None and is_test:
         handler = next((handler for _, handler in program.handlers_for(cell, name)), None)
     return handler is not None and handler is not section and handler.takes(count)

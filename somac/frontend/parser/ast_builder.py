@@ -515,12 +515,6 @@ class AstBuilder:
 
     # --- rules and tests ---
 
-    def visit_rules(self, tree: ParseTree) -> n.Rules:
-        return n.Rules(self.all(tree.kids), span=self.span(tree))
-
-    def visit_bare_rules(self, tree: ParseTree) -> n.Rules:
-        return n.Rules(self.all(tree.kids), bare=True, span=self.span(tree))
-
     def visit_data_rule(self, tree: ParseTree) -> n.DataRule:
         text, *marks, value = tree.kids
         words = tuple(word.text for group in marks for word in group.kids)
@@ -638,9 +632,6 @@ class AstBuilder:
         name, *properties = tree.kids
         props = self.build(properties[0]) if properties else ()
         return n.Drop(word(name), props, span=self.span(tree))
-
-    def visit_assertion(self, tree: ParseTree) -> n.Assert:
-        return n.Assert(self.only(tree), span=self.span(tree))
 
     in_test = False
 

@@ -12,13 +12,11 @@ _SECTIONS = [
     "interior",
     "on",
     "rule",
-    "rules",
     "state",
     "every",
     "after",
     "scale",
     "variants",
-    "assert",
     "property",
 ]
 _STATEMENTS = [

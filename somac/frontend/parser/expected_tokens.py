@@ -1,9 +1,8 @@
 """Maps the grammar rule that failed last to the "expected …" part of a syntax error."""
 
 STATEMENT = "statement (let, return, if, match, signal, require, or expression)"
-SECTION = "face, memory, interior, on, rules, state, every, or scale"
+SECTION = "face, memory, interior, on, rule, state, every, or scale"
 FACE_ITEM = "promise, signal, or await"
-RULE = "assert or property"
 SCALE_KEY = "replicas, shard, consistency, tolerance, cpu, memory, or disk"
 
 # What could appear instead of each closing brace. At the end of the file, the brace itself is
@@ -18,7 +17,6 @@ _CLOSERS = {
     "TRANSITION_END": ("E010", "'guard', 'effect', or '}'"),
     "SCALE_END": ("E010", SCALE_KEY),
     "VARIANTS_END": ("E010", "PascalCase variant name"),
-    "RULES_END": ("E013", RULE),
     "MATCH_END": ("E010", "literal"),
 }
 
@@ -126,7 +124,6 @@ _OTHERS = {
     "interval": ("E010", "interval (e.g., 30s, 5min, 1h)"),
     "delay": ("E010", "delay (e.g., 5s, 1min, 500ms)"),
     "face_item": ("E013", FACE_ITEM),
-    "rule": ("E013", RULE),
     "assign_op": ("E010", "'='"),
     "option_value": ("E010", "literal"),
     "else": ("E010", "'else'"),

@@ -3,7 +3,7 @@
 # Rules that only choose or group. Their children take their place in the tree.
 TRANSPARENT = frozenset(
     [
-        *("item", "cell", "section", "face_item", "rule", "stmt", "keyword_stmt", "plain_stmt"),
+        *("item", "cell", "section", "face_item", "stmt", "keyword_stmt", "plain_stmt"),
         *("constraint", "comparison", "sum", "operand", "primary", "upper_form", "argument"),
     ]
 )

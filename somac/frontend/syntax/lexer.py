@@ -45,7 +45,6 @@ CONTEXTUAL_KEYWORDS = frozenset(
         "memory",
         "face",
         "property",
-        "rules",
         "scale",
     ]
 )

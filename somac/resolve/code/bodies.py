@@ -17,7 +17,7 @@ INVARIANT_NAMES = ("_slot_len", "_slot_name", "_key")
 class Body(Frozen):
     """One unit of executable code.
 
-    `kind` is "handler", "every", "after", "guard", "effect", "invariant", "rule", "assert",
+    `kind` is "handler", "every", "after", "guard", "effect", "invariant", "rule",
     "property" or "test". `name` is used in reports. `params` are the variables bound on entry.
     A "test" is a test block, or with a `handler` a helper that runs as part of one.
     """
@@ -52,7 +52,7 @@ class Body(Frozen):
     @property
     def is_test(self) -> bool:
         """Whether this is test code, which only other test code can call."""
-        return self.kind in ("assert", "property", "test")
+        return self.kind in ("property", "test")
 
 
 def handler_bodies(cell: n.Cell) -> list[Body]:
@@ -95,12 +95,8 @@ def all_bodies(cell: n.Cell) -> Iterator[Body]:
     yield from (rule_body(cell, rule) for rule in sections(cell, n.DataRule))
     for block in sections(cell, n.Test):
         yield Body(cell, "test", f'test "{block.name}"', block.body)
-    for section in sections(cell, n.Rules):
-        for test in section.rules:
-            if isinstance(test, n.Assert):
-                yield Body(cell, "assert", "assert", test.value)
-            elif isinstance(test, n.PropertyTest):
-                yield Body(cell, "property", test.name, test.ensures, (test.variable,))
+    for test in sections(cell, n.PropertyTest):
+        yield Body(cell, "property", test.name, test.ensures, (test.variable,))
 
 
 def _timers(cell: n.Cell) -> Iterator[Body]:

@@ -122,7 +122,7 @@ class LivenessProofs:
 
     @cached_property
     def model(self) -> LivenessModel:
-        ruled = as_verified(self._program, self._manifest)[0]
+        ruled = as_verified(self._program)
         return LivenessModel(model_of(ruled, self._manifest, _TOPIC), self._solver)
 
     def begin(self) -> None:

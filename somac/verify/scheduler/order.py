@@ -49,9 +49,9 @@ def with_verdicts(
 ) -> VerifyReport:
     """Add the verdicts on the data of a program that compiles to the model checker's report."""
     progress = progress or Progress()
-    ruled, errors = as_verified(program, manifest)
+    ruled = as_verified(program)
     access = AccessReview(ruled)
-    if options.selection == EVERYTHING and not (errors or options.trusts_proofs):
+    if options.selection == EVERYTHING and not options.trusts_proofs:
         progress.begin(Stage.ACCESS)
         access.decide(manifest)
         for finding in access.findings()[:1]:
@@ -64,8 +64,6 @@ def with_verdicts(
     if not (is_complete or _has_liveness(report, manifest)):
         limit = run_resources(ruled, manifest, options)
         return access.added_to(liveness.finish(report, WorkBudget(limit)))
-    if errors:
-        return replace(report, diagnostics=(*report.diagnostics, *errors))
     return _Run(ruled, manifest, options, progress, access, liveness).verdicts(report, is_complete)
 
 

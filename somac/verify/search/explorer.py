@@ -31,11 +31,12 @@ from ...properties.data_rules import (
 from ...properties.per_manifest import per_manifest
 from ...resolve.access.policies import policies_of
 from ...resolve.code.callgraph import call_graph
+from ...resolve.code.scenario_helpers import with_most_scenario_helpers
 from ...resolve.stored.stored_names import without_former_names
 from .counterexamples.confirmation import Confirmation
 from .counterexamples.counterexample_report import FindingFormatter
 from .inputs.response_values import assumed_functions, invented_results, response_shape
-from .inputs.scenario_traces import traces_of_tests, traces_with_test_data, with_assertions_as_tests
+from .inputs.scenario_traces import traces_of_tests, traces_with_test_data
 from .model.actions import ActionGenerator
 from .model.drawn_settings import compared_words
 from .model.external_stubs import sandboxed
@@ -95,10 +96,7 @@ def explore(
     prior: PriorResults | None = None,
 ) -> ExplorationResult:
     """Explore the program's state space and check its properties."""
-    program, diagnostics = as_verified(program, manifest)
-    if diagnostics:
-        return ExplorationResult(diagnostics=tuple(diagnostics))
-    with closing(ProgramExplorer(program, manifest)) as explorer:
+    with closing(ProgramExplorer(as_verified(program), manifest)) as explorer:
         return explorer.findings(budget or SearchBudget(), prior)
 
 
@@ -189,7 +187,7 @@ class ProgramExplorer:
         findings = tuple(reporter.all(results, self.props.all))
         if results.one_node.is_frontier_empty:
             findings += tuple(reporter.stuck(*entity) for entity in self.stuck())
-        return ExplorationResult(findings, (), tuple(self.notes()), self.world.meter.timed_out)
+        return ExplorationResult(findings, tuple(self.notes()), self.world.meter.timed_out)
 
     def search(self, budget: SearchBudget, prior: PriorResults | None = None) -> CombinedResults:
         """Run the search rounds and combine their results.
@@ -600,7 +598,8 @@ def compiled_program(program: Program, manifest: Manifest) -> Compiled:
     rules: dict[str, n.DataRule] = {}
     runnable = program  # Reusing the object keeps the cached result of `resolve`.
     if is_checked:
-        runnable, rules = as_handlers(with_compared_values(with_assertions_as_tests(program)))
+        # Helpers run as part of their tests wherever they can, so that their calls are recorded.
+        runnable, rules = as_handlers(with_compared_values(with_most_scenario_helpers(program)))
     runnable = without_former_names(runnable)
     if is_checked:  # A state has a few rows, which a scan reads faster than a planned query.
         graph = call_graph(runnable)

@@ -33,7 +33,7 @@ def broken_after(source: Path, prop: str, steps: Sequence[str]) -> str:
     """
     program, manifest = _loaded(source)
     program = _with_tests(program, manifest)
-    program, _ = as_verified(program, manifest)
+    program = as_verified(program)
     explorer = ProgramExplorer(program, manifest)
     wanted = next((candidate for candidate in explorer.props.all if candidate.name == prop), None)
     if wanted is None:

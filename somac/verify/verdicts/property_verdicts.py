@@ -139,7 +139,7 @@ def without_verdicts(
     report: VerifyReport, program: Program, manifest: Manifest, selection: Selection = EVERYTHING
 ) -> VerifyReport:
     """Return the report with each data property inconclusive, for a program with `check` errors."""
-    ruled = as_verified(program, manifest)[0]
+    ruled = as_verified(program)
     machines = {m.name for cell in program.all_cells for m in sections(cell, n.Machine)}
     named = [
         (rule.name, rule.span)
@@ -152,7 +152,7 @@ def without_verdicts(
     )
     findings = list(report.findings)
     judge = _Judge(ruled, manifest, {})
-    keys = [key for key in sorted(DATA_KEYS - machines - {"rules"}) if manifest.verify.get(key)]
+    keys = [key for key in sorted(DATA_KEYS - machines) if manifest.verify.get(key)]
     for name, location in (
         *named,
         *((k, manifest_line("verify", k, manifest.source)) for k in keys),

@@ -26,7 +26,7 @@ def with_unknown_names(
     """
     if not has_properties(program, manifest):
         return report
-    ruled = as_verified(program, manifest)[0]
+    ruled = as_verified(program)
     errors = dict(_errors(ruled, checked if ruled is program else check(ruled, manifest)))
 
     def judged(found: Finding) -> Finding:

@@ -33,7 +33,6 @@ from ..model.program_spec import (
     HttpRoute,
     InvariantInfo,
     ScaleSpec,
-    TestAssert,
     TestBlock,
     TestProperty,
     TimerInfo,
@@ -186,11 +185,6 @@ def invariant[F: Callable[..., Any]](*slots: str, source: str) -> Callable[[F], 
     return _declare(InvariantInfo(slots, source, ""))
 
 
-def test_assert[F: Callable[..., Any]](source: str, op: str | None = None) -> Callable[[F], F]:  # noqa: PT028
-    """Declare an `assert` of a test cell. With `op`, the method returns both operands as a pair."""
-    return _declare(TestAssert(source, op, ""))
-
-
 def test_block[F: Callable[..., Any]](name: str) -> Callable[[F], F]:
     """Declare a `test "name" { … }` block."""
     return _declare(TestBlock(name, ""))
@@ -208,8 +202,7 @@ def test_property[F: Callable[..., Any]](
     return _declare(TestProperty(name, variable, low, high, count, "", type_name))
 
 
-test_assert.__test__ = False  # type: ignore[attr-defined]  # not tests of this project
-test_block.__test__ = False  # type: ignore[attr-defined]
+test_block.__test__ = False  # type: ignore[attr-defined]  # not tests of this project
 test_property.__test__ = False  # type: ignore[attr-defined]
 
 
@@ -293,7 +286,7 @@ class Cell:
     soma_rules: ClassVar[tuple[RuleSpec, ...]] = ()
     soma_policies: ClassVar[tuple[PolicySpec, ...]] = ()
     soma_workflows: ClassVar[tuple[WorkflowSpec, ...]] = ()
-    soma_checks: ClassVar[tuple[TestAssert | TestBlock | TestProperty, ...]] = ()
+    soma_checks: ClassVar[tuple[TestBlock | TestProperty, ...]] = ()
     soma_slots: ClassVar[dict[str, SlotDecl[Any]]] = {}
     soma_machines: ClassVar[dict[str, MachineDecl]] = {}
     soma_handler_facts: ClassVar[dict[str, dict[str, Any]]] = {}
@@ -320,9 +313,7 @@ class Cell:
         cls.soma_handlers = {d.name: d for d in declared if isinstance(d, HandlerInfo)}
         cls.soma_timers = tuple(d for d in declared if isinstance(d, TimerInfo))
         cls.soma_invariants = {d.method: d for d in declared if isinstance(d, InvariantInfo)}
-        cls.soma_checks = tuple(
-            d for d in declared if isinstance(d, TestAssert | TestBlock | TestProperty)
-        )
+        cls.soma_checks = tuple(d for d in declared if isinstance(d, TestBlock | TestProperty))
         cls.soma_slots = {m.name: m for m in members.values() if isinstance(m, SlotDecl)}
         cls.soma_machines = {m.name: m for m in members.values() if isinstance(m, MachineDecl)}
         for slot in cls.soma_slots.values():

@@ -64,7 +64,6 @@ lazy from ..txn.program import ProgramSpec
 _DECIMAL = re.compile(r"[+-]?[0-9]{1,30}")
 MAX_UNKNOWN_FIELDS = 20
 """Maximum unknown fields listed in one error, because finding a similar name is slow."""
-LOOSE = "loose"
 """The value of `[serve] types` that passes input on without validation."""
 CATCH_ALL = "request"
 """The handler for all other paths. It receives raw strings and bodies, whatever it declares."""
@@ -136,20 +135,20 @@ class ScalarBody(NamedTuple):
 
 
 class HandlerContract:
-    """The parameters of one handler, for validating calls. With `loose`, types are not checked."""
+    """The parameters of one handler, for validating calls."""
 
-    def __init__(self, handler: HandlerLike, codecs: Codecs, loose: bool = False) -> None:
+    def __init__(self, handler: HandlerLike, codecs: Codecs) -> None:
         self.name = handler.name
         self.params = handler.params
         self.defaults = handler.defaults
         self.least = handler.least
         self.to_wire = codecs.to_wire
-        declared = () if loose or handler.name == CATCH_ALL else handler.types
+        declared = () if handler.name == CATCH_ALL else handler.types
         known = [codecs.of(text) for text in declared]
         self.types = tuple(known) or (ANYTHING,) * len(self.params)
         self.typed_params = list(zip(self.params, self.types, strict=True))
         self.strict = bool(declared)
-        """Whether input is validated. A JSON body must then have the shape in OpenAPI."""
+        """Whether any type is declared. A JSON body must then have the shape in OpenAPI."""
         parts = (*codecs.types.reachable(parse_type(text)) for text in declared)
         self.has_decimals = any(isinstance(codecs.of(x.text).base, DecimalType) for x in parts)
         self.reading: Callable[[], AbstractContextManager[None]] = (
@@ -274,14 +273,13 @@ class ContractRegistry:
 
     def __init__(self, spec: ProgramSpec, codecs: Codecs | None = None) -> None:
         self.codecs = codecs or Codecs(spec.types)
-        self.loose = spec.manifest.serve.types == LOOSE
         self._made: dict[int, tuple[HandlerInfo, HandlerContract]] = {}
 
     def of(self, handler: HandlerInfo) -> HandlerContract:
         """Return the contract for the parameters that external callers pass to `handler`."""
         found = self._made.get(id(handler))
         if found is None:  # keep a reference to the handler so that its id is not reused
-            contract = HandlerContract(handler.given, self.codecs, self.loose)
+            contract = HandlerContract(handler.given, self.codecs)
             found = self._made[id(handler)] = (handler, contract)
         return found[1]
 

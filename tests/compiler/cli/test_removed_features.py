@@ -81,6 +81,7 @@ def test_the_help_lists_no_removed_command():
 
 CELL_KIND = "this kind of cell no longer exists"
 FACE_ITEM = "a face no longer has `given` or `tool`"
+ASSERTIONS = "`rules` and single assertions no longer exist"
 BLOCK = "`cost`, `runtime` and `protocol` no longer exist"
 
 
@@ -97,6 +98,9 @@ BLOCK = "`cost`, `runtime` and `protocol` no longer exist"
         ("cell A { cost { tokens: 100 } }", BLOCK),
         ("cell A { runtime { emit go() } }", BLOCK),
         ("protocol Sale { roles: buyer = A }", BLOCK),
+        ("cell test T { rules { assert 1 == 1  assert 2 == 2 } }", ASSERTIONS),
+        ("cell test T { assert 1 == 1\n    assert 2 == 2\n}", ASSERTIONS),
+        ('cell test T { rules { property "p" forall x: Int in 0..2 ensures x < 2 } }', ASSERTIONS),
         ("cell A { on f() [record] { 1 } }", "'record' has no effect"),
         ('cell A { on f() { think("why") } }', "undefined function: think"),
         ("cell A { on f() { zeros(2, 2) } }", "undefined function: zeros"),
@@ -147,3 +151,33 @@ def test_a_sampled_slot_is_an_error():
     done = call_soma("check", "app.cell")
     assert done.code == 1
     assert "`[sampled]` no longer exists" in done.output
+
+
+@pytest.mark.parametrize("command", ["check", "run", "serve", "verify", "build"])
+@pytest.mark.parametrize(
+    ("manifest", "advice"),
+    [
+        ('[serve]\ntypes = "loose"', "declare a parameter as `Any`"),
+        ('[verify.rules]\nfew = "true"', "write each entry as a `rule` in the cell"),
+        ('[verify]\nrules = { few = "true" }', "write each entry as a `rule` in the cell"),
+    ],
+)
+def test_a_removed_key_of_the_manifest_is_an_error(command, manifest, advice):
+    Path("soma.toml").write_text(manifest)
+    done = call_soma(command, "app.cell")
+    assert done.code == 1
+    assert advice in done.output
+    assert "--> soma.toml:" in done.output
+
+
+def test_a_manifest_may_say_that_types_are_strict():
+    Path("soma.toml").write_text('[serve]\ntypes = "strict"')
+    assert call_soma("check", "app.cell", "--strict").check().output == "✓ All checks passed.\n"
+
+
+def test_a_state_machine_named_rules_has_its_table_in_the_manifest():
+    Path("app.cell").write_text("cell A { state rules { initial: a  a -> b } }")
+    Path("soma.toml").write_text('[verify.rules]\neventually = ["b"]')
+    call_soma("check", "app.cell").check()
+    Path("soma.toml").write_text('[verify.rules]\nfew = "true"')
+    assert "unknown key `few` in [verify.rules]" in call_soma("check", "app.cell").output

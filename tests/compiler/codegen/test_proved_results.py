@@ -45,5 +45,5 @@ CHECKED = (
 def test_only_an_exact_result_is_proved(result):
     program = load_text(PROGRAM.replace("RESULT", result), "app.cell").program
     EffectAnalysis(routines := Routines(program))
-    proofs = ResultProofs(routines, CheckedTypes(routines, validated=True))
+    proofs = ResultProofs(routines, CheckedTypes(routines))
     assert proofs.is_proved(next(x for x in routines if x.name == "f")) == (result in PROVED)

@@ -111,7 +111,7 @@ class Editor:
 
     def manifest(self):
         text = (file := self._folder / "soma.toml").read_text("utf-8")
-        option = self._rng.choice(['types = "loose"', "docs = false", "unknown = 1"])
+        option = self._rng.choice(["grace = 5", "docs = false", "unknown = 1"])
         if "[serve]" not in text:
             text += "\n[serve]\n"
         return file, text.replace("[serve]\n", f"[serve]\n{option}\n")

@@ -95,7 +95,7 @@ def run_probes(declarations: str, probes: Iterable[Probe]) -> Report:
     context, report = ProgramModel(program, Manifest()).context, Report()
     node, oracle = RealNode(program), _Oracle(context.tables.by_name)
     node.start()
-    for step in (step for step in transactions_of(context, True) if step.name in named):
+    for step in (step for step in transactions_of(context) if step.name in named):
         _Comparison(context, step, named[step.name], oracle).run(node, report)
     node.close()
     return report

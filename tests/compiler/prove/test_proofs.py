@@ -9,7 +9,6 @@ import pytest
 
 from somac.cli.pipeline.compile_pipeline import read
 from somac.manifest import Manifest
-from somac.properties.data_rules import with_rules
 from somac.verify.model_checker.logic.model_cache import ModelCache
 from somac.verify.prover import prove
 from somac.verify.prover.goals.program_proofs import ProgramProofs
@@ -33,7 +32,7 @@ def proof_of(body, before=""):
 
 def proofs_of(path):
     unit = read(str(path))
-    return prove(with_rules(unit.program, unit.manifest)[0], unit.manifest)
+    return prove(unit.program, unit.manifest)
 
 
 # Each program is correct with the first text in place of `?`, and wrong with the second.

@@ -129,7 +129,6 @@ EDITS = {
     "faulty lemma": Edit("notes.set(id, 1)", "notes.set(id, 0)", "eventually"),
     "faulty timeout": Edit('{ transition(id, "done") }', "{ }", "eventually"),
     "false rule in soma.toml": Edit("n <= 2", "n <= 0", "small"),
-    "loose types": Edit("[verify]\n", '[serve]\ntypes = "loose"\n\n[verify]\n', "positive"),
     "faulty Python": Edit("word[:2]", "word[:3]", "short"),
 }
 

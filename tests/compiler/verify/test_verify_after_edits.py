@@ -157,10 +157,6 @@ def test_an_edit_gets_the_report_of_a_cold_run(edit, warm):
     assert report == verified(source, ModelCache(), toml)[0]
 
 
-def test_loose_types_in_the_manifest_end_a_cached_proof(warm):
-    assert RULE in verified(SHOP, warm, TOML + '[serve]\ntypes = "loose"\n')[1]
-
-
 def test_an_edit_of_a_query_needs_no_solver(warm, first_run, monkeypatch):
     monkeypatch.delattr(Solver, "_send")
     assert verified(SHOP.replace("{ 1 }", "{ [1] }"), warm)[0] == first_run[0]

@@ -15,7 +15,6 @@ from somart import (
     handler,
     invariant,
     require_failed,
-    test_assert,
     test_property,
 )
 
@@ -156,22 +155,6 @@ class Checks(Cell):
 
     soma_name = "Checks"
     soma_kind = "test"
-
-    @test_assert('feed("x", 1) == 1', op="==")
-    def _assert_1(self) -> tuple[Value, Value]:
-        return self.app.Gauge.feed("x", 1), 1  # type: ignore[attr-defined]
-
-    @test_assert('feed("x", 1) == 1', op="==")
-    def _assert_2(self) -> tuple[Value, Value]:
-        return self.app.Gauge.feed("x", 1), 1  # type: ignore[attr-defined]
-
-    @test_assert("...")
-    def _assert_3(self) -> Value:
-        return []
-
-    @test_assert('light("0", "lit")')
-    def _assert_4(self) -> Value:
-        return self.app.Gauge.light("0", "lit")  # type: ignore[attr-defined]
 
     @test_property("small", "x", 0, 10, count=20)
     def _property_1(self, x: Value) -> Value:

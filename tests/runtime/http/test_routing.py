@@ -280,12 +280,6 @@ def test_invalid_input_names_the_field(target: str, body: bytes, message: str) -
     assert str(failed.value) == message
 
 
-def test_loose_types_are_documentation() -> None:
-    info = Info("pay", ("to", "amount"), ("String", "Int"))
-    loose = Router("Bank", [info], loose=True)
-    assert route("POST", "/pay", b'{"amout": "x"}', loose) == HandlerCall("pay", [None, None])
-
-
 def test_startup_handlers_are_not_callable_by_clients() -> None:
     hooks = router_of("Shop", [Info("init", ()), Info("start", ()), Info("add", ("a", "b"))])
     assert route("POST", "/init", router=hooks).status == 404

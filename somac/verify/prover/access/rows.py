@@ -83,7 +83,7 @@ class AccessContext(Context):
         program, declared = self.program, None
         if term.op == "constant" and term.data in program.variants:
             declared = n.TypeRef(program.variants[term.data].type_name)
-        elif t.has_role(term, "column") and term.data.part == "atom" and self.enforces_types:
+        elif t.has_role(term, "column") and term.data.part == "atom":
             slot = self.tables.owners[term.data.name]
             declared = row_type(slot) if isinstance(slot, n.Slot) else None
             for step in term.data.path:
@@ -135,7 +135,7 @@ def any_request(context: AccessContext) -> v.Value:
 
 class _DeclaredTypes(RowTypes):
     def __init__(self, context: AccessContext) -> None:
-        super().__init__(context.tables, context.enforces_types)
+        super().__init__(context.tables)
         self._context = context
 
     def at(self, table: Table, path: Path) -> v.Types:

@@ -102,7 +102,7 @@ class EditedModel(ProgramModel):
 
     def _translated(self) -> list[Step]:
         self.context.types.assume(self.earlier.types)
-        return translate_some_steps(self.context, self.validates, self.includes)
+        return translate_some_steps(self.context, self.includes)
 
     def preserves_invariant(self, new_solver: NewSolver) -> bool:
         """Return whether the edited steps are proved to preserve the earlier types and facts."""

@@ -59,7 +59,7 @@ class AccessProver:
         context.tables.by_name, start.run.now = dict(context.tables.by_name), copy(start.run.now)
         self._context, self._steps = context, [start, *model.steps[1:]]
         self._new_solver = new_solver
-        calls = (*transactions_of(context, model.validates), *job_steps(context, True))
+        calls = (*transactions_of(context), *job_steps(context, True))
         self._calls = list(filter(model.includes, calls))
         self._properties, self._groups = list(model.properties), list(groups)
         tables = [_table_of(at, checks) for at, checks in enumerate(groups)]

@@ -142,7 +142,7 @@ class LivenessModel:
     def __init__(self, model: ProgramModel, solver: Solver) -> None:
         context = self.context = model.context
         self.rules, self.steps, self._solver = model.properties, model.steps, solver
-        self.entries = [*transactions_of(context, model.validates), *job_steps(context)]
+        self.entries = [*transactions_of(context), *job_steps(context)]
         self._excluded_keys: dict[Term, list[Fact]] = {}
         self._lemmas_of, self._cones = model.lemmas, model.cones
         self.is_first_attempt = False

@@ -25,13 +25,12 @@ class ProgramModel:
     def __init__(self, program: Program, manifest: Manifest) -> None:
         self.context = Context(program, manifest)
         self.properties = properties_of(self.context, manifest)
-        self.validates = manifest.serve.types != "loose"
         self.steps = self._translated()
         self.cones = Cones(self.context, self.steps)
         self._lemmas: dict[str | None, Lemmas] = {}
 
     def _translated(self) -> list[Step]:
-        return translate_steps(self.context, self.validates, self._read)
+        return translate_steps(self.context, self._read)
 
     def includes(self, step: Step) -> bool:
         """Return whether the model is about a step. One for an edit leaves out the others."""

@@ -26,8 +26,7 @@ class Context:
             if call.callee and not call.cancels and call.caller.cell.kind != "test"
         ]
         self.tables = Tables(program, (call.callee for call in self.jobs if call.callee))
-        self.enforces_types = manifest.serve.types != "loose"
-        self.types = RowTypes(self.tables, self.enforces_types)
+        self.types = RowTypes(self.tables)
         self.unit_variants = [
             name for name, info in program.variants.items() if info.decl.shape == "unit"
         ]

@@ -177,16 +177,16 @@ class RowTypes:
     """The types that occur at each path in each table, inferred from what the program writes.
 
     A path starts with the types of the writes so far, and each further write adds its own. Once
-    `widen` adds none, they are an inductive invariant. Declared types bound them only if they are
-    `enforced` at each write.
+    `widen` adds none, they are an inductive invariant. Declared types bound them, since each write
+    is checked.
     """
 
-    def __init__(self, tables: Tables, enforced: bool) -> None:
+    def __init__(self, tables: Tables) -> None:
         self._program = tables.routines.program
         self._rows = {
             name: row_type(slot)
             for name, slot in tables.owners.items()
-            if enforced and isinstance(slot, n.Slot)
+            if isinstance(slot, n.Slot)
             if (tables.by_name[name].kind == "log") == (slot.type.name == "List")
         }
         self._declared: dict[tuple[str, Path], str] = {}

@@ -66,9 +66,9 @@ class Builtins:
             return self._with_lambda(builtin, args, node)
         if name in HIGHER_ORDER and args[1:] and args[-1].may_be(v.OTHER):
             return code.unknown_call(f"`{name}` with a computed lambda", node)
-        if code.context.enforces_types and (time := time_call(self._run, name, args)):
+        if time := time_call(self._run, name, args):
             return time
-        declared = _decoded_type(name, written) if code.context.enforces_types else None
+        declared = _decoded_type(name, written)
         if declared and declared.name in (LIST, *code.context.program.records):
             gap = Gap("the exact result of `from_json`", node.site)
             return decoded(self._run, code.context.program, declared, gap)

@@ -54,7 +54,7 @@ def _compared_text(code: Evaluator, item: Value, call: n.Node) -> Term | None:
         program = code.context.program
         variants = program.sums.get(infer(program).of(call).element.name, {}).values()
         is_enum = variants and all(variant.shape == "unit" for variant in variants)
-        return item.atom if is_enum and code.context.enforces_types else None
+        return item.atom if is_enum else None
     is_scalar = item.cases and {*item.cases} <= {UNIT, BOOL, INT, STRING}
     return code.ops.text(item) if is_scalar else None
 

@@ -79,7 +79,7 @@ class Interpreter:
         self._builtins = Builtins(self, self.memory, ListQueries(self, self._loops))
         self._resolution = context.resolution
         self._types = infer(context.program)
-        self._trusts_types = context.enforces_types and self._types.are_enforced
+        self._trusts_types = self._types.are_enforced
         self._stack: list[Body] = []
         self._activations: list[tuple[int, bool]] = []
         self._nodes = 0

@@ -86,7 +86,7 @@ class ListQueries:
         run, keys = self._run, self.mapped(items, key, node)
         with run.for_each() as position:
             own = v.item_of(keys, position)
-        scale = common_scale(own) if self._code.context.enforces_types else None
+        scale = common_scale(own)
         if not (scale or (own.may_be(*EXACT) and {*own.cases} <= {UNIT, *EXACT})):
             return None
         competes = t.and_(keys.member(position), t.not_(own.is_(UNIT)))

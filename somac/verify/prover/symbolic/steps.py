@@ -121,12 +121,12 @@ def is_query(context: Context, step: Step) -> bool:
     return step.is_call and not context.may_write(_bodies(step))
 
 
-def translate_steps(context: Context, validates: bool, read: Callable[[], None]) -> list[Step]:
+def translate_steps(context: Context, read: Callable[[], None]) -> list[Step]:
     """Return the steps of a program, its first start first, and infer the types of its tables.
 
     `read` accesses the further fields whose types are needed. Its last call sees the final ones.
     """
-    steps = [*_environment(context), *transactions_of(context, validates), *job_steps(context)]
+    steps = [*_environment(context), *transactions_of(context), *job_steps(context)]
     steps = [step for step in steps if not is_query(context, step)]
     written = context.written_slots(context.graph.bodies)
     migrated = {
@@ -165,11 +165,9 @@ def translate_steps(context: Context, validates: bool, read: Callable[[], None])
     return steps
 
 
-def translate_some_steps(
-    context: Context, validates: bool, is_wanted: Callable[[Step], bool]
-) -> list[Step]:
+def translate_some_steps(context: Context, is_wanted: Callable[[Step], bool]) -> list[Step]:
     """Return the first start and some transactions, under the types that the context assumes."""
-    steps = [next(_environment(context)), *transactions_of(context, validates), *job_steps(context)]
+    steps = [next(_environment(context)), *transactions_of(context), *job_steps(context)]
     named = zip(steps, _symbol_prefixes(steps), strict=True)
     translated: list[Step] = []
     for step, name in named:
@@ -239,7 +237,7 @@ def _filling(table: Table) -> Step:
 # --- Transactions ---------------------------------------------------------------------------------
 
 
-def transactions_of(context: Context, validates: bool) -> Iterator[Step]:
+def transactions_of(context: Context) -> Iterator[Step]:
     """Yield the external calls and the timers, including those that only read."""
     internal, hook = internal_handlers(context.program), start_hook_of(context)
     # In a cluster, a node runs the hook when it joins, while the others keep their memory.
@@ -256,7 +254,7 @@ def transactions_of(context: Context, validates: bool) -> Iterator[Step]:
                 is_typed = ERROR_HANDLER not in handler.annotations
                 yield Step(body.name, partial(_call, body, is_typed), body)
             elif handler is not None and id(body.root) not in internal and _is_public(handler):
-                is_typed = validates and body.name not in _UNTYPED
+                is_typed = body.name not in _UNTYPED
                 yield Step(body.name, partial(_call, body, is_typed), body, is_call=True)
         for workflow in context.program.workflows_of(cell).values():
             if abort := context.resolution.own_handler(cell, workflow.handlers["abort"]):

@@ -12,7 +12,6 @@ a step for each write would let them build states that no test has had.
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from functools import cached_property, partial
 from inspect import isawaitable
 from typing import Any
@@ -29,9 +28,6 @@ from somart.core.validation.request_type import request_value
 from somart.core.values.each_steps import Steps
 lazy from somart.core.txn.cell import Cell
 
-from ....frontend import nodes as n
-from ....frontend.program import Program, sections
-from ....resolve.code.scenario_helpers import with_most_scenario_helpers
 from ..model.actions import VIA, request_from
 from ..model.external_stubs import RecordedTest
 from ..model.input_values import MANY_IDS
@@ -45,27 +41,6 @@ lazy from .scenario_requests import ModelServer
 STEPS_MAX = 200
 """Maximum number of steps of one test."""
 TESTS_MAX = 200
-
-
-def with_assertions_as_tests(program: Program) -> Program:
-    """Return the program with one more test block for the single assertions of each test cell.
-
-    Helpers run as part of their tests wherever they can, so that their calls are recorded too.
-    """
-
-    def with_test(cell: n.Cell) -> n.Cell:
-        rules = [*block.rules for block in sections(cell, n.Rules)]
-        values = [rule.value for rule in rules if isinstance(rule, n.Assert)]
-        if cell.kind != "test" or not values:
-            return cell
-        statements = tuple(
-            n.ExprStmt(n.Try(value, span=value.span), span=value.span) for value in values
-        )
-        others = tuple(part for part in cell.sections if not isinstance(part, n.Rules))
-        test = n.Test("assertions", n.Block(statements, span=cell.span), span=cell.span)
-        return replace(cell, sections=(*others, test))
-
-    return with_most_scenario_helpers(program.with_cells(tuple(map(with_test, program.cells))))
 
 
 def traces_of_tests(model: NodeModel) -> Iterator[Trace]:

@@ -2,7 +2,6 @@
 
 from somart.core.base.lazy_dataclass import Frozen
 
-from ....frontend.diagnostics import Diagnostic
 from ...model_checker.results.findings import Finding
 from .trace_step import TraceEvent
 
@@ -17,11 +16,9 @@ class TracedFinding(Finding):
 class ExplorationResult(Frozen):
     """The result of an exploration.
 
-    `diagnostics` report malformed properties, in which case nothing was explored. `notes` say what
-    was skipped. `timed_out` is as in `WorkMeter`.
+    `notes` say what was skipped. `timed_out` is as in `WorkMeter`.
     """
 
     findings: tuple[TracedFinding, ...] = ()
-    diagnostics: tuple[Diagnostic, ...] = ()
     notes: tuple[str, ...] = ()
     timed_out: bool = False

@@ -1,6 +1,6 @@
 """Properties of data and of multiple entities, expressed as predicates on a state.
 
-A rule in a cell or in `[verify.rules]` of soma.toml becomes a hidden handler. It is therefore
+A rule becomes a hidden handler. It is therefore
 compiled like any other handler and reads the same data.
 """
 

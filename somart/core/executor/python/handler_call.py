@@ -120,7 +120,6 @@ class PythonBridge:
         self.folder = app.spec.python_folder
         self._codecs = app.codecs
         self._contracts = ContractRegistry(app.spec, app.codecs)
-        self._contracts.loose = False  # `[serve] types` only applies to external input
         self.loaded: set[str] = set()
         self._shares: WeakKeyDictionary[object, dict[tuple[str, str], HandlerShare]] = (
             WeakKeyDictionary()

@@ -151,7 +151,7 @@ def _body_form(info: HandlerInfo, name: str, contracts: ContractRegistry) -> Bod
     assert isinstance(record, RecordType)
     params, types = ((*part[:at], *part[at + 1 :]) for part in (info.params, info.types))
     in_path = replace(info, params=params, types=types)
-    return BodyForm(at, name, record, HandlerContract(in_path, contracts.codecs, contracts.loose))
+    return BodyForm(at, name, record, HandlerContract(in_path, contracts.codecs))
 
 
 class RouteParameters:
@@ -185,7 +185,7 @@ class RouteParameters:
         if info.route is not None and info.route.embed:
             self.body_source = FIELD
         others = replace(info, params=tuple(names), types=tuple(types), defaults=defaults)
-        self.contract = HandlerContract(others, contracts.codecs, contracts.loose)
+        self.contract = HandlerContract(others, contracts.codecs)
         self.form = _body_form(others, form, contracts) if form else None
         self.files = self.contract.form_fields(is_file)
         self._in_path = VARIABLE.findall(info.route.path) if info.route else []

@@ -112,7 +112,6 @@ class Router:
     """The routing table of a served cell, for the handlers that clients can call.
 
     * `codecs`: those of the program's types.
-    * `loose`: whether to skip validation of declared types.
     * `others`: the handlers of other cells with their cells' names. They are served at
       `/Cell/handler`, as the served cell's handlers also are.
     * `guarded`: the (cell, handler) pairs that need authentication before the call, mapped to
@@ -127,7 +126,6 @@ class Router:
         cell: str,
         handlers: Iterable[HandlerLike],
         codecs: Codecs = NO_TYPES,
-        loose: bool = False,
         others: Iterable[tuple[str, HandlerLike]] = (),
         guarded: Mapping[tuple[str, str], bool] | None = None,
         signed: Container[tuple[str, str]] = (),
@@ -144,16 +142,14 @@ class Router:
         self._watched = {n: whole for (c, n), whole in self._below_watched.items() if c == cell}
         by_name = {info.name: info for info in handlers}
         self._request = by_name.pop(CATCH_ALL, None)
-        self._handlers = {
-            name: HandlerContract(info, codecs, loose) for name, info in by_name.items()
-        }
+        self._handlers = {name: HandlerContract(info, codecs) for name, info in by_name.items()}
         self.public = list(self._handlers)
         paths = {f"/{name}": self._handlers[name] for name in self.public}
         self._direct = {path: one for path, one in paths.items() if one.name not in self._watched}
         self._below = {(cell, name): self._handlers[name] for name in self.public}
         for other, info in others:
             if other != cell:
-                self._below.setdefault((other, info.name), HandlerContract(info, codecs, loose))
+                self._below.setdefault((other, info.name), HandlerContract(info, codecs))
 
     @property
     def paths(self) -> dict[str, tuple[str, str]]:

@@ -137,5 +137,4 @@ def make_router(dispatcher: Dispatcher, routes: RouteTable | None) -> Router:
     unsafe = {handler_id for handler_id, info in infos.items() if not info.is_safe}
     own = [info.given for (cell, _), info in infos.items() if cell == served]
     others = [(cell, info.given) for (cell, _), info in infos.items()]
-    codecs, loose = contracts.codecs, contracts.loose
-    return Router(served, own, codecs, loose, others, guarded, signed, unsafe, routes)
+    return Router(served, own, contracts.codecs, others, guarded, signed, unsafe, routes)
