@@ -11,7 +11,7 @@ SLOW_WITHOUT_IT = [
     "lazy import a.b\n@dataclass(frozen=True)\nclass Row:\n    a: a.b.A",
     "class Tree(NamedTuple):\n    children: tuple[Tree, ...]",
     "class Row(Protocol):\n    key: Key\ntype Key = str",
-    "class Node(Frozen): ...\nclass Expr(Node): ...\nclass Call(Expr):\n    inner: Call",
+    "class Syntax(Frozen): ...\nclass Expr(Syntax): ...\nclass Call(Expr):\n    inner: Call",
 ]
 FAST_WITHOUT_IT = [
     "lazy from a import A\ndef f(a: A) -> Later: ...\nclass Later: ...",

@@ -101,7 +101,7 @@ def test_local_handler_takes_precedence() -> None:
 
 
 def test_assertions_of_test_cells_are_checked() -> None:
-    text = "cell A { on f() { 1 } } cell test T { rules { assert zz == missing() } }"
+    text = 'cell A { on f() { 1 } } cell test T { test "t" { assert zz == missing() } }'
     assert codes(text) == ["E201", "E202"]
 
 

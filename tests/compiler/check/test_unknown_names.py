@@ -108,16 +108,16 @@ def test_errors_in_a_timer_are_reported(timer):
 @pytest.mark.parametrize(
     "rule",
     [
-        "assert adminn",
-        "assert adminn == 1",
-        "assert f() == adminn",
-        "assert ff() == 1",
+        'test "t" { assert adminn }',
+        'test "t" { assert adminn == 1 }',
+        'test "t" { assert f() == adminn }',
+        'test "t" { assert ff() == 1 }',
         'property "p" forall x: Int in 0..3 ensures x < adminn',
         'property "p" forall x: Int in 0..3 ensures adminn(x)',
     ],
 )
 def test_errors_in_a_test_cell_are_reported(rule):
-    text = f"cell A {{ on f() {{ 1 }} }} cell test T {{ rules {{ {rule} }} }}"
+    text = f"cell A {{ on f() {{ 1 }} }} cell test T {{ {rule} }}"
     assert errors(text) in (["E201"], ["E202"])
     out = StringIO()
     assert run_tests(compile_text(text), out, out).failed == 1

@@ -21,9 +21,8 @@ pytestmark = pytest.mark.slow
 HELLO = 'cell Main { on run() { print("hello") 42 } on twice(n: Int) { n * 2 } }'
 WRONG = "cell Main { memory { s: Map [ephemeral, persistent] } on run() { 1 } }"
 BROKEN = "cell Main {\n    on run() {\n        let = 5\n    }\n}\n"
-TESTED = (
-    "cell Main { on one() { 1 } } cell test T { rules { assert one() == 1 assert one() == 2 } }"
-)
+TESTED = """cell Main { on one() { 1 } } cell test T { test "two" { assert one() == 2 }
+    test "one" { assert one() == 1 } }"""
 
 
 # --- run -----------------------------------------------------------------------------------------
@@ -399,10 +398,9 @@ def test_a_cache_that_cannot_be_written_is_not_an_error(tmp_path: Path, cell) ->
 def test_test_command_reports_assertions(soma, cell) -> None:
     done = soma("test", cell(TESTED))
     assert done.out == (
-        "test T ...\n  ✓ assert one() == 1\n  ✗ assert one() == 2 — FAILED\n"
-        "\n2 tests: 1 passed, 1 failed\n"
+        'test T ...\n  ✗ test "two" — FAILED\n  ✓ test "one"\n\n2 tests: 1 passed, 1 failed\n'
     )
-    assert done.err.startswith("         left:  1\n         right: 2\napp.cell:1: ")
+    assert "\n         left:  1\n         right: 2\napp.cell:1: " in done.err
     assert done.code == 1
 
 

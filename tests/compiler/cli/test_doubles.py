@@ -104,7 +104,7 @@ def test_nothing_hides_a_call_without_a_stub(run, server):
     assert sending.keys() == builtins_with(Effect.NETWORK | Effect.SEND)
     tests = [f"let r = try {{ {name}({args}) }}" for name, args in sending.items()]
     tests += ["hidden()", 'pay("a")  let r = try { advance_clock(1d) }']
-    single = "cell test Single { rules { assert hidden() } }\n"
+    single = 'cell test Single { property "p" forall x: Int in 0..1 ensures hidden() }\n'
     more = 'on hidden() { try { mail("a") }.value ?? true }'
     code, output = run('stub("* *", { status: 200 })', *tests, more=more, text=SHOP + single)
     assert (code, server.paths) == (1, [])
@@ -142,7 +142,8 @@ def test_init_sees_the_stubs_and_its_failure_fails_the_test(run):
     )
     assert (code, output.count("init failed")) == (1, 2), output
     assert "1 passed" in output
-    text = 'cell A { on init() { fail(500, "no") } }\ncell test T { rules { assert true } }'
+    text = 'cell A { on init() { fail(500, "no") } }\n'
+    text += 'cell test T { property "p" forall x: Int in 0..1 ensures true }'
     assert "init failed" in run(text=text)[1]
 
 

@@ -21,10 +21,8 @@ cell Shop { face { signal add(id: String, n: Int)  signal names() }
     on names() [scan] { orders.keys }
 }
 cell test Tests {
-    rules {
-        assert add("a", 2) == 2
-        property "rare" forall x: Int in 0..100000 count 500 ensures x % 100 != 7
-    }
+    test "adds" { assert add("a", 2) == 2 }
+    property "rare" forall x: Int in 0..100000 count 500 ensures x % 100 != 7
 }
 """
 

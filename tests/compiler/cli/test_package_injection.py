@@ -56,7 +56,7 @@ cell __import__ {{
         hold.values
     }}
 }}
-cell test class_ {{ rules {{ assert {literal(STRINGS[0])} != "x" }} }}
+cell test class_ {{ test "t" {{ assert {literal(STRINGS[0])} != "x" }} }}
 """
 
 

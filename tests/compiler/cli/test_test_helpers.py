@@ -142,7 +142,7 @@ TRANSACTIONS = """cell test Released {
     on seed() [bypass_policies] { notes.set(5, "eve") }
     on assert(holds: Bool) { ensure holds }
     on checked() { assert(false) }
-    rules { assert the_secret() == 7 }
+    property "p" forall x: Int in 0..1 ensures the_secret() == 7
     test "a helper is one transaction of the user" {
         as_user("ann")
         assert try { half_done() }.error != ()
@@ -263,7 +263,12 @@ def test_reports_name_files(project, capfd, only, headings):
         ("", "on a() { assert true  later go() }", "E446", "cannot use `assert`: its `later`"),
         ("", "on a() { assert true } on b() [bounded] { a() }", "E446", "'b' cannot call `a`"),
         ("", "on a() { assert true } on b() { later a() }", "E446", "'b' cannot enqueue `a`"),
-        ("", "on a() { as_user(()) } rules { assert a() }", "E446", "only as part of a test"),
+        (
+            "",
+            'on a() { as_user(()) } property "p" forall x: Int in 0..1 ensures a()',
+            "E446",
+            "only as part of a test",
+        ),
         ("", "on a() { PORT = 1 }", "E055", "'PORT' is not a setting"),
         ("assert true", "", "E040", "assert"),
     ],

@@ -18,16 +18,12 @@ PROGRAM = """cell Main {
     on fail() { 1 / 0 }
 }
 cell test Numbers {
-    rules {
-        assert twice(2) == 4
-        assert twice(2) == 5
-        assert fail() == 1
-    }
+    test "right" { assert twice(2) == 4 }
+    test "wrong" { assert twice(2) == 5 }
+    test "error" { assert fail() == 1 }
 }
 cell test Others {
-    rules {
-        assert "\\u{1}<&>" == ""
-    }
+    test "\\u{1}<&>" { assert twice(1) == 1 }
 }
 """
 
@@ -44,11 +40,13 @@ def test_failure_reports_its_location(path: str, capfd: pytest.CaptureFixture[st
     out, err = capfd.readouterr()
     assert out.endswith("3 tests: 1 passed, 2 failed\n")
     assert err.splitlines() == [
+        '         app.cell:7: test "wrong" { assert twice(2) == 5 }',
         "         left:  4",
         "         right: 5",
+        '         app.cell:8: test "error" { assert fail() == 1 }',
         "           at app.cell:3:17: on fail() { 1 / 0 }",
-        "app.cell:8: assert twice(2) == 5",
-        "app.cell:9: assert fail() == 1",
+        'app.cell:7: test "wrong"',
+        'app.cell:8: test "error"',
     ]
 
 
@@ -66,16 +64,16 @@ def test_junit_report(path: str, tmp_path: Path) -> None:
     assert (root.attrib["tests"], root.attrib["failures"]) == ("4", "3")
     assert [suite.attrib["name"] for suite in root] == ["Numbers", "Others"]
     first, second, third = root[0]
-    assert (first.attrib["name"], first.attrib["line"]) == ("assert twice(2) == 4", "7")
+    assert (first.attrib["name"], first.attrib["line"]) == ('test "right"', "6")
     assert first.find("failure") is None
     failure = second.find("failure")
     assert failure is not None
     assert failure.text is not None
-    assert failure.text.splitlines() == ["left:  4", "right: 5"]
+    assert failure.text.splitlines()[1:] == ["left:  4", "right: 5"]
     failure = third.find("failure")
     assert failure is not None
     assert failure.attrib["message"] == "ERROR: division by zero"
-    assert root[1][0].attrib["name"] == 'assert "\ufffd<&>" == ""'
+    assert root[1][0].attrib["name"] == 'test "\ufffd<&>"'
 
 
 @pytest.mark.slow
@@ -104,7 +102,7 @@ def test_watch_reruns_after_a_change(path: str, tmp_path: Path) -> None:
 def test_a_stopped_watcher_leaves_no_test_running(tmp_path, number):
     (tmp_path / "app.cell").write_text(
         'cell A { on spin() { print("started")  while true { } } }\n'
-        "cell test T { rules { assert spin() == () } }"
+        'cell test T { test "t" { assert spin() == () } }'
     )
     command = [*SOMA, "test", "app.cell", "--watch"]
     environment = os.environ | {"PYTHONUNBUFFERED": "1"}

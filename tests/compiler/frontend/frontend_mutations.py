@@ -21,7 +21,7 @@ WORDS = [
     "memory",
     "state",
     "face",
-    "rules",
+    "rule",
     "every",
     "scale",
     "=>",

@@ -69,7 +69,7 @@ def test_json_has_all_positions() -> None:
     assert to_json(first("cell A { memroy { } }")) == {
         "code": "E013",
         "severity": "error",
-        "message": "expected face, memory, interior, on, rules, state, every, or scale,"
+        "message": "expected face, memory, interior, on, rule, state, every, or scale,"
         " found 'memroy'",
         "file": "app.cell",
         "line": 1,

@@ -5,7 +5,7 @@ import pytest
 from tests.compiler.frontend.frontend_snippets import errors_of, parse_text
 
 STATEMENT = "statement (let, return, if, match, signal, require, or expression)"
-SECTION = "face, memory, interior, on, rules, state, every, or scale"
+SECTION = "face, memory, interior, on, rule, state, every, or scale"
 
 
 @pytest.mark.parametrize(
@@ -41,7 +41,6 @@ SECTION = "face, memory, interior, on, rules, state, every, or scale"
          "'weak'"),
         ("cell A { scale { replicas: many } }", "expected integer, found 'many'"),
         ("cell A { face { on } }", "expected promise, signal, or await, found 'on'"),
-        ("cell A { rules { x } }", "expected assert or property, found 'x'"),
         ("cell A { state m { a -> b { x } } }", "expected 'guard', 'effect', or '}', found 'x'"),
         ("cell type A { variants { b } }", "expected PascalCase variant name, found 'b'"),
         ("cell A { every x { } }", "expected interval (e.g., 30s, 5min, 1h), found 'x'"),

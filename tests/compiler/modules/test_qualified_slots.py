@@ -138,18 +138,16 @@ def test_verify_tells_namesakes_apart(project):
         rule "shop rows" for n in Shop.stock { n > 0 }
         rule "blog changes" for old -> new in Blog.stock { new == 1 }
         rule "shop changes" for old -> new in Shop.stock { old == () || old == new }
+        rule "blog values" for n in Blog.stock { n == 1 }
+        rule "shop values" [scan] Shop.stock.len <= Blog.stock.len
     }"""
-    manifest = """[verify.rules]
-    "blog toml" = "for n in Blog.stock { n == 1 }"
-    "shop toml" = "Shop.stock.len <= Blog.stock.len"
-    """
-    code, out, _ = project.write({"main": main}, manifest).attempt("verify")
-    verdicts = set(re.findall(r"(?m)^\W*([✓✗]).*?(blog|shop) (rows|changes|toml)", out))
+    code, out, _ = project.write({"main": main}).attempt("verify")
+    verdicts = set(re.findall(r"(?m)^\W*([✓✗]).*?(blog|shop) (rows|changes|values)", out))
     assert code == 1
     assert verdicts == {
         (mark, cell, rule)
         for mark, cell in (("✓", "blog"), ("✗", "shop"))
-        for rule in ("rows", "changes", "toml")
+        for rule in ("rows", "changes", "values")
     }, out
 
 

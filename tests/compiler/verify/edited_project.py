@@ -35,6 +35,7 @@ cell Shop {
     rule "positive" for cents in paid { cents >= 0 }
     rule "short" for word in words { len(word) <= 2 }
     rule "lower case" for plan in chosen { lowercase(plan) == plan }
+    rule "small" for n in visits { n <= 2 }
     policy "own ban" [read] for (user, ban) in bans { user == caller.user }
     policy "admins ban" [write] for ban in bans { contains(caller.roles, "admin") }
     policy "anybody pays" [any_caller] for cents in paid { true }
@@ -77,9 +78,6 @@ name = "shop"
 
 [verify]
 eventually = ["done"]
-
-[verify.rules]
-small = "for n in visits { n <= 2 }"
 """
 FILES = {
     "main.cell": MAIN,
@@ -128,7 +126,7 @@ EDITS = {
     "faulty policy": Edit("user == caller.user", "user != caller.user", 'policy "own ban"'),
     "faulty lemma": Edit("notes.set(id, 1)", "notes.set(id, 0)", "eventually"),
     "faulty timeout": Edit('{ transition(id, "done") }', "{ }", "eventually"),
-    "false rule in soma.toml": Edit("n <= 2", "n <= 0", "small"),
+    "false rule about a helper": Edit("n <= 2", "n <= 0", "small"),
     "faulty Python": Edit("word[:2]", "word[:3]", "short"),
 }
 

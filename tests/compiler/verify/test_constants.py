@@ -122,7 +122,7 @@ def test_a_rebound_parameter_is_not_constant(body: str) -> None:
 
 def test_other_cells_and_tests() -> None:
     beside = 'cell B { on f(id: String) { delegate("A", "_go", id, "gone") } }\n'
-    tests = 'cell test T { rules { assert _go("1", "nowhere") == 1 } }\n'
+    tests = 'cell test T { test "t" { assert _go("1", "nowhere") == 1 } }\n'
     assert known(program(PAY, GO, more=beside + tests)) == {"to": ["gone", "paid"]}
     emits = 'cell B { on f(id: String) { emit _go(id, "sent") } }\n'
     assert known(program(PAY, GO, more=emits)) == {"to": ["paid", "sent"]}

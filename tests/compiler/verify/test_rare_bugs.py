@@ -58,14 +58,6 @@ def test_a_saved_trace_continues_with_values_the_fixed_program_lacks(tmp_path: P
     assert not broken_after(mended, found.prop, [step.title for step in found.trace])
 
 
-def test_a_rule_that_is_not_a_string_is_an_error(tmp_path: Path) -> None:
-    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n[verify.rules]\nfew = 3\n')
-    program = load_text("cell Empty { }").program
-    assert program is not None
-    [wrong] = explore(program, load_manifest(tmp_path / "app.cell")[0]).diagnostics
-    assert wrong.message == "soma.toml: the rule `few`: the expression must be a quoted string"
-
-
 def test_the_report_is_inconclusive_where_data_blocks_a_transition() -> None:
     path = CASES / "release-never-succeeds" / "app.cell"
     program = load(path).program

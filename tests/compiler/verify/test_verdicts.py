@@ -163,13 +163,6 @@ def test_the_solver_finds_the_call_that_reaches_a_line(small_search):
     assert call.endswith(" 7247")
 
 
-def test_a_rule_in_the_manifest_cannot_be_enforced(small_search):
-    assert (
-        small_search(till(), "verify", settings='rules = { few = "[enforced] cash.len < 9" }')[0]
-        == 1
-    )
-
-
 def test_duplicate_findings_share_a_number():
     fault = Finding("warning", "a check may pass", "a", verdict="enforced")
     summary = ReportSummary((), (fault, replace(fault, prop="b")), (), ())
@@ -284,15 +277,15 @@ def test_a_solver_failure_fails_a_build_only_if_a_proof_is_required(
 
 
 @pytest.mark.parametrize(
-    ("more", "settings"),
+    "more",
     [
-        ('rule "r" nothing(_id)', ""),
-        ('rule "r" _few()  on _few() { cahs.len < 9 }', ""),
-        ("", 'rules = { r = "for n in cash where n < 0 { n > cahs }" }'),
+        'rule "r" nothing(_id)',
+        'rule "r" _few()  on _few() { cahs.len < 9 }',
+        'rule "r" for n in cash where n < 0 { n > cahs }',
     ],
 )
-def test_a_rule_that_names_something_unknown_fails(small_search, more, settings):
-    code, piped = small_search(till(more), "verify", "--full", settings=settings)
+def test_a_rule_that_names_something_unknown_fails(small_search, more):
+    code, piped = small_search(till(more), "verify", "--full")
     assert code == 1
     assert "✗ r — not explored: undefined " in piped
 

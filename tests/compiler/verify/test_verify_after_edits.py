@@ -200,8 +200,10 @@ def test_a_program_is_translated_and_compiled_once_and_proved_rules_are_searched
     source = SHOP.replace(
         '{ transition(id, "done") }', '{ if id != "a" { transition(id, "done") } }'
     )
-    toml = TOML + '[verify.rules]\nones = "for note in notes { note == 1 }"\n'
-    assert verified(source, None, toml)[1] == {LIVENESS}
+    source = source.replace(
+        "    rule ", '    rule "ones" for note in notes { note == 1 }\n    rule ', 1
+    )
+    assert verified(source, None, TOML)[1] == {LIVENESS}
     assert (len(translations), len(compilations), len(searches)) == (1, 1, 1)
 
 

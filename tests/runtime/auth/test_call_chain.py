@@ -48,7 +48,13 @@ def test_the_terminal_the_log_and_the_dashboard_show_callers():
     assert "app.cell" not in str(response)
 
 
-@pytest.mark.parametrize("test", ['test "a" { order(0) }', "cell test T { assert order(0) == [] }"])
+@pytest.mark.parametrize(
+    "test",
+    [
+        'test "a" { order(0) }',
+        'cell test T { property "p" forall n: Int in 0..1 ensures order(n) == [] }',
+    ],
+)
 def test_a_failed_test_shows_callers(test):
     output = io.StringIO()
     run_tests(Served(f"{PROGRAM}\n{test}").spec, output, output)

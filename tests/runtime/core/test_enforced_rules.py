@@ -128,7 +128,8 @@ def test_tests_jobs_and_timers_are_checked(soma_on):
         every 1min { book("t", 1, 2) }
         on booked()"""
     tests = """cell test T {
-        rules { assert try { book("a", 1, 2) }.error |> contains("violated") }
+        property "p" forall x: Int in 0..1 ensures
+            try { book("a", 1, 2) }.error |> contains("violated")
         test "handler" { assert try { book("a", 1, 2) }.error |> contains("violated") }
         test "background" {
             enqueue()

@@ -424,7 +424,12 @@ EDITS = [
     _section("rule", n.DataRule, 'rule "sizes" [enforced] for n in notes { n.size >= 0 }'),
     _section("face", n.Face, "face { signal touch(id: Int) }"),
     _section("test", n.Test, 'test "nothing" { assert 1 == 1 }', "cells"),
-    _section("assertions", n.Rules, "cell test Checks { rules { assert 1 == 1 } }", "cells"),
+    _section(
+        "property",
+        n.PropertyTest,
+        'cell test Checks { property "p" forall x: Int in 0..1 ensures x == 0 }',
+        "cells",
+    ),
     Edit("retyped field", n.Migration, "note", _TO_TEXT, "convert notes", _migration(_CONVERT)),
     Edit("way back", n.Migration, "note", _TO_TEXT | _migration(f"{_CONVERT} {_REVERT}")),
     Edit("held", n.Migration, "note", _TO_TEXT | _migration(f"{_CONVERT} {_REVERT}", "[hold]")),

@@ -69,7 +69,7 @@ class _Digester:
 
     def digests(self, manifest: Manifest) -> CodeDigests:
         context, program = self._context, self._program
-        steps = [*transactions_of(context, True), *job_steps(context, with_attempts=True)]
+        steps = [*transactions_of(context), *job_steps(context, with_attempts=True)]
         entries: dict[str, str] = {}
         for step in steps:
             if step.body is not None:  # Timers may share a name.

@@ -7,7 +7,7 @@ from ._somart import Cell, Lambda, ScaleSpec, Value, ops, preempt, read_ahead, s
 lazy from .chat import Chat
 lazy from .program import App
 
-_PLANS = std.PlanFile(globals(), "_chat_plans.json")
+_PLANS: std.PlanFile = std.PlanFile(globals(), "_chat_plans.json")
 
 
 class _ChatBase(Cell):

@@ -7,7 +7,7 @@ from ._somart import Cell, Lambda, RulePart, RuleRead, RuleSpec, Value, ops, rea
 lazy from .inventory import Inventory
 lazy from .program import App
 
-_PLANS = std.PlanFile(globals(), "_inventory_plans.json")
+_PLANS: std.PlanFile = std.PlanFile(globals(), "_inventory_plans.json")
 
 
 class _InventoryBase(Cell):

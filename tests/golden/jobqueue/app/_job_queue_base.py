@@ -18,7 +18,7 @@ from ._somart import (
 lazy from .job_queue import JobQueue
 lazy from .program import App
 
-_PLANS = std.PlanFile(globals(), "_job_queue_plans.json")
+_PLANS: std.PlanFile = std.PlanFile(globals(), "_job_queue_plans.json")
 
 
 class _JobQueueBase(Cell):

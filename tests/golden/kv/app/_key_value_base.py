@@ -7,7 +7,7 @@ from ._somart import Cell, Value, read_ahead, std
 lazy from .key_value import KeyValue
 lazy from .program import App
 
-_PLANS = std.PlanFile(globals(), "_key_value_plans.json")
+_PLANS: std.PlanFile = std.PlanFile(globals(), "_key_value_plans.json")
 
 
 class _KeyValueBase(Cell):

@@ -1,86 +1,73 @@
 """Cell KeyValueTests of app.cell."""
 
 from ._key_value_tests_base import _KeyValueTestsBase
-from ._somart import Value, ops, test_assert
+from ._somart import Value, ops, test_block
 
 
 class KeyValueTests(_KeyValueTestsBase):
     """cell KeyValueTests — app.cell"""
 
-    @test_assert("... == 1", op="==")
-    async def _assert_1(self) -> tuple[Value, Value]:
-        return (
+    @test_block("keys are stored with versions")
+    def _test_1(self, _test: Value) -> Value:
+        _test.compare(
             ops.entry(
-                await self.app.KeyValue.request("PUT", "/kv/a", "one", ops.typed({})), "version"
+                _test.call(self.app.KeyValue, "request", ["PUT", "/kv/a", "one", {}]), "version"
             ),
+            "==",
             1,
         )
-
-    @test_assert('... == "one"', op="==")
-    async def _assert_2(self) -> tuple[Value, Value]:
-        return (
-            ops.entry(await self.app.KeyValue.request("GET", "/kv/a", "", ops.typed({})), "value"),
+        _test.compare(
+            ops.entry(_test.call(self.app.KeyValue, "request", ["GET", "/kv/a", "", {}]), "value"),
+            "==",
             "one",
         )
-
-    @test_assert("... == 409", op="==")
-    async def _assert_3(self) -> tuple[Value, Value]:
-        return (
+        _test.compare(
             ops.entry(
-                await self.app.KeyValue.request("PUT", "/kv/a", "two", ops.typed({"version": "0"})),
+                _test.call(self.app.KeyValue, "request", ["PUT", "/kv/a", "two", {"version": "0"}]),
                 "_status",
             ),
+            "==",
             409,
         )
-
-    @test_assert("... == 2", op="==")
-    async def _assert_4(self) -> tuple[Value, Value]:
-        return (
+        _test.compare(
             ops.entry(
-                await self.app.KeyValue.request("PUT", "/kv/a", "two", ops.typed({"version": "1"})),
+                _test.call(self.app.KeyValue, "request", ["PUT", "/kv/a", "two", {"version": "1"}]),
                 "version",
             ),
+            "==",
             2,
         )
-
-    @test_assert('... == list("a")', op="==")
-    async def _assert_5(self) -> tuple[Value, Value]:
-        return ops.entry(
-            await self.app.KeyValue.request("GET", "/kv", "", ops.typed({})), "entries"
-        ), ["a"]
-
-    @test_assert("... == true", op="==")
-    async def _assert_6(self) -> tuple[Value, Value]:
-        return (
+        _test.compare(
+            ops.entry(_test.call(self.app.KeyValue, "request", ["GET", "/kv", "", {}]), "entries"),
+            "==",
+            ["a"],
+        )
+        _test.compare(
             ops.entry(
-                await self.app.KeyValue.request("DELETE", "/kv/a", "", ops.typed({})), "deleted"
+                _test.call(self.app.KeyValue, "request", ["DELETE", "/kv/a", "", {}]), "deleted"
             ),
+            "==",
             True,
         )
-
-    @test_assert("... == 404", op="==")
-    async def _assert_7(self) -> tuple[Value, Value]:
-        return (
+        _test.compare(
             ops.entry(
-                await self.app.KeyValue.request("GET", "/kv/a", "", ops.typed({})), "_status"
+                _test.call(self.app.KeyValue, "request", ["GET", "/kv/a", "", {}]), "_status"
             ),
+            "==",
             404,
         )
-
-    @test_assert("... == 405", op="==")
-    async def _assert_8(self) -> tuple[Value, Value]:
-        return (
+        _test.compare(
             ops.entry(
-                await self.app.KeyValue.request("PATCH", "/kv/a", "", ops.typed({})), "_status"
+                _test.call(self.app.KeyValue, "request", ["PATCH", "/kv/a", "", {}]), "_status"
             ),
+            "==",
             405,
         )
-
-    @test_assert("... == 404", op="==")
-    async def _assert_9(self) -> tuple[Value, Value]:
-        return (
+        _test.compare(
             ops.entry(
-                await self.app.KeyValue.request("GET", "/elsewhere", "", ops.typed({})), "_status"
+                _test.call(self.app.KeyValue, "request", ["GET", "/elsewhere", "", {}]), "_status"
             ),
+            "==",
             404,
         )
+        return None

@@ -18,7 +18,7 @@ from ._somart import (
 lazy from .orders import Orders
 lazy from .program import App
 
-_PLANS = std.PlanFile(globals(), "_orders_plans.json")
+_PLANS: std.PlanFile = std.PlanFile(globals(), "_orders_plans.json")
 
 
 class _OrdersBase(Cell):

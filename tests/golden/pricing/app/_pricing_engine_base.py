@@ -7,7 +7,7 @@ from ._somart import Cell, Lambda, ScaleSpec, Value, ops, read_ahead, std
 lazy from .pricing_engine import PricingEngine
 lazy from .program import App
 
-_PLANS = std.PlanFile(globals(), "_pricing_engine_plans.json")
+_PLANS: std.PlanFile = std.PlanFile(globals(), "_pricing_engine_plans.json")
 
 
 class _PricingEngineBase(Cell):

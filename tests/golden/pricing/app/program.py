@@ -5,7 +5,6 @@ from pathlib import Path
 
 from ._somart import App as BaseApp
 from ._somart import (
-    Cell,
     DeferredCells,
     ManifestSpec,
     ProgramSpec,

@@ -21,7 +21,7 @@ from .types import Note
 lazy from .notes import Notes
 lazy from .program import App
 
-_PLANS = std.PlanFile(globals(), "_notes_plans.json")
+_PLANS: std.PlanFile = std.PlanFile(globals(), "_notes_plans.json")
 
 
 class _NotesBase(Cell):
