@@ -25,7 +25,7 @@ PROGRAM = """
 cell Lamps {
     memory { lamps: Map<String, Map<String, String>> [persistent] }
     state lamp { initial: dark  dark -> lit  lit -> dark }
-    on buy(first: Int, end: Int) { for id in range(first, end) { lamps.set(id, map("at", "h")) } }
+    on buy(first: Int, end: Int) { for id in range(first, end) { lamps.set(id, { at: "h" }) } }
     on turn(first: Int, end: Int, to: String) { for id in range(first, end) { transition(id, to) } }
 }
 """

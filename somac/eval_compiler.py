@@ -166,8 +166,8 @@ def _handler(code: str, variables: Sequence[str]) -> n.Handler:
     else:
         at = last.span.start - last.span.source.text.index("\n") - 1
         code = f"{code[:at]}let {_RESULT} = match () {{ _ -> {{ {code[at:]}\n}} }}"
-    pairs = ", ".join(f'"{name}", {name}' for name in names)
-    return _parsed(f"{code}\nreturn [{_END}, {_RESULT}, map({pairs})]", [_END, *variables])
+    pairs = ", ".join(f'"{name}": {name}' for name in names)
+    return _parsed(f"{code}\nreturn [{_END}, {_RESULT}, {{ {pairs} }}]", [_END, *variables])
 
 
 def _running_program(

@@ -56,7 +56,7 @@ module.exports = grammar({
     keyword: () =>
       choice(
         "if", "else", "for", "in", "while", "match", "return", "break", "continue", "try", "catch",
-        "let", "require", "ensure", "every", "after", "where", "promise", "await", "interior",
+        "let", "require", "every", "after", "where", "promise", "await", "interior",
         "assert", "variants"
       ),
     boolean: () => choice("true", "false"),

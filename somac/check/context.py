@@ -51,7 +51,7 @@ class CheckContext(Frozen):
             self._written_builtins[id(body.root)] = [
                 node
                 for node in calls(self.resolution.nodes(body))
-                if node.span.source.text.startswith(node.spelling, node.site.start)
+                if node.span.source.text.startswith(node.name, node.site.start)
                 and self.resolution.builtin(body, node)
             ]
         return self._written_builtins[id(body.root)]

@@ -66,7 +66,7 @@ PARTS = {
     "postgres": Part(("ScaleSpec", "soma_shareable"), backends=("postgres",)),
     "operator_commands": Part(None),
     "data_commands": Part(()),  # only `--eval` lets operators run code or write rows directly
-    "http_client": Part(("http_get", "http_post", "http_request"), ("httpx",)),
+    "http_client": Part(("http_request",), ("httpx",)),
     "tokens": Part(("bearer_tokens",), ("jwt",)),
     "login": Part(("login_providers",), ("authlib", "joserfc", "jwt"), needs=("tokens",)),
     "password_hashes": Part(("check_password",), ("bcrypt", "argon2")),

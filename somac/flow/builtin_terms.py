@@ -1,6 +1,6 @@
 """The terms of the builtins that have no effect, as far as they keep the structure of a value.
 
-    pluck(hooks, "url")     →     list_of(Part(item_of(hooks), "url"))
+    distinct(hooks, "url")  →     list_of(Part(item_of(hooks), "url"))
 
 Any other result is `Derived` from all arguments, so a new builtin cannot hide a client's text.
 """
@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Sequence
 
 from ..frontend import nodes as n
+from ..frontend.catalogue import operators
 from ..frontend.catalogue.builtins import HIGHER_ORDER, Builtin, Items
 from . import terms as t
 from .terms import ABSENT, Step, Term, item_of, list_of
@@ -65,14 +66,12 @@ def _of_collections(builtin: Builtin, first: Term, rest: Sequence[Term]) -> Term
     match builtin.name, rest:
         case "map", [result]:
             return list_of(result)
-        case "pluck" | "distinct", [t.Literal(name)]:
+        case "distinct", [t.Literal(name)]:
             return list_of(t.Part(item, name))
         case ("select" | "shuffle", _) | ("distinct", []):
             return list_of(item)
         case "push", _:
             return t.Joined([first, list_of(*rest)])
-        case "list", _:  # which extends a List that comes first
-            return list_of(first, item, *rest)
         case "flatten", _:
             return list_of(item, item_of(item))
         case "enumerate", _:
@@ -85,7 +84,7 @@ def _of_collections(builtin: Builtin, first: Term, rest: Sequence[Term]) -> Term
         case "group_by", [key]:
             keys = [t.Part(item, key.text) if isinstance(key, t.Literal) else key]
             return t.Entries(others=[list_of(item)], keys=keys)
-        case "merge", [second]:
+        case operators.MAP_MERGE, [second]:
             return t.Merged(first, second)
         case "without", _ if all(isinstance(key, t.Literal) for key in rest):
             names = [key.text for key in rest if isinstance(key, t.Literal)]

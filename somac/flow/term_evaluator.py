@@ -19,7 +19,6 @@ from .values import Value
 _NUMBERS = frozenset({"Int", "Nat", "Float", "Decimal"})
 _SCALARS = _NUMBERS | {"Bool"}
 _FORMATS = ("Date", "DateTime", "UUID")
-_LENGTHS = ("len", "length", "size")
 _ERROR_FIELDS = ("error", "detail", "message", "reason")
 
 
@@ -89,9 +88,8 @@ class TermEvaluator(Evaluator):
         term = self.term_of(value)
         if isinstance(node, n.Name | n.Call | n.Field | n.Method | n.Binary):
             given = self._types.of(node)
-            is_length = isinstance(node, n.Field) and node.name in _LENGTHS and given.kind == "Any"
-            if is_length or self._is_scalar(given):
-                term = t.Scalar(term, is_length or _may_be_numeric(given))
+            if self._is_scalar(given):
+                term = t.Scalar(term, _may_be_numeric(given))
             self._evaluated.append(term)
         elif isinstance(node, n.Int):
             term = t.Scalar(term, is_numeric=True)

@@ -19,7 +19,7 @@ from .tokens import FormatTokens
 WIDTH = 100
 _LEVELS = {"else": -1, **PRECEDENCE}  # `else` is that of a `require`.
 _TIGHTER = 3  # From this precedence on, prefer to expand the last operand's brackets.
-_LEADING = frozenset(["return", "ensure", "require", "assert", "invariant", "promise"])
+_LEADING = frozenset(["return", "require", "assert", "invariant", "promise"])
 _ASSIGNING = frozenset(["=", "+=", "-=", "*=", "/="])
 _HEADS = frozenset(["if", "while", "match", "show"])
 _OPEN = OPENERS.keys() | {"|>"}  # Tokens that may have to stay expanded.
@@ -430,7 +430,7 @@ class _LineBreaker:
             self.plain(closer, closer + 1)
             return
         self.plain(opener, opener + 1)
-        for first, end in self._rows(opener, items):
+        for first, end in items:
             self.lead(first, depth + 1, first=True)
             self.value(first, end, depth + 1, 1)
         if self.words[closer - 1] != ".." and closer > opener + 2:
@@ -456,17 +456,6 @@ class _LineBreaker:
         simple = all(self.words[i] not in OPENERS for i in range(opener + 1, items[-1][0]))
         few = simple and len(items) <= _FEW + 1 and self.words[opener] == "("
         return few and inner is not None and not self.operators(first, end)
-
-    def _rows(self, opener: int, items: list[tuple[int, int]]) -> list[tuple[int, int]]:
-        """Group items into lines. `map` and `with` get one key and value per line."""
-        name = self.words[opener - 1] if opener else ""
-        piped = opener > 1 and self.words[opener - 2] == "|>"
-        alone = name == "with" and not piped
-        paired = (name == "map" and not piped) or name == "with"
-        if not paired or (len(items) - alone) % 2 or self.words[opener] != "(":
-            return items
-        rows = [(items[i][0], items[i + 1][1]) for i in range(alone, len(items), 2)]
-        return items[:alone] + rows
 
 
 # --- Output ---------------------------------------------------------------------------------------

@@ -12,6 +12,8 @@ from somart.core.base.lazy_dataclass import Frozen
 lazy from somart.core.values.scalars import Primitive
 
 from .catalogue.operators import MAP_LITERAL as MAP_LITERAL
+from .catalogue.operators import MAP_MERGE as MAP_MERGE
+from .catalogue.operators import MAP_UPDATE as MAP_UPDATE
 from .source import NOWHERE, Span
 
 
@@ -136,6 +138,9 @@ class Audience(Node):
     slot: str = ""
 
 
+_DIGEST_NAMES = {MAP_LITERAL: "map", MAP_UPDATE: "with", MAP_MERGE: "merge"}
+
+
 class Call(Node):
     """A call, `f(a, b)`. A capitalized name constructs a tuple variant.
 
@@ -152,12 +157,13 @@ class Call(Node):
     piped: bool = field(default=False, kw_only=True)
     bare: bool = field(default=False, kw_only=True, compare=False, repr=False)
     stage: Span | None = field(default=None, kw_only=True, compare=False, repr=False)
-    synonym: str = field(default="", kw_only=True, compare=False, repr=False)
+    is_builtin: bool = field(default=False, kw_only=True, compare=False, repr=False)
+    """Whether generated code means the builtin, even if a handler has its name."""
 
     @property
-    def spelling(self) -> str:
-        """The name as it was written, which may be one of `catalogue/synonyms.py`."""
-        return self.synonym or self.name
+    def digest_name(self) -> str:
+        """The name in digests, which are stored with the data or committed with the program."""
+        return _DIGEST_NAMES.get(self.name, self.name)
 
     @property
     def site(self) -> Span:
@@ -189,19 +195,15 @@ class RecordBuilder(Call):
 
 
 class MapLit(RecordBuilder):
-    """`{ a: 1 }`, or its older spelling `map("a", 1)`."""
+    """`{ a: 1 }`."""
 
     name: str = field(default=MAP_LITERAL, kw_only=True)
 
-    @property
-    def spelling(self) -> str:
-        return "map"
-
 
 class Update(RecordBuilder):
-    """`{ ...row, a: 1 }`, or `with(row, key, 1)`."""
+    """`{ ...row, a: 1 }`."""
 
-    name: str = field(default="with", kw_only=True)
+    name: str = field(default=MAP_UPDATE, kw_only=True)
 
     @property
     def base(self) -> Expr:
@@ -209,9 +211,9 @@ class Update(RecordBuilder):
 
 
 class Merge(Call):
-    """A spread after other entries, `{ a: 1, ...row }`, or `merge(a, b)`."""
+    """A spread after other entries, `{ a: 1, ...row }`."""
 
-    name: str = field(default="merge", kw_only=True)
+    name: str = field(default=MAP_MERGE, kw_only=True)
 
 
 class NamedArgument(Node):
@@ -226,12 +228,6 @@ class Field(Node):
 
     target: Expr
     name: str
-    synonym: str = field(default="", kw_only=True, compare=False, repr=False)
-
-    @property
-    def spelling(self) -> str:
-        """The name as it was written, which may be one of `catalogue/synonyms.py`."""
-        return self.synonym or self.name
 
 
 INDEX = "[]"
@@ -248,12 +244,6 @@ class Method(Node):
     target: Expr
     name: str
     args: tuple[Expr, ...]
-    synonym: str = field(default="", kw_only=True, compare=False, repr=False)
-
-    @property
-    def spelling(self) -> str:
-        """The name as it was written, which may be one of `catalogue/synonyms.py`."""
-        return self.synonym or self.name
 
 
 def is_call(node: Node) -> bool:
@@ -559,6 +549,8 @@ class Continue(Node):
 
 
 class Ensure(Node):
+    """An `assert` in a test, or a condition that a lowered workflow relies on."""
+
     condition: Expr
 
     @property
@@ -580,7 +572,7 @@ class Refusal(Node):
 
 class Require(Node):
     constraint: Constraint
-    otherwise: str  # the name or string after `else`, never evaluated
+    otherwise: str  # the string after `else`, never evaluated
     refusal: Refusal | None = None  # set instead if `else` has a status
 
 
@@ -589,7 +581,7 @@ class Fail(Require):
 
 
 class Emit(Node):
-    """A signal emission: `emit s(args)` or `signal s(args)`."""
+    """A signal emission: `emit s(args)`."""
 
     name: str
     args: tuple[Expr, ...]

@@ -274,7 +274,7 @@ class FieldUses:
         name, args, result = call.name, call.args, self._types.of(call)
         kinds = [self._types.of(one) for one in args]
         if has_trait(name, "copies-fields") and not name.endswith("_join"):
-            for kind in kinds[: 2 if name in ("merge", "concat") else 1]:
+            for kind in kinds[: 2 if name in (n.MAP_MERGE, "concat") else 1]:
                 self._link(kind, result)
         if name == NEW_FORM and kinds:
             self._link(kinds[0], self._field_type(result, "value"))

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from ..check.storage.query_costs import cost_of_call
 from ..frontend import nodes as n
 from ..frontend.catalogue.annotations import Target, annotations_of
-from ..frontend.catalogue.synonyms import BUILTIN_SYNONYMS
 from ..frontend.program import Program, handlers_of, sections
 from ..frontend.syntax.comments import comment_above
 from ..reference.entries import entries
@@ -40,7 +39,7 @@ def hover(document: Document, offset: int, proofs: VerifyReport | None = None) -
     symbol = mention.symbol if mention else next(iter(symbol_index.named(word)), None)
     if symbol is not None and found is not None and found.program is not None:
         return _describe_symbol(found.program, symbol_index, symbol, proofs)
-    if entry := entries().get(BUILTIN_SYNONYMS.get(word, word)):
+    if entry := entries().get(word):
         result = f"\n// {entry.result}" if entry.result else ""
         text = with_commands(entry.text, "builtins")
         return f"{_code(entry.signature)}\n{text}\n\n{_code(entry.example + result)}"

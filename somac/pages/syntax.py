@@ -57,7 +57,7 @@ def interpolated(parts: Sequence[str | n.Expr]) -> n.Str:
 
 def pipe(value: s.Operand, name: str, *args: s.Operand) -> n.Call:
     """Return a call of a builtin, even if a handler has its name."""
-    return replace(s.call(name, value, *args), piped=True, synonym=name)
+    return replace(s.call(name, value, *args), piped=True, is_builtin=True)
 
 
 def choice(condition: n.Expr, then: s.Operand, otherwise: s.Operand) -> n.If:

@@ -241,14 +241,13 @@ class Amounts:
             case n.Field(target, name) | n.Method(target, name, ()):
                 if slot := self._code.resolution.slot(self._body, target):
                     return _of_slot(slot, name)
-                is_length = name in ("len", "length") and self._code.types.of(target).kind == "List"
-                return _number(0, self.of(target).size) if is_length else None
+                return None
         return self._builtin(*self._code.builtin(self._body, node))
 
     def _builtin(self, name: str, args: Args) -> Amount | None:
         if not args or (name == "map" and not self._code.function(self._body, args[-1])):
             return None
-        if name in ("take", "bottom", "slice") and len(args) == 2 + (name == "slice"):
+        if name in ("take", "slice") and len(args) == 2 + (name == "slice"):
             size, count = self.of(args[0]).size, self.of(args[-1])
             is_limit = count.is_natural and not (name == "slice" and self.may_be_omitted(args[-1]))
             return _list(_smallest([size, count.most]) if is_limit else size)

@@ -204,6 +204,8 @@ class ColumnFinder:
                 return member if isinstance(member, Path) else None
             case n.Method(target, n.INDEX | n.ARGUMENT, (position, *_)):
                 return self.element(self.path(term.at(target)), position)
+            case n.Method(target, "get", (n.Int() as position,)):
+                return self.element(self.path(term.at(target)), position)
             case n.Method(target, "split", args):
                 return self._function(term, "split", (target, *args))
             case n.Binary("??", left, right):
@@ -255,7 +257,7 @@ class ColumnFinder:
         return value.then(("default", *encode([])), value.type.present) if is_empty else None
 
     def _function(self, term: Term, name: str, args: tuple[n.Expr, ...]) -> Path | None:
-        is_step = name in (*CASE_CHANGES, "split", "nth", "get_status")
+        is_step = name in (*CASE_CHANGES, "split", "get_status")
         value = self.path(term.at(args[0])) if is_step and args else None
         if value is None or (STATE,) in value.steps:
             return None
@@ -266,8 +268,6 @@ class ColumnFinder:
             case "split", (separator,) if is_string and literal_string(separator):
                 step = name, literal_string(separator)
                 return None if value.type.absence else value.then(step, t.list_of(t.STRING))
-            case "nth", (n.Int() as position,):
-                return self.element(value, position)
             case "get_status", ():
                 cell = self.source.slot[0]
                 is_own = cell is term.body.cell and bool(sections(cell, n.Machine))

@@ -775,11 +775,11 @@ class _QueryCost:
             method, args, amounts = stage.method, stage.args, self._costs.calls[instance].amounts
             if method in ("item", "slice") and isinstance(args[0], n.Int) and len(args) == 1:
                 rows += Bound.of(max(args[0].value + 1, -args[0].value))
-            elif method in ("drop", "nth"):
-                rows += amounts.of(args[0]).most + Bound.of(method == "nth")
+            elif method == "drop":
+                rows += amounts.of(args[0]).most
             elif method == "slice" and amounts.may_be_omitted(args[-1]):
                 return rows, self._costs.scan(self._slot[1], self._read)
-            elif method in ("take", "bottom", "slice"):
+            elif method in ("take", "slice"):
                 rows += amounts.of(args[-1]).most
                 for arg in (x for x in args if not amounts.of(x).is_natural):
                     if isinstance(arg, n.Int):

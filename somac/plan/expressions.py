@@ -184,9 +184,6 @@ class _ExpressionReader:
         return ["call", "interpolated", *parts]
 
     def _property(self, term: Term, target: n.Expr, name: str) -> Tree:
-        kind = self._types.of(target).kind
-        if name in ("len", "length") and kind in ("List", "String"):
-            return self._length(term.at(target))
         if self._code.builtin(*self._columns.expanded(term.at(target))[:2])[0] != "date_parts":
             raise _Unindexable
         if name not in (self._types.of(target).fields or ()):
@@ -251,7 +248,7 @@ class _ExpressionReader:
         name = "round_places" if target.builtin is builtins.ROUND_PLACES else target.builtin.name
         if name == "len":
             return self._length(term.at(args[0]))
-        if name in ("map", "pluck", "sum_by", "filter", "any", "all", "count") and len(args) == 2:
+        if name in ("map", "sum_by", "filter", "any", "all", "count") and len(args) == 2:
             return self._each(term, name, args)
         if not target.builtin.runs_in_index or (
             name == "sort" and self._types.of(args[0]).element.kind == "List"
@@ -303,4 +300,4 @@ class _ExpressionReader:
         body = self._body(term.at(args[1]), item)
         if name == "sum_by":
             return ["call", "sum", ["each", "map", items, ["??", body, _constant(0)]]]
-        return ["each", "map" if name == "pluck" else name, items, body]
+        return ["each", name, items, body]

@@ -27,7 +27,6 @@ from ..frontend.catalogue.builtins import ROW_STREAMS, TEXT_SEARCH, Effect
 from ..frontend.program import Program, per_program
 from ..resolve.annotations.scale_settings import BOUNDED
 from ..resolve.code.bodies import Body
-from ..resolve.code.call_syntax import literal_string
 from ..resolve.code.scopes import Var
 from ..resolve.data_flow.each_sources import EachSources
 from .code import Args, Code, Source
@@ -255,7 +254,7 @@ class _Demands:
         if (call := self.call(parent)) is None or call.input is not use:
             return self.of(use)
         if any(self.flow.scopes.var(node) is var for arg in call.args for node in walk(arg)):
-            is_position = call.name in ("nth", "take", "drop", "slice")  # as for a median
+            is_position = call.name in ("take", "drop", "slice")  # as for a median
             return Demand.EACH if is_position else self.of(use)
         if call.name in ("len", "agg", "distinct") and not is_exact:
             return Demand.EACH
@@ -331,7 +330,7 @@ def _may_fail(test: Stage) -> bool:
 
 
 def _maps(pipeline: Pipeline) -> list[tuple[Instance, Stage]]:
-    return [one for one in pipeline.stages if one[1].method in ("map", "pluck")]
+    return [one for one in pipeline.stages if one[1].method == "map"]
 
 
 class _Tracer:
@@ -400,7 +399,7 @@ class _Tracer:
         if source and source.is_counted:
             ends, last = True, Stage(node, "len", (), ((Step("count"),),))
         # Mapping a whole slot page by page saves memory, even if all results are needed.
-        streams = source and call and call.input is node and call.name in ("map", "pluck")
+        streams = source and call and call.input is node and call.name == "map"
         streams = streams and self._code.types.conversion(node) is None
         if not ends and len(found) <= QUERY_ALTERNATIVES and (streams or self._demands.of(node)):
             if isinstance(parent, n.For):
@@ -442,9 +441,7 @@ class _Tracer:
         allowed = Effect.READ_SLOT if call.name == "agg" and len(maps) == 1 else Effect.NONE
         for instance, stage in maps:
             body, (key,) = instance.body, stage.args
-            if stage.method == "pluck":
-                item = columns.member(item, literal_string(key))
-            elif isinstance(key, n.Lambda) and self._is_pure(body, key, allowed):
+            if isinstance(key, n.Lambda) and self._is_pure(body, key, allowed):
                 item = columns.applied(Term(body, key), item)
             else:
                 return None

@@ -46,8 +46,8 @@ class Collections:
         """Trace any builtin, or a method of a query, and the lambdas that it applies."""
         if (record := self._record(node, args)) is not None:
             return record
-        if name == "list" or not args:
-            return Listed(tuple(args)) if name == "list" else self._build.unknown(node)
+        if not args:
+            return self._build.unknown(node)
         return self._build.each_branch(args[0], lambda x: self._on_list(node, name, x, args[1:]))
 
     def _record(self, node: n.Node, args: Sequence[Symbol]) -> Record | None:
@@ -72,7 +72,7 @@ class Collections:
         results = [self.mapped(items, function.call) for function in _functions(args)]
         if name == "map" and results:
             return results[0]
-        if name in ("pluck", "distinct") and args and (field := self._string(args[0])):
+        if name == "distinct" and args and (field := self._string(args[0])):
             return self.mapped(items, lambda item: build.field(item, field))
         if name == "filter" and results and isinstance(items, Items):
             return items._replace(tests=(*items.tests, build.term(build.field(results[0], 0))))

@@ -201,15 +201,15 @@ class SlotReads:
             method = stage.method
             if method in _SINGLE or stage.options.get("stops"):
                 return skipped, beyond(build.constant(1 if method in _SINGLE else QUERY_PROBE_KEYS))
-            if method not in ("drop", "take", "bottom", "slice", "nth", "item"):
+            if method not in ("drop", "take", "slice", "item"):
                 continue
             if not build.is_given(*args):
                 break
-            if method in ("take", "bottom"):
+            if method == "take":
                 return skipped, beyond(args[0])
             if stage.steps[0][0].name == "reverse":
                 return zero, build.add(r.CALL, "-", zero, args[0])
-            if method in ("nth", "item") or args[1:]:
+            if method == "item" or args[1:]:
                 end = args[1] if args[1:] else build.add(r.CALL, "+", args[0], build.constant(1))
                 return beyond(args[0]), beyond(end)
             skipped = beyond(args[0])

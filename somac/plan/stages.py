@@ -26,7 +26,7 @@ from ..typecheck.rules.orders import DIRECTIONS, SortKey, key_count, sort_keys, 
 from .choices import string_choices
 from .code import Args, Code
 from .columns import ColumnFinder, Path, Term, is_spread
-from .conditions import OPERATORS, Condition, ConditionReader, junction, parts_of
+from .conditions import Condition, ConditionReader, junction, parts_of
 from .expressions import sort_columns, value_path
 from .folds import EXACT_SUMS, FoldReader, StoredFold
 from .joins import Join, joins_of
@@ -46,7 +46,6 @@ class Demand(IntEnum):
 
 StageMethod = Literal[
     "filter",
-    "filter_by",
     "candidates",
     "matching",
     "find",
@@ -59,21 +58,17 @@ StageMethod = Literal[
     "presorted",
     "reverse",
     "map",
-    "pluck",
     "select",
     "flatten",
     "join",
     "take",
-    "bottom",
     "drop",
     "slice",
     "first",
     "last",
-    "nth",
     "item",
     "len",
     "count",
-    "count_by",
     "distinct",
     "sum",
     "reduce",
@@ -102,15 +97,13 @@ def _steps(*names: q.StepName) -> tuple[Steps, ...]:
 _BUILTINS = {
     **dict.fromkeys(("take", "item"), _Builtin((1,), _steps("take"))),
     **dict.fromkeys(("any", "all"), _Builtin((1,), _steps("filter", "exists"))),
-    **dict.fromkeys(("map", "pluck"), _Builtin((1,), _steps("map"))),
+    "map": _Builtin((1,), _steps("map")),
     **dict.fromkeys(("sum_by", "avg_by", "min_by", "max_by"), _Builtin((1,), _steps("fold"))),
     "stream_csv": _Builtin((0, 1, 2), _steps("stream")),
     "stream_jsonl": _Builtin((0, 1), _steps("stream")),
     "filter": _Builtin((1,), _steps("filter")),
-    "filter_by": _Builtin((2, 3), _steps("filter")),
     "find": _Builtin((1,), _steps("filter", "take")),
     "count": _Builtin((1,), _steps("filter", "count")),
-    "count_by": _Builtin((2,), _steps("filter", "count")),
     "len": _Builtin((0,), _steps("count")),
     "sort": _Builtin((0, 1), _steps("sort")),
     "sort_by": _Builtin(range(1, 13), _steps("sort")),
@@ -120,21 +113,18 @@ _BUILTINS = {
     "flatten": _Builtin((0,), _steps("flatten")),
     "drop": _Builtin((1,), _steps("drop")),
     "slice": _Builtin((1, 2), _steps("drop", "take")),
-    "nth": _Builtin((1,), _steps("drop", "take")),
     "first": _Builtin((0,), _steps("take")),
     "last": _Builtin((0,), _steps("reverse", "take")),
-    "bottom": _Builtin((1,), _steps("reverse", "take")),
     "distinct": _Builtin((0, 1), _steps("distinct")),
     "sum": _Builtin((0,), _steps("fold")),
     "reduce": _Builtin((2,), _steps("fold")),
     "agg": _Builtin(range(2, 100), _steps("fold")),
 }
 TESTS = ("filter", "find", "any", "all", "count")
-PASSING = ("sort", "sort_by", "reverse", "map", "pluck", "select", "flatten", "drop")
+PASSING = ("sort", "sort_by", "reverse", "map", "select", "flatten", "drop")
 """The builtins that need as much of their input as their own consumer does."""
 _JOINS = ("inner_join", "left_join", "join")
 _FOLDS = ("sum", "sum_by", "avg_by", "reduce")
-_PROPERTIES = {"len": "len", "length": "len", "first": "first", "last": "last"}
 
 
 class Call(NamedTuple):
@@ -187,8 +177,8 @@ def query_call(code: Code, body: Body, node: n.Node) -> Call | None:
     """Return the builtin that `node` applies to a List, if a query can evaluate it."""
     name, args = code.builtin(body, node)
     match node:
-        case n.Field(target, name) | n.Method(target, "len" | "length" as name, ()):
-            name, args = _PROPERTIES.get(name, ""), (target,)
+        case n.Field(target, "first" | "last" as name):
+            args = (target,)
         case n.Method(target, n.INDEX, (n.Int() as position,)):
             name, args = "item", (target, position)
     if name in _JOINS:
@@ -196,9 +186,6 @@ def query_call(code: Code, body: Body, node: n.Node) -> Call | None:
     if name not in _BUILTINS or len(args) - 1 not in _BUILTINS[name].further_arguments:
         return None
     if name in (*TESTS, "map", "reduce") and code.function(body, args[-1]) is None:
-        return None
-    item = code.types.of(args[0]).element
-    if name in ("filter_by", "count_by") and not _compares_as_typed(code, item, args[1:]):
         return None
     if name == "sort" and not _is_sorted_by_type(code, body, args[0]):
         return None
@@ -223,15 +210,6 @@ def _join_call(code: Code, body: Body, name: str, args: Args) -> Call | None:
     return (
         Call(name, rows, (others, key)) if is_exact and is_pure and has_lists and is_join else None
     )
-
-
-def _compares_as_typed(code: Code, row: t.Type, args: Args) -> bool:
-    """Return whether `filter_by`, which compares values as text or numbers, agrees with `==`."""
-    field = typed_fields(code.types.declarations, row).get(literal_string(args[0]) or "", t.ANY)
-    value, op = code.types.of(args[-1]), literal_string(args[1]) if args[2:] else q.EQUAL
-    kinds = ("String", "Int", "Bool", "Variant") if op == q.EQUAL else ("Int",)
-    is_plain = field.kind == value.kind and not (field.absence or value.absence)
-    return is_plain and field.kind in kinds and op in (q.EQUAL, "<", "<=", ">", ">=")
 
 
 def _is_sorted_by_type(code: Code, body: Body, items: n.Expr) -> bool:
@@ -263,7 +241,7 @@ class StageBuilder:
         name, args = call.name, call.args
         if name in _JOINS:
             return self._join(call)
-        ends = name not in (*PASSING, "filter", "filter_by", TEXT_SEARCH)
+        ends = name not in (*PASSING, "filter", TEXT_SEARCH)
         stage = Stage(self._term.node, _METHODS[name], args, _BUILTINS[name].steps, ends)
         if name in ROW_STREAMS:
             return self._download(stage, call)
@@ -271,15 +249,9 @@ class StageBuilder:
             return self._test(stage, call)
         if name == TEXT_SEARCH:
             return self._search(stage)
-        if name in ("filter_by", "count_by"):
-            op, path = literal_string(args[1]) if args[2:] else q.EQUAL, self._field(args[0])
-            reader, value = ConditionReader(self._columns, self._term), self._term.at(args[-1])
-            return stage._replace(
-                condition=path and reader.compare(path, OPERATORS[op or ""], value)
-            )
         if name in ("sort", "sort_by", "min_by", "max_by"):
             return self._sort(stage, call)
-        if name in ("map", "pluck"):
+        if name == "map":
             return self._map(stage, *following)
         if name in ("distinct", "agg", "sum", "sum_by", "avg_by"):
             return self._in_store(self._fold(stage, call, following), call, following)
@@ -291,7 +263,7 @@ class StageBuilder:
 
     def after_maps(self, call: Call, following: tuple[str, Args]) -> Stage | None:
         """Return the stage of a call on mapped rows, if an index can serve it."""
-        if call.proposes or call.name in ("sort", "map", "pluck", "distinct"):
+        if call.proposes or call.name in ("sort", "map", "distinct"):
             return None
         if call.name == TEXT_SEARCH:
             stage = self.of_call(call, following)
@@ -501,7 +473,7 @@ class StageBuilder:
 
     def _map(self, stage: Stage, following: str, args: Args) -> Stage:
         (key,) = stage.args
-        path = self._field(key) or value_path(self._columns, self._applied(key))
+        path = value_path(self._columns, self._applied(key))
         direction = literal_string(args[1]) if args[1:] else "asc"
         is_sorted = following == "sort" and _is_sorted_by_type(self._code, self._term.body, args[0])
         if is_sorted and direction in DIRECTIONS and (order := self._columns.sort_column(path)):

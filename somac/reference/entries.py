@@ -12,7 +12,7 @@ from ..frontend.catalogue.builtins import (
 )
 
 _EXAMPLE = "> "
-_HIDDEN_FAMILIES = ("bits", "text in bulk")
+_HIDDEN_FAMILIES = ("bits",)
 
 
 class BuiltinDoc(NamedTuple):
@@ -41,16 +41,10 @@ class BuiltinDoc(NamedTuple):
         return "\n".join(self.signatures)
 
     @property
-    def is_deprecated(self) -> bool:
-        return self.text.startswith("Deprecated:")
-
-    @property
     def is_hidden(self) -> bool:
         """Whether completion omits the builtin, because new programs rarely need it."""
         family = BUILTINS[self.name].family
-        return (
-            self.is_deprecated or family in _HIDDEN_FAMILIES or has_trait(self.name, "superseded")
-        )
+        return family in _HIDDEN_FAMILIES or has_trait(self.name, "superseded")
 
 
 @cache

@@ -23,7 +23,7 @@ _HEAD = """\
 # Builtins
 
 This page lists the builtin functions, each with a tested example and its result as JSON.
-`soma explain split` prints one entry, also for a [deprecated one](language.md#older-forms).
+`soma explain split` prints one entry.
 `python -m somac.reference` generates the page.
 
 A parameter with `?` or a default may be omitted, and `…` repeats what precedes it. `Number` is an
@@ -47,7 +47,6 @@ for these, which a handler or variable may shadow: {late}.
 A handler may also have one of these names: {rare}.
 That builtin keeps its name, with a warning, if it is called in that handler, in another cell
 or with a number of arguments that the handler does not take.
-The deprecated builtins take precedence too: {deprecated}.
 """
 _RARELY_NEEDED = """\
 ## Rarely needed
@@ -65,8 +64,6 @@ def page() -> str:
     hidden = [_RARELY_NEEDED]
     for builtin in BUILTINS.values():
         entry = entries()[builtin.name]
-        if entry.is_deprecated:
-            continue
         if entry.is_hidden:
             hidden.append(_section(entry))
         else:
@@ -81,12 +78,7 @@ def page() -> str:
 def _precedence() -> str:
     late = ", ".join(f"`{name}`" for name, builtin in BUILTINS.items() if builtin.late)
     rare = ", ".join(f"`{name}`" for name, builtin in BUILTINS.items() if builtin.rare)
-    deprecated = ", ".join(
-        f"`{name}`"
-        for name, entry in entries().items()
-        if entry.is_deprecated and not BUILTINS[name].rare
-    )
-    return _PRECEDENCE.format(late=late, rare=rare, deprecated=deprecated)
+    return _PRECEDENCE.format(late=late, rare=rare)
 
 
 def _section(entry: BuiltinDoc) -> str:

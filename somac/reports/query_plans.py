@@ -216,9 +216,9 @@ def _limit(pipeline: Pipeline) -> str:
     """Return the number of items up to the end of a query's page."""
     parts = []
     for _, stage in pipeline.stages:
-        is_counted = stage.method in ("drop", "take", "bottom", "slice", "nth", "item")
+        is_counted = stage.method in ("drop", "take", "slice", "item")
         count = text_of(stage.args[-1]) if is_counted else ""
-        is_single = stage.method in ("nth", "item") or not (is_counted or stage.method == "loop")
+        is_single = stage.method == "item" or not (is_counted or stage.method == "loop")
         parts += [count.removeprefix("-")] if count and (count != "0" or not is_single) else []
         parts += ["1"] if stage.ends and is_single and not count.startswith("-") else []
     return " + ".join(parts)

@@ -13,7 +13,6 @@ from . import model as t
 from .declarations import Declarations
 from .flow import PRESENT, Flow
 
-_TYPE_TESTS = ("type_of", "is_type")
 _OPPOSITE = {"==": "!=", "!=": "=="}
 _MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 _TESTS = {"==": eq, "!=": ne, "<": lt, "<=": le, ">": gt, ">=": ge}
@@ -146,7 +145,7 @@ class Narrowing:
                 self._contains(target, key, truth)
             case n.Call("contains", (target, key)):
                 self._contains(target, key, truth)
-            case n.Call(name, (tested, *_)) if name in _TYPE_TESTS:
+            case n.Call("type_of", (tested, *_)):
                 self.forget(tested)
             case _:
                 self._tested(condition, truth)
@@ -188,11 +187,11 @@ class Narrowing:
     def _compared(self, value: n.Expr, op: str, other: n.Expr, truth: bool) -> None:
         holds = op if truth else _OPPOSITE.get(op)
         name, args = _call_parts(value)
-        if name in _TYPE_TESTS and args:
+        if name == "type_of" and args:
             self.forget(args[0])
             if (holds == "==") != (literal_string(other) == "Unit"):
                 self.set_present(args[0])
-        elif name in ("len", "length") and args:
+        elif name == "len" and args:
             if not _may_be_zero(op, other, truth):
                 self.establish(("filled", self.path(args[0])))
         elif isinstance(other, n.ListLit) and not other.items:

@@ -344,8 +344,8 @@ class ValueOrigins:
                 yield from (*self._returned(item) for item in part.within([function]))
             case "reduce", [start, function]:
                 yield from (part.of(start), *self._returned(part.of(function)))
-            case (("push" | "list"), added):
-                yield from (part.of(rows), *part.within(args if name == "list" else added))
+            case "push", added:
+                yield from (part.of(rows), *part.within(added))
             case "flatten", _:
                 yield from (part.of(rows), part.of(rows, EACH))
             case "group_by", _:
@@ -355,7 +355,7 @@ class ValueOrigins:
                 for side, source in zip(names, args, strict=False):
                     sides = (*pair.within([source], side) for pair in part.within([source]))
                     yield from (item.of(source, EACH) for item in sides)
-            case (("pluck" | "distinct"), [field]):
+            case "distinct", [field]:
                 column = literal_string(field) or EACH
                 yield from (item.of(rows, EACH, column) for item in part.within([rows]))
             case (("min" | "max" | "sum"), []):

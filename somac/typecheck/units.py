@@ -28,7 +28,7 @@ from .rules.record_sizes import is_date_part
 
 
 class Unit(Enum):
-    SECONDS = "seconds from `now()`"
+    SECONDS = "seconds since 1970"
     INSTANT = "an instant in milliseconds"
     DURATION = "a duration in milliseconds"
     MILLISECONDS = "milliseconds"
@@ -51,7 +51,7 @@ IN_SECONDS = (60, 3600, 86_400, 604_800)
 _MAX_DEPTH = 40
 """How many operators, variables and calls a unit is followed through."""
 
-_CLOCKS = {"now": Unit.SECONDS, "now_ms": Unit.INSTANT, "parse_time": Unit.INSTANT}
+_CLOCKS = {"now_ms": Unit.INSTANT, "parse_time": Unit.INSTANT}
 _KEEP_UNIT = ("abs", "round", "floor", "ceil", "to_int", "to_float", "decimal", "sum")
 SELECTORS = ("min", "max", "clamp")
 _COUNTED = {"seconds", "minutes", "hours", "days", "nights", "weeks", "months", "years"}
@@ -393,6 +393,8 @@ def _product(left: Quantity | None, right: Quantity | None) -> Quantity | None:
 
 
 def _quotient(dividend: Quantity | None, divisor: Quantity | None) -> Quantity | None:
+    if dividend and divisor and dividend.unit is Unit.INSTANT and divisor.amount == 1000:
+        return Quantity(Unit.SECONDS)
     is_duration = dividend and dividend.unit is Unit.DURATION
     if divisor and is_duration and divisor.amount in PERIODS:
         return Quantity(Unit.COUNT, period=PERIODS[int(divisor.amount)])

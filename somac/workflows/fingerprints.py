@@ -21,7 +21,7 @@ from ..frontend.catalogue.builtins import BUILTINS, Effect
 from ..frontend.catalogue.slot_operations import WRITES
 from ..frontend.linking.slot_names import is_qualified_slot, with_shortest_names
 from ..frontend.source import Span
-from ..frontend.syntax.printer import ExpressionPrinter, expr_text
+from ..frontend.syntax.digest_printer import DigestPrinter
 from .control_flow import Code, free_names, has_boundary, steps_in, stored_name, with_explicit_ends
 from .outline import Point
 
@@ -36,7 +36,7 @@ def digest(*parts: object) -> str:
 
 
 def _text(code: n.Expr) -> str:
-    return with_shortest_names(expr_text(code), code)
+    return with_shortest_names(DigestPrinter().expr(code), code)
 
 
 def without_defaults(call: n.Call, params: Sequence[n.Param]) -> n.Call:
@@ -105,7 +105,7 @@ class Fingerprints:
         if isinstance(value, n.Expr):
             return digest(_text(value))
         assert isinstance(statement, n.Stmt)
-        return digest(with_shortest_names(ExpressionPrinter(None).stmt(statement), statement))
+        return digest(with_shortest_names(DigestPrinter().stmt(statement), statement))
 
     def _digests(
         self, code: Code, is_wanted: Callable[[int], bool], step: Point | None = None

@@ -6,7 +6,7 @@
 is read as
 
     let receipt = <suspension: charge(id)>
-    if true { let error: Map = map()  return }
+    if true { let error: Map = {}  return }
     undo { refund(receipt) }
 
 `typecheck/rules/suspensions.py` has the rules for a suspension and an `undo`.

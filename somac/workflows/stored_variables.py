@@ -287,7 +287,7 @@ class StoredVariables:
                 return list_of(self._form(function.body))
             case name, (items, *_) if name in _KEEP_ITEM_TYPE:
                 return self._form(items)
-            case "map" | "merge", _ if self._types.of(node).kind != "List":
+            case n.MAP_MERGE, _:
                 return MAP
         return {"List": LIST, "Map": MAP}.get(builtin.returns) if builtin else None
 

@@ -228,7 +228,7 @@ def no_handler(signal: str, cell: str) -> SomaError:
 
 
 def require_failed(message: str) -> SomaError:
-    """Return the error for a failed `require`, `ensure`, invariant or transition."""
+    """Return the error for a failed `require`, invariant or transition."""
     error = SomaError(f"require failed: {message}", REQUIRE_FAILED)
     error.failed_check = "requirement"
     error.requirement = without_settings(message)

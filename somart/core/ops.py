@@ -304,7 +304,7 @@ def constraint(v: Value) -> bool:
 
 
 def ensure(v: Value) -> None:
-    """Evaluate `ensure v`: raise `require failed: …` unless `v` is truthy."""
+    """Check a condition that a workflow relies on: raise `require failed: …` unless it holds."""
     if not truthy(v):
         raise require_failed("ensure postcondition failed")
 

@@ -1,1 +1,1 @@
-"""The builtins `http_get`, `http_post` and `http_request`, on httpx."""
+"""The builtin `http_request`, on httpx."""

@@ -1,4 +1,4 @@
-"""The HTTP client behind `http_get`, `http_post` and `http_request`, with its limits."""
+"""The HTTP client behind `http_request`, with its limits."""
 
 import os
 import re
@@ -69,11 +69,8 @@ class ClientRequest:
     files: Sequence[Part] = ()
     timeout_ms: int | None = None
     """None selects `default_timeout_ms`."""
-    connect_seconds: float | None = None
     redirects: int = limits.HTTP_REDIRECTS
     max_bytes: int = limits.HTTP_BODY
-    truncate: bool = False
-    """Whether a body longer than `max_bytes` is truncated instead of causing a failure."""
     file: str | None = None
     """The file that receives the body of a successful response, instead of memory."""
     stream: StreamSink | None = None
@@ -110,7 +107,7 @@ class ClientResponse:
 
         As a string, such a body would pass for a Map without fields.
         """
-        if self.status >= 300 or self.body.truncated or not self.body.data.strip():
+        if self.status >= 300 or not self.body.data.strip():
             return False
         is_word = method not in SAFE_METHODS and _ACKNOWLEDGEMENT.fullmatch(self.body.data)
         return is_json(self.headers.get("content-type", "")) and not is_word
@@ -203,7 +200,7 @@ async def _follow_redirects(request: ClientRequest, timer: trio.CancelScope) -> 
         content=request.body,
         data=request.fields,
         files=request.files,
-        timeout=httpx.Timeout(None, connect=request.connect_seconds),
+        timeout=httpx.Timeout(None),
     )
     must_be_public = request.is_untrusted
     for hops in range(request.redirects + 1):
@@ -328,7 +325,7 @@ def _sink_for(response: httpx.Response, request: ClientRequest) -> BodySink:
     if request.as_file and response.is_success:
         return FileSink(request.max_bytes)
     path = request.file if response.is_success else None
-    return BodySink(request.max_bytes, path, request.truncate)
+    return BodySink(request.max_bytes, path)
 
 
 async def _read_response(
@@ -345,9 +342,8 @@ async def _read_response(
                 if not await body.take_all(decompressor.feed(data)):
                     reading.cancel()
         body.check()
-        if not body.truncated:
-            decompressor.finish()
-            await body.finish()
+        decompressor.finish()
+        await body.finish()
     url = without_userinfo(str(response.url))
     is_undelivered = _is_undelivered(response, request)
     return ClientResponse(response.status_code, headers, url, redirected, body, is_undelivered)

@@ -104,8 +104,8 @@ class _Layer:
         return zlib.MAX_WBITS if has_zlib_header else -zlib.MAX_WBITS  # some servers omit it
 
 
-def body_text(data: bytes, content_type: str, truncated: bool = False) -> str | None:
-    """Return a body as a string, or None if it is binary. A `truncated` one may end mid-character.
+def body_text(data: bytes, content_type: str) -> str | None:
+    """Return a body as a string, or None if it is binary.
 
     As in browsers, a byte that is not valid in the charset of a textual type spoils only itself.
     """
@@ -123,6 +123,6 @@ def body_text(data: bytes, content_type: str, truncated: bool = False) -> str | 
         codec = codec_of(data, "utf-8" if is_utf8 else guess_encoding(data.splitlines(True)))
     decoder = codecs.getincrementaldecoder(codec)("replace" if is_text else "strict")
     try:
-        return decoder.decode(data, not truncated)
+        return decoder.decode(data, True)
     except UnicodeError:
         return None

@@ -15,13 +15,11 @@ class BodyTooLarge(Exception):
 class BodySink:
     """An async context manager that collects a body in the file `path`, or else in `data`."""
 
-    def __init__(self, most: int, path: str | None, truncate: bool = False) -> None:
+    def __init__(self, most: int, path: str | None) -> None:
         self.path = path
         self.data = bytearray()
         self.size = 0
-        self.truncated = False
         self._most = most
-        self._truncate = truncate
         self._error: BaseException | None = None
         self._file: BinaryIO | None = None
 
@@ -36,24 +34,19 @@ class BodySink:
         An error or a cancellation is left for `check` to raise, so that the caller can first end
         its loop over the response.
         """
-        if self._error is not None or self.truncated:
+        if self._error is not None:
             return False
         try:
             for chunk in chunks:
                 await self._take(chunk)
-                if self.truncated:
-                    return False
                 await trio.lowlevel.checkpoint()
         except BaseException as error:
             self._error = error
         return self._error is None
 
     async def _take(self, chunk: bytes) -> None:
-        room = self._most - self.size
-        if len(chunk) > room:
-            if not self._truncate:
-                raise BodyTooLarge(f"the body has more than {self._most} bytes (`max_bytes`)")
-            chunk, self.truncated = chunk[:room], True
+        if len(chunk) > self._most - self.size:
+            raise BodyTooLarge(f"the body has more than {self._most} bytes (`max_bytes`)")
         self.size += len(chunk)
         await self.store(chunk)
 

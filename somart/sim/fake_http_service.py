@@ -53,16 +53,7 @@ class FakeHttpService:
         self.requests: list[RecordedRequest] = []
         self.done: dict[str, RecordedRequest] = {}
 
-    async def request(self, url: Value = "", body: Value = None, *_: Value) -> dict[str, Value]:
-        """Simulate `http_get` and `http_post`."""
-        key = body.get("key") if type(body) is dict else None
-        method = "GET" if body is None else "POST"
-        why = await self._exchange(method, RecordedRequest(text(url), body), key)
-        if why:
-            return {"error": f"{text(url)}: {why}"}
-        return body if type(body) is dict else {"body": body}
-
-    async def any_request(self, method: Value, url: Value, options: Value = None) -> Value:
+    async def request(self, method: Value, url: Value, options: Value = None) -> Value:
         """Simulate `http_request`."""
         given = options if type(options) is dict else {}
         body = next((given[name] for name in ("json", "form", "body") if name in given), None)
@@ -106,14 +97,12 @@ class FakeHttpService:
 
     @contextmanager
     def intercept_calls(self) -> Iterator[None]:
-        """Route `http_get`, `http_post` and `http_request` to this service within the block.
+        """Route `http_request` to this service within the block.
 
         Files go to a temporary folder. Connections fail, as do Python functions unless `pure`.
         """
         builtins: dict[str, Any] = {
-            "http_get": self.request,
-            "http_post": self.request,
-            "http_request": self.any_request,
+            "http_request": self.request,
             **{name: partial(_refuse_connection, name) for name in CONNECTIONS},
         }
         with (

@@ -32,13 +32,12 @@ EXCEPTIONS = {
     "the prover or the explorer has a model of each": """
         invariants/row_facts._MAKES_TIME
         machines/trace_arguments._THROUGH model/input_values._LISTS symbolic/list_queries.QUERIES
-        symbolic/builtin_calls._COUNTED symbolic/builtin_calls._STORING""",
+        symbolic/builtin_calls._COUNTED""",
     "each has its own rule for types": """
-        rules/builtin_calls._SPREAD_COUNTS rules/orders.AGGREGATES typecheck/narrowing._TYPE_TESTS
+        rules/orders.AGGREGATES
         typecheck/units.SELECTORS typecheck/units._KEEP_UNIT
         uses/result_sources._COMBINING""",
     "each has its own expansion, plan, generated code or part of the runtime": """
-        codegen/runtime_vendoring.PARTS data_flow/each_sources._FILTERS
         data_flow/rule_aggregates._ROW_BY_ROW data_flow/rule_aggregates._TOTALS
         data_flow/rule_reads._SELECTIONS expansion/form_records.(NEW_FORM,BIND_FORM)
         expansion/time_formats.TAKE_TIME_FORMAT linking/name_expansion._READS_TYPE

@@ -37,6 +37,12 @@ REMOVED = (
     r"python somart\.(TestAssert|test_assert)",
     r"builtin \w+\(.*\) \[native\]|python somart\.native|diagnostic E220",
     r"property sampled|soma\.toml \[verify\.rules\].*",
+    # The spellings that have a replacement in `foreign_syntax.toml`.
+    r"builtin (list|with|merge|top|bottom|nth|substring|filter_by|count_by|pluck)\(.*\)",
+    r"builtin (now|format_date|ln|load|include|par_read_files|(par_)?word_count)\(.*\)",
+    r"builtin (is_type|is_a|http_get|http_post)\(.*\)|builtin map\((key.*)?\)",
+    r"slot \.(size|count|all|entries|put|push|remove|contains)\b.*",
+    r"python somart\.std\.with_|diagnostic A310",
 )
 """Patterns of the lines that the changelog lists as removed."""
 

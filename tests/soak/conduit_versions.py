@@ -89,7 +89,7 @@ CHANGES: dict[str, Edits] = {
         _HASHES: "",
         "hashes[id])": "hash_of(id))",
         "    on me(req": (
-            "    on hash_of(id: String) -> String? { (users.get(id) ?? map()).hash }\n on me(req"
+            "    on hash_of(id: String) -> String? { (users.get(id) ?? {}).hash }\n on me(req"
         ),
         "on store(given: User,": "on store(given: Map,",
         "let user = { ...given, email: Input.email(given.email) }\n"
@@ -150,7 +150,7 @@ CHANGES: dict[str, Edits] = {
             f"cell type OldUser {{ {_USER}, hash: String }}\ncell type User {{ {_USER} }}"
         ),
         "        follows: Map": f"{_HASHES}        follows: Map",
-        "(users.get(id) ?? map()).hash }": """hashes.get(id) }
+        "(users.get(id) ?? {}).hash }": """hashes.get(id) }
     migrate 1 {
         convert users(u: OldUser) into hashes { u.hash }
         convert users(u: OldUser) { without(u, "hash") }

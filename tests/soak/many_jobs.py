@@ -53,7 +53,7 @@ cell Backlog {
 
     on probe(name: String) { later note(name) }
     on note(name: String) { seen.set(name, 1) }
-    on noted(name: String) { map("found", seen.get(name) != ()) }
+    on noted(name: String) { { found: seen.get(name) != () } }
 }
 """
 MANIFEST = '[package]\nname = "nodes"\n[serve]\ngrace = 1\n[auth]\nkeys = "env:KEYS"\n'

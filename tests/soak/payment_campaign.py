@@ -72,11 +72,11 @@ cell Shop {
         transition(id, "paying")
         later charge(id, customer) [by customer, tries forever, pause 100ms..500ms]
         later receipt(id) [tries forever, pause 100ms..500ms]
-        map("version", 1)
+        { version: 1 }
     }
     on charge(id: String, customer: String) [outside] {
-        let sender = map("key", call_key(), "node", env("NODE"))
-        http_post("URL", with(sender, "id", id, "customer", customer))
+        let sender = { key: call_key(), node: env("NODE") }
+        http_request("POST", "URL", { json: { ...sender, id: id, customer: customer } })
     }
     on charge_done(id: String, customer: String, answer: Map) {
         told.set(id, (told.get(id) ?? 0) + 1)
@@ -86,8 +86,8 @@ cell Shop {
     }
     on receipt(id: String) [outside] { sleep(100) }
     on order(id: String) {
-        map("is", get_status(id), "told", told.get(id) ?? 0, "note", notes.get(id),
-            "receipts", receipts.get(id) ?? 0)
+        { is: get_status(id), told: told.get(id) ?? 0, note: notes.get(id),
+            receipts: receipts.get(id) ?? 0 }
     }
 }
 """

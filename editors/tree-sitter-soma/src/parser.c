@@ -9,9 +9,9 @@
 #define LANGUAGE_VERSION 15
 #define STATE_COUNT 117
 #define LARGE_STATE_COUNT 75
-#define SYMBOL_COUNT 72
+#define SYMBOL_COUNT 71
 #define ALIAS_COUNT 0
-#define TOKEN_COUNT 50
+#define TOKEN_COUNT 49
 #define EXTERNAL_TOKEN_COUNT 0
 #define FIELD_COUNT 4
 #define MAX_ALIAS_SEQUENCE_LENGTH 6
@@ -49,48 +49,47 @@ enum ts_symbol_identifiers {
   anon_sym_catch = 27,
   anon_sym_let = 28,
   anon_sym_require = 29,
-  anon_sym_ensure = 30,
-  anon_sym_every = 31,
-  anon_sym_after = 32,
-  anon_sym_where = 33,
-  anon_sym_promise = 34,
-  anon_sym_await = 35,
-  anon_sym_interior = 36,
-  anon_sym_assert = 37,
-  anon_sym_variants = 38,
-  anon_sym_true = 39,
-  anon_sym_false = 40,
-  sym_number = 41,
-  sym_operator = 42,
-  anon_sym_DQUOTE_DQUOTE_DQUOTE = 43,
-  aux_sym_string_token1 = 44,
-  anon_sym_DQUOTE = 45,
-  aux_sym_string_token2 = 46,
-  sym_escape = 47,
-  sym_hole = 48,
-  sym_comment = 49,
-  sym_program = 50,
-  sym_use = 51,
-  sym_cell = 52,
-  sym_kind = 53,
-  sym__head = 54,
-  sym_block = 55,
-  sym_handler = 56,
-  sym_machine = 57,
-  sym__element = 58,
-  sym_call = 59,
-  sym_arguments = 60,
-  sym_list = 61,
-  sym_keyword = 62,
-  sym_boolean = 63,
-  sym_string = 64,
-  aux_sym_program_repeat1 = 65,
-  aux_sym_use_repeat1 = 66,
-  aux_sym_cell_repeat1 = 67,
-  aux_sym_block_repeat1 = 68,
-  aux_sym_arguments_repeat1 = 69,
-  aux_sym_string_repeat1 = 70,
-  aux_sym_string_repeat2 = 71,
+  anon_sym_every = 30,
+  anon_sym_after = 31,
+  anon_sym_where = 32,
+  anon_sym_promise = 33,
+  anon_sym_await = 34,
+  anon_sym_interior = 35,
+  anon_sym_assert = 36,
+  anon_sym_variants = 37,
+  anon_sym_true = 38,
+  anon_sym_false = 39,
+  sym_number = 40,
+  sym_operator = 41,
+  anon_sym_DQUOTE_DQUOTE_DQUOTE = 42,
+  aux_sym_string_token1 = 43,
+  anon_sym_DQUOTE = 44,
+  aux_sym_string_token2 = 45,
+  sym_escape = 46,
+  sym_hole = 47,
+  sym_comment = 48,
+  sym_program = 49,
+  sym_use = 50,
+  sym_cell = 51,
+  sym_kind = 52,
+  sym__head = 53,
+  sym_block = 54,
+  sym_handler = 55,
+  sym_machine = 56,
+  sym__element = 57,
+  sym_call = 58,
+  sym_arguments = 59,
+  sym_list = 60,
+  sym_keyword = 61,
+  sym_boolean = 62,
+  sym_string = 63,
+  aux_sym_program_repeat1 = 64,
+  aux_sym_use_repeat1 = 65,
+  aux_sym_cell_repeat1 = 66,
+  aux_sym_block_repeat1 = 67,
+  aux_sym_arguments_repeat1 = 68,
+  aux_sym_string_repeat1 = 69,
+  aux_sym_string_repeat2 = 70,
 };
 
 static const char * const ts_symbol_names[] = {
@@ -124,7 +123,6 @@ static const char * const ts_symbol_names[] = {
   [anon_sym_catch] = "catch",
   [anon_sym_let] = "let",
   [anon_sym_require] = "require",
-  [anon_sym_ensure] = "ensure",
   [anon_sym_every] = "every",
   [anon_sym_after] = "after",
   [anon_sym_where] = "where",
@@ -199,7 +197,6 @@ static const TSSymbol ts_symbol_map[] = {
   [anon_sym_catch] = anon_sym_catch,
   [anon_sym_let] = anon_sym_let,
   [anon_sym_require] = anon_sym_require,
-  [anon_sym_ensure] = anon_sym_ensure,
   [anon_sym_every] = anon_sym_every,
   [anon_sym_after] = anon_sym_after,
   [anon_sym_where] = anon_sym_where,
@@ -361,10 +358,6 @@ static const TSSymbolMetadata ts_symbol_metadata[] = {
     .named = false,
   },
   [anon_sym_require] = {
-    .visible = true,
-    .named = false,
-  },
-  [anon_sym_ensure] = {
     .visible = true,
     .named = false,
   },
@@ -1331,381 +1324,365 @@ static bool ts_lex_keywords(TSLexer *lexer, TSStateId state) {
       END_STATE();
     case 4:
       if (lookahead == 'l') ADVANCE(24);
-      if (lookahead == 'n') ADVANCE(25);
-      if (lookahead == 'v') ADVANCE(26);
+      if (lookahead == 'v') ADVANCE(25);
       END_STATE();
     case 5:
-      if (lookahead == 'a') ADVANCE(27);
-      if (lookahead == 'o') ADVANCE(28);
+      if (lookahead == 'a') ADVANCE(26);
+      if (lookahead == 'o') ADVANCE(27);
       END_STATE();
     case 6:
-      if (lookahead == 'f') ADVANCE(29);
-      if (lookahead == 'n') ADVANCE(30);
+      if (lookahead == 'f') ADVANCE(28);
+      if (lookahead == 'n') ADVANCE(29);
       END_STATE();
     case 7:
-      if (lookahead == 'e') ADVANCE(31);
+      if (lookahead == 'e') ADVANCE(30);
       END_STATE();
     case 8:
-      if (lookahead == 'a') ADVANCE(32);
+      if (lookahead == 'a') ADVANCE(31);
       END_STATE();
     case 9:
-      if (lookahead == 'n') ADVANCE(33);
+      if (lookahead == 'n') ADVANCE(32);
       END_STATE();
     case 10:
-      if (lookahead == 'r') ADVANCE(34);
+      if (lookahead == 'r') ADVANCE(33);
       END_STATE();
     case 11:
-      if (lookahead == 'e') ADVANCE(35);
+      if (lookahead == 'e') ADVANCE(34);
       END_STATE();
     case 12:
-      if (lookahead == 't') ADVANCE(36);
+      if (lookahead == 't') ADVANCE(35);
       END_STATE();
     case 13:
-      if (lookahead == 'e') ADVANCE(37);
-      if (lookahead == 'r') ADVANCE(38);
-      if (lookahead == 'y') ADVANCE(39);
+      if (lookahead == 'e') ADVANCE(36);
+      if (lookahead == 'r') ADVANCE(37);
+      if (lookahead == 'y') ADVANCE(38);
       END_STATE();
     case 14:
-      if (lookahead == 's') ADVANCE(40);
+      if (lookahead == 's') ADVANCE(39);
       END_STATE();
     case 15:
-      if (lookahead == 'a') ADVANCE(41);
+      if (lookahead == 'a') ADVANCE(40);
       END_STATE();
     case 16:
-      if (lookahead == 'h') ADVANCE(42);
+      if (lookahead == 'h') ADVANCE(41);
       END_STATE();
     case 17:
-      if (lookahead == 't') ADVANCE(43);
+      if (lookahead == 't') ADVANCE(42);
       END_STATE();
     case 18:
-      if (lookahead == 's') ADVANCE(44);
+      if (lookahead == 's') ADVANCE(43);
       END_STATE();
     case 19:
-      if (lookahead == 'a') ADVANCE(45);
+      if (lookahead == 'a') ADVANCE(44);
       END_STATE();
     case 20:
-      if (lookahead == 'e') ADVANCE(46);
+      if (lookahead == 'e') ADVANCE(45);
       END_STATE();
     case 21:
-      if (lookahead == 't') ADVANCE(47);
+      if (lookahead == 't') ADVANCE(46);
       END_STATE();
     case 22:
-      if (lookahead == 'l') ADVANCE(48);
+      if (lookahead == 'l') ADVANCE(47);
       END_STATE();
     case 23:
-      if (lookahead == 'n') ADVANCE(49);
+      if (lookahead == 'n') ADVANCE(48);
       END_STATE();
     case 24:
-      if (lookahead == 's') ADVANCE(50);
+      if (lookahead == 's') ADVANCE(49);
       END_STATE();
     case 25:
-      if (lookahead == 's') ADVANCE(51);
+      if (lookahead == 'e') ADVANCE(50);
       END_STATE();
     case 26:
-      if (lookahead == 'e') ADVANCE(52);
+      if (lookahead == 'l') ADVANCE(51);
       END_STATE();
     case 27:
-      if (lookahead == 'l') ADVANCE(53);
+      if (lookahead == 'r') ADVANCE(52);
       END_STATE();
     case 28:
-      if (lookahead == 'r') ADVANCE(54);
-      END_STATE();
-    case 29:
       ACCEPT_TOKEN(anon_sym_if);
       END_STATE();
-    case 30:
+    case 29:
       ACCEPT_TOKEN(anon_sym_in);
-      if (lookahead == 't') ADVANCE(55);
+      if (lookahead == 't') ADVANCE(53);
+      END_STATE();
+    case 30:
+      if (lookahead == 't') ADVANCE(54);
       END_STATE();
     case 31:
-      if (lookahead == 't') ADVANCE(56);
+      if (lookahead == 't') ADVANCE(55);
       END_STATE();
     case 32:
-      if (lookahead == 't') ADVANCE(57);
-      END_STATE();
-    case 33:
       ACCEPT_TOKEN(anon_sym_on);
       END_STATE();
+    case 33:
+      if (lookahead == 'o') ADVANCE(56);
+      END_STATE();
     case 34:
-      if (lookahead == 'o') ADVANCE(58);
+      if (lookahead == 'q') ADVANCE(57);
+      if (lookahead == 't') ADVANCE(58);
       END_STATE();
     case 35:
-      if (lookahead == 'q') ADVANCE(59);
-      if (lookahead == 't') ADVANCE(60);
+      if (lookahead == 'a') ADVANCE(59);
       END_STATE();
     case 36:
-      if (lookahead == 'a') ADVANCE(61);
+      if (lookahead == 's') ADVANCE(60);
       END_STATE();
     case 37:
-      if (lookahead == 's') ADVANCE(62);
+      if (lookahead == 'u') ADVANCE(61);
+      if (lookahead == 'y') ADVANCE(62);
       END_STATE();
     case 38:
-      if (lookahead == 'u') ADVANCE(63);
-      if (lookahead == 'y') ADVANCE(64);
+      if (lookahead == 'p') ADVANCE(63);
       END_STATE();
     case 39:
-      if (lookahead == 'p') ADVANCE(65);
+      if (lookahead == 'e') ADVANCE(64);
       END_STATE();
     case 40:
-      if (lookahead == 'e') ADVANCE(66);
+      if (lookahead == 'r') ADVANCE(65);
       END_STATE();
     case 41:
-      if (lookahead == 'r') ADVANCE(67);
+      if (lookahead == 'e') ADVANCE(66);
+      if (lookahead == 'i') ADVANCE(67);
       END_STATE();
     case 42:
       if (lookahead == 'e') ADVANCE(68);
-      if (lookahead == 'i') ADVANCE(69);
       END_STATE();
     case 43:
-      if (lookahead == 'e') ADVANCE(70);
+      if (lookahead == 'e') ADVANCE(69);
       END_STATE();
     case 44:
-      if (lookahead == 'e') ADVANCE(71);
+      if (lookahead == 'i') ADVANCE(70);
       END_STATE();
     case 45:
-      if (lookahead == 'i') ADVANCE(72);
+      if (lookahead == 'a') ADVANCE(71);
       END_STATE();
     case 46:
-      if (lookahead == 'a') ADVANCE(73);
+      if (lookahead == 'c') ADVANCE(72);
       END_STATE();
     case 47:
-      if (lookahead == 'c') ADVANCE(74);
+      if (lookahead == 'l') ADVANCE(73);
       END_STATE();
     case 48:
-      if (lookahead == 'l') ADVANCE(75);
+      if (lookahead == 't') ADVANCE(74);
       END_STATE();
     case 49:
-      if (lookahead == 't') ADVANCE(76);
+      if (lookahead == 'e') ADVANCE(75);
       END_STATE();
     case 50:
-      if (lookahead == 'e') ADVANCE(77);
+      if (lookahead == 'r') ADVANCE(76);
       END_STATE();
     case 51:
-      if (lookahead == 'u') ADVANCE(78);
+      if (lookahead == 's') ADVANCE(77);
       END_STATE();
     case 52:
-      if (lookahead == 'r') ADVANCE(79);
-      END_STATE();
-    case 53:
-      if (lookahead == 's') ADVANCE(80);
-      END_STATE();
-    case 54:
       ACCEPT_TOKEN(anon_sym_for);
       END_STATE();
-    case 55:
-      if (lookahead == 'e') ADVANCE(81);
+    case 53:
+      if (lookahead == 'e') ADVANCE(78);
       END_STATE();
-    case 56:
+    case 54:
       ACCEPT_TOKEN(anon_sym_let);
       END_STATE();
+    case 55:
+      if (lookahead == 'c') ADVANCE(79);
+      END_STATE();
+    case 56:
+      if (lookahead == 'm') ADVANCE(80);
+      END_STATE();
     case 57:
-      if (lookahead == 'c') ADVANCE(82);
+      if (lookahead == 'u') ADVANCE(81);
       END_STATE();
     case 58:
-      if (lookahead == 'm') ADVANCE(83);
+      if (lookahead == 'u') ADVANCE(82);
       END_STATE();
     case 59:
-      if (lookahead == 'u') ADVANCE(84);
+      if (lookahead == 't') ADVANCE(83);
       END_STATE();
     case 60:
-      if (lookahead == 'u') ADVANCE(85);
+      if (lookahead == 't') ADVANCE(84);
       END_STATE();
     case 61:
-      if (lookahead == 't') ADVANCE(86);
+      if (lookahead == 'e') ADVANCE(85);
       END_STATE();
     case 62:
-      if (lookahead == 't') ADVANCE(87);
-      END_STATE();
-    case 63:
-      if (lookahead == 'e') ADVANCE(88);
-      END_STATE();
-    case 64:
       ACCEPT_TOKEN(anon_sym_try);
       END_STATE();
-    case 65:
-      if (lookahead == 'e') ADVANCE(89);
+    case 63:
+      if (lookahead == 'e') ADVANCE(86);
       END_STATE();
-    case 66:
+    case 64:
       ACCEPT_TOKEN(anon_sym_use);
       END_STATE();
+    case 65:
+      if (lookahead == 'i') ADVANCE(87);
+      END_STATE();
+    case 66:
+      if (lookahead == 'r') ADVANCE(88);
+      END_STATE();
     case 67:
-      if (lookahead == 'i') ADVANCE(90);
+      if (lookahead == 'l') ADVANCE(89);
       END_STATE();
     case 68:
-      if (lookahead == 'r') ADVANCE(91);
+      if (lookahead == 'r') ADVANCE(90);
       END_STATE();
     case 69:
-      if (lookahead == 'l') ADVANCE(92);
+      if (lookahead == 'r') ADVANCE(91);
       END_STATE();
     case 70:
-      if (lookahead == 'r') ADVANCE(93);
+      if (lookahead == 't') ADVANCE(92);
       END_STATE();
     case 71:
-      if (lookahead == 'r') ADVANCE(94);
+      if (lookahead == 'k') ADVANCE(93);
       END_STATE();
     case 72:
-      if (lookahead == 't') ADVANCE(95);
+      if (lookahead == 'h') ADVANCE(94);
       END_STATE();
     case 73:
-      if (lookahead == 'k') ADVANCE(96);
-      END_STATE();
-    case 74:
-      if (lookahead == 'h') ADVANCE(97);
-      END_STATE();
-    case 75:
       ACCEPT_TOKEN(anon_sym_cell);
       END_STATE();
-    case 76:
-      if (lookahead == 'i') ADVANCE(98);
+    case 74:
+      if (lookahead == 'i') ADVANCE(95);
       END_STATE();
-    case 77:
+    case 75:
       ACCEPT_TOKEN(anon_sym_else);
       END_STATE();
+    case 76:
+      if (lookahead == 'y') ADVANCE(96);
+      END_STATE();
+    case 77:
+      if (lookahead == 'e') ADVANCE(97);
+      END_STATE();
     case 78:
-      if (lookahead == 'r') ADVANCE(99);
+      if (lookahead == 'r') ADVANCE(98);
       END_STATE();
     case 79:
-      if (lookahead == 'y') ADVANCE(100);
+      if (lookahead == 'h') ADVANCE(99);
       END_STATE();
     case 80:
-      if (lookahead == 'e') ADVANCE(101);
+      if (lookahead == 'i') ADVANCE(100);
       END_STATE();
     case 81:
-      if (lookahead == 'r') ADVANCE(102);
+      if (lookahead == 'i') ADVANCE(101);
       END_STATE();
     case 82:
-      if (lookahead == 'h') ADVANCE(103);
+      if (lookahead == 'r') ADVANCE(102);
       END_STATE();
     case 83:
-      if (lookahead == 'i') ADVANCE(104);
+      if (lookahead == 'e') ADVANCE(103);
       END_STATE();
     case 84:
-      if (lookahead == 'i') ADVANCE(105);
-      END_STATE();
-    case 85:
-      if (lookahead == 'r') ADVANCE(106);
-      END_STATE();
-    case 86:
-      if (lookahead == 'e') ADVANCE(107);
-      END_STATE();
-    case 87:
       ACCEPT_TOKEN(anon_sym_test);
       END_STATE();
-    case 88:
+    case 85:
       ACCEPT_TOKEN(anon_sym_true);
       END_STATE();
-    case 89:
+    case 86:
       ACCEPT_TOKEN(anon_sym_type);
       END_STATE();
+    case 87:
+      if (lookahead == 'a') ADVANCE(104);
+      END_STATE();
+    case 88:
+      if (lookahead == 'e') ADVANCE(105);
+      END_STATE();
+    case 89:
+      if (lookahead == 'e') ADVANCE(106);
+      END_STATE();
     case 90:
-      if (lookahead == 'a') ADVANCE(108);
-      END_STATE();
-    case 91:
-      if (lookahead == 'e') ADVANCE(109);
-      END_STATE();
-    case 92:
-      if (lookahead == 'e') ADVANCE(110);
-      END_STATE();
-    case 93:
       ACCEPT_TOKEN(anon_sym_after);
       END_STATE();
-    case 94:
-      if (lookahead == 't') ADVANCE(111);
+    case 91:
+      if (lookahead == 't') ADVANCE(107);
       END_STATE();
-    case 95:
+    case 92:
       ACCEPT_TOKEN(anon_sym_await);
       END_STATE();
-    case 96:
+    case 93:
       ACCEPT_TOKEN(anon_sym_break);
       END_STATE();
-    case 97:
+    case 94:
       ACCEPT_TOKEN(anon_sym_catch);
       END_STATE();
-    case 98:
-      if (lookahead == 'n') ADVANCE(112);
+    case 95:
+      if (lookahead == 'n') ADVANCE(108);
       END_STATE();
-    case 99:
-      if (lookahead == 'e') ADVANCE(113);
-      END_STATE();
-    case 100:
+    case 96:
       ACCEPT_TOKEN(anon_sym_every);
       END_STATE();
-    case 101:
+    case 97:
       ACCEPT_TOKEN(anon_sym_false);
       END_STATE();
-    case 102:
-      if (lookahead == 'i') ADVANCE(114);
+    case 98:
+      if (lookahead == 'i') ADVANCE(109);
       END_STATE();
-    case 103:
+    case 99:
       ACCEPT_TOKEN(anon_sym_match);
       END_STATE();
-    case 104:
-      if (lookahead == 's') ADVANCE(115);
+    case 100:
+      if (lookahead == 's') ADVANCE(110);
       END_STATE();
-    case 105:
-      if (lookahead == 'r') ADVANCE(116);
+    case 101:
+      if (lookahead == 'r') ADVANCE(111);
       END_STATE();
-    case 106:
-      if (lookahead == 'n') ADVANCE(117);
+    case 102:
+      if (lookahead == 'n') ADVANCE(112);
       END_STATE();
-    case 107:
+    case 103:
       ACCEPT_TOKEN(anon_sym_state);
       END_STATE();
-    case 108:
-      if (lookahead == 'n') ADVANCE(118);
+    case 104:
+      if (lookahead == 'n') ADVANCE(113);
       END_STATE();
-    case 109:
+    case 105:
       ACCEPT_TOKEN(anon_sym_where);
       END_STATE();
-    case 110:
+    case 106:
       ACCEPT_TOKEN(anon_sym_while);
       END_STATE();
-    case 111:
+    case 107:
       ACCEPT_TOKEN(anon_sym_assert);
       END_STATE();
+    case 108:
+      if (lookahead == 'u') ADVANCE(114);
+      END_STATE();
+    case 109:
+      if (lookahead == 'o') ADVANCE(115);
+      END_STATE();
+    case 110:
+      if (lookahead == 'e') ADVANCE(116);
+      END_STATE();
+    case 111:
+      if (lookahead == 'e') ADVANCE(117);
+      END_STATE();
     case 112:
-      if (lookahead == 'u') ADVANCE(119);
-      END_STATE();
-    case 113:
-      ACCEPT_TOKEN(anon_sym_ensure);
-      END_STATE();
-    case 114:
-      if (lookahead == 'o') ADVANCE(120);
-      END_STATE();
-    case 115:
-      if (lookahead == 'e') ADVANCE(121);
-      END_STATE();
-    case 116:
-      if (lookahead == 'e') ADVANCE(122);
-      END_STATE();
-    case 117:
       ACCEPT_TOKEN(anon_sym_return);
       END_STATE();
-    case 118:
-      if (lookahead == 't') ADVANCE(123);
+    case 113:
+      if (lookahead == 't') ADVANCE(118);
       END_STATE();
-    case 119:
-      if (lookahead == 'e') ADVANCE(124);
+    case 114:
+      if (lookahead == 'e') ADVANCE(119);
       END_STATE();
-    case 120:
-      if (lookahead == 'r') ADVANCE(125);
+    case 115:
+      if (lookahead == 'r') ADVANCE(120);
       END_STATE();
-    case 121:
+    case 116:
       ACCEPT_TOKEN(anon_sym_promise);
       END_STATE();
-    case 122:
+    case 117:
       ACCEPT_TOKEN(anon_sym_require);
       END_STATE();
-    case 123:
-      if (lookahead == 's') ADVANCE(126);
+    case 118:
+      if (lookahead == 's') ADVANCE(121);
       END_STATE();
-    case 124:
+    case 119:
       ACCEPT_TOKEN(anon_sym_continue);
       END_STATE();
-    case 125:
+    case 120:
       ACCEPT_TOKEN(anon_sym_interior);
       END_STATE();
-    case 126:
+    case 121:
       ACCEPT_TOKEN(anon_sym_variants);
       END_STATE();
     default:
@@ -1864,7 +1841,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(1),
     [anon_sym_let] = ACTIONS(1),
     [anon_sym_require] = ACTIONS(1),
-    [anon_sym_ensure] = ACTIONS(1),
     [anon_sym_every] = ACTIONS(1),
     [anon_sym_after] = ACTIONS(1),
     [anon_sym_where] = ACTIONS(1),
@@ -1919,7 +1895,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(25),
     [anon_sym_let] = ACTIONS(25),
     [anon_sym_require] = ACTIONS(25),
-    [anon_sym_ensure] = ACTIONS(25),
     [anon_sym_every] = ACTIONS(25),
     [anon_sym_after] = ACTIONS(25),
     [anon_sym_where] = ACTIONS(25),
@@ -1971,7 +1946,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(66),
     [anon_sym_let] = ACTIONS(66),
     [anon_sym_require] = ACTIONS(66),
-    [anon_sym_ensure] = ACTIONS(66),
     [anon_sym_every] = ACTIONS(66),
     [anon_sym_after] = ACTIONS(66),
     [anon_sym_where] = ACTIONS(66),
@@ -2023,7 +1997,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(25),
     [anon_sym_let] = ACTIONS(25),
     [anon_sym_require] = ACTIONS(25),
-    [anon_sym_ensure] = ACTIONS(25),
     [anon_sym_every] = ACTIONS(25),
     [anon_sym_after] = ACTIONS(25),
     [anon_sym_where] = ACTIONS(25),
@@ -2075,7 +2048,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(116),
     [anon_sym_let] = ACTIONS(116),
     [anon_sym_require] = ACTIONS(116),
-    [anon_sym_ensure] = ACTIONS(116),
     [anon_sym_every] = ACTIONS(116),
     [anon_sym_after] = ACTIONS(116),
     [anon_sym_where] = ACTIONS(116),
@@ -2127,7 +2099,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2179,7 +2150,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2231,7 +2201,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2283,7 +2252,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2332,7 +2300,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(201),
     [anon_sym_let] = ACTIONS(201),
     [anon_sym_require] = ACTIONS(201),
-    [anon_sym_ensure] = ACTIONS(201),
     [anon_sym_every] = ACTIONS(201),
     [anon_sym_after] = ACTIONS(201),
     [anon_sym_where] = ACTIONS(201),
@@ -2380,7 +2347,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2428,7 +2394,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2476,7 +2441,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2524,7 +2488,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2572,7 +2535,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2620,7 +2582,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2668,7 +2629,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2716,7 +2676,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2764,7 +2723,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2812,7 +2770,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(152),
     [anon_sym_let] = ACTIONS(152),
     [anon_sym_require] = ACTIONS(152),
-    [anon_sym_ensure] = ACTIONS(152),
     [anon_sym_every] = ACTIONS(152),
     [anon_sym_after] = ACTIONS(152),
     [anon_sym_where] = ACTIONS(152),
@@ -2855,7 +2812,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(269),
     [anon_sym_let] = ACTIONS(269),
     [anon_sym_require] = ACTIONS(269),
-    [anon_sym_ensure] = ACTIONS(269),
     [anon_sym_every] = ACTIONS(269),
     [anon_sym_after] = ACTIONS(269),
     [anon_sym_where] = ACTIONS(269),
@@ -2898,7 +2854,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(274),
     [anon_sym_let] = ACTIONS(274),
     [anon_sym_require] = ACTIONS(274),
-    [anon_sym_ensure] = ACTIONS(274),
     [anon_sym_every] = ACTIONS(274),
     [anon_sym_after] = ACTIONS(274),
     [anon_sym_where] = ACTIONS(274),
@@ -2941,7 +2896,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(280),
     [anon_sym_let] = ACTIONS(280),
     [anon_sym_require] = ACTIONS(280),
-    [anon_sym_ensure] = ACTIONS(280),
     [anon_sym_every] = ACTIONS(280),
     [anon_sym_after] = ACTIONS(280),
     [anon_sym_where] = ACTIONS(280),
@@ -2984,7 +2938,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(286),
     [anon_sym_let] = ACTIONS(286),
     [anon_sym_require] = ACTIONS(286),
-    [anon_sym_ensure] = ACTIONS(286),
     [anon_sym_every] = ACTIONS(286),
     [anon_sym_after] = ACTIONS(286),
     [anon_sym_where] = ACTIONS(286),
@@ -3026,7 +2979,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(288),
     [anon_sym_let] = ACTIONS(288),
     [anon_sym_require] = ACTIONS(288),
-    [anon_sym_ensure] = ACTIONS(288),
     [anon_sym_every] = ACTIONS(288),
     [anon_sym_after] = ACTIONS(288),
     [anon_sym_where] = ACTIONS(288),
@@ -3068,7 +3020,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(292),
     [anon_sym_let] = ACTIONS(292),
     [anon_sym_require] = ACTIONS(292),
-    [anon_sym_ensure] = ACTIONS(292),
     [anon_sym_every] = ACTIONS(292),
     [anon_sym_after] = ACTIONS(292),
     [anon_sym_where] = ACTIONS(292),
@@ -3110,7 +3061,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(296),
     [anon_sym_let] = ACTIONS(296),
     [anon_sym_require] = ACTIONS(296),
-    [anon_sym_ensure] = ACTIONS(296),
     [anon_sym_every] = ACTIONS(296),
     [anon_sym_after] = ACTIONS(296),
     [anon_sym_where] = ACTIONS(296),
@@ -3152,7 +3102,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(300),
     [anon_sym_let] = ACTIONS(300),
     [anon_sym_require] = ACTIONS(300),
-    [anon_sym_ensure] = ACTIONS(300),
     [anon_sym_every] = ACTIONS(300),
     [anon_sym_after] = ACTIONS(300),
     [anon_sym_where] = ACTIONS(300),
@@ -3194,7 +3143,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(304),
     [anon_sym_let] = ACTIONS(304),
     [anon_sym_require] = ACTIONS(304),
-    [anon_sym_ensure] = ACTIONS(304),
     [anon_sym_every] = ACTIONS(304),
     [anon_sym_after] = ACTIONS(304),
     [anon_sym_where] = ACTIONS(304),
@@ -3236,7 +3184,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(308),
     [anon_sym_let] = ACTIONS(308),
     [anon_sym_require] = ACTIONS(308),
-    [anon_sym_ensure] = ACTIONS(308),
     [anon_sym_every] = ACTIONS(308),
     [anon_sym_after] = ACTIONS(308),
     [anon_sym_where] = ACTIONS(308),
@@ -3278,7 +3225,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(312),
     [anon_sym_let] = ACTIONS(312),
     [anon_sym_require] = ACTIONS(312),
-    [anon_sym_ensure] = ACTIONS(312),
     [anon_sym_every] = ACTIONS(312),
     [anon_sym_after] = ACTIONS(312),
     [anon_sym_where] = ACTIONS(312),
@@ -3320,7 +3266,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(316),
     [anon_sym_let] = ACTIONS(316),
     [anon_sym_require] = ACTIONS(316),
-    [anon_sym_ensure] = ACTIONS(316),
     [anon_sym_every] = ACTIONS(316),
     [anon_sym_after] = ACTIONS(316),
     [anon_sym_where] = ACTIONS(316),
@@ -3362,7 +3307,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(320),
     [anon_sym_let] = ACTIONS(320),
     [anon_sym_require] = ACTIONS(320),
-    [anon_sym_ensure] = ACTIONS(320),
     [anon_sym_every] = ACTIONS(320),
     [anon_sym_after] = ACTIONS(320),
     [anon_sym_where] = ACTIONS(320),
@@ -3404,7 +3348,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(269),
     [anon_sym_let] = ACTIONS(269),
     [anon_sym_require] = ACTIONS(269),
-    [anon_sym_ensure] = ACTIONS(269),
     [anon_sym_every] = ACTIONS(269),
     [anon_sym_after] = ACTIONS(269),
     [anon_sym_where] = ACTIONS(269),
@@ -3446,7 +3389,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(274),
     [anon_sym_let] = ACTIONS(274),
     [anon_sym_require] = ACTIONS(274),
-    [anon_sym_ensure] = ACTIONS(274),
     [anon_sym_every] = ACTIONS(274),
     [anon_sym_after] = ACTIONS(274),
     [anon_sym_where] = ACTIONS(274),
@@ -3488,7 +3430,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(327),
     [anon_sym_let] = ACTIONS(327),
     [anon_sym_require] = ACTIONS(327),
-    [anon_sym_ensure] = ACTIONS(327),
     [anon_sym_every] = ACTIONS(327),
     [anon_sym_after] = ACTIONS(327),
     [anon_sym_where] = ACTIONS(327),
@@ -3530,7 +3471,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(340),
     [anon_sym_let] = ACTIONS(340),
     [anon_sym_require] = ACTIONS(340),
-    [anon_sym_ensure] = ACTIONS(340),
     [anon_sym_every] = ACTIONS(340),
     [anon_sym_after] = ACTIONS(340),
     [anon_sym_where] = ACTIONS(340),
@@ -3572,7 +3512,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(344),
     [anon_sym_let] = ACTIONS(344),
     [anon_sym_require] = ACTIONS(344),
-    [anon_sym_ensure] = ACTIONS(344),
     [anon_sym_every] = ACTIONS(344),
     [anon_sym_after] = ACTIONS(344),
     [anon_sym_where] = ACTIONS(344),
@@ -3614,7 +3553,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(348),
     [anon_sym_let] = ACTIONS(348),
     [anon_sym_require] = ACTIONS(348),
-    [anon_sym_ensure] = ACTIONS(348),
     [anon_sym_every] = ACTIONS(348),
     [anon_sym_after] = ACTIONS(348),
     [anon_sym_where] = ACTIONS(348),
@@ -3655,7 +3593,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(344),
     [anon_sym_let] = ACTIONS(344),
     [anon_sym_require] = ACTIONS(344),
-    [anon_sym_ensure] = ACTIONS(344),
     [anon_sym_every] = ACTIONS(344),
     [anon_sym_after] = ACTIONS(344),
     [anon_sym_where] = ACTIONS(344),
@@ -3696,7 +3633,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(354),
     [anon_sym_let] = ACTIONS(354),
     [anon_sym_require] = ACTIONS(354),
-    [anon_sym_ensure] = ACTIONS(354),
     [anon_sym_every] = ACTIONS(354),
     [anon_sym_after] = ACTIONS(354),
     [anon_sym_where] = ACTIONS(354),
@@ -3737,7 +3673,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(296),
     [anon_sym_let] = ACTIONS(296),
     [anon_sym_require] = ACTIONS(296),
-    [anon_sym_ensure] = ACTIONS(296),
     [anon_sym_every] = ACTIONS(296),
     [anon_sym_after] = ACTIONS(296),
     [anon_sym_where] = ACTIONS(296),
@@ -3778,7 +3713,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(340),
     [anon_sym_let] = ACTIONS(340),
     [anon_sym_require] = ACTIONS(340),
-    [anon_sym_ensure] = ACTIONS(340),
     [anon_sym_every] = ACTIONS(340),
     [anon_sym_after] = ACTIONS(340),
     [anon_sym_where] = ACTIONS(340),
@@ -3819,7 +3753,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(300),
     [anon_sym_let] = ACTIONS(300),
     [anon_sym_require] = ACTIONS(300),
-    [anon_sym_ensure] = ACTIONS(300),
     [anon_sym_every] = ACTIONS(300),
     [anon_sym_after] = ACTIONS(300),
     [anon_sym_where] = ACTIONS(300),
@@ -3860,7 +3793,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(304),
     [anon_sym_let] = ACTIONS(304),
     [anon_sym_require] = ACTIONS(304),
-    [anon_sym_ensure] = ACTIONS(304),
     [anon_sym_every] = ACTIONS(304),
     [anon_sym_after] = ACTIONS(304),
     [anon_sym_where] = ACTIONS(304),
@@ -3901,7 +3833,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(286),
     [anon_sym_let] = ACTIONS(286),
     [anon_sym_require] = ACTIONS(286),
-    [anon_sym_ensure] = ACTIONS(286),
     [anon_sym_every] = ACTIONS(286),
     [anon_sym_after] = ACTIONS(286),
     [anon_sym_where] = ACTIONS(286),
@@ -3942,7 +3873,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(288),
     [anon_sym_let] = ACTIONS(288),
     [anon_sym_require] = ACTIONS(288),
-    [anon_sym_ensure] = ACTIONS(288),
     [anon_sym_every] = ACTIONS(288),
     [anon_sym_after] = ACTIONS(288),
     [anon_sym_where] = ACTIONS(288),
@@ -3983,7 +3913,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(308),
     [anon_sym_let] = ACTIONS(308),
     [anon_sym_require] = ACTIONS(308),
-    [anon_sym_ensure] = ACTIONS(308),
     [anon_sym_every] = ACTIONS(308),
     [anon_sym_after] = ACTIONS(308),
     [anon_sym_where] = ACTIONS(308),
@@ -4024,7 +3953,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(312),
     [anon_sym_let] = ACTIONS(312),
     [anon_sym_require] = ACTIONS(312),
-    [anon_sym_ensure] = ACTIONS(312),
     [anon_sym_every] = ACTIONS(312),
     [anon_sym_after] = ACTIONS(312),
     [anon_sym_where] = ACTIONS(312),
@@ -4065,7 +3993,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(348),
     [anon_sym_let] = ACTIONS(348),
     [anon_sym_require] = ACTIONS(348),
-    [anon_sym_ensure] = ACTIONS(348),
     [anon_sym_every] = ACTIONS(348),
     [anon_sym_after] = ACTIONS(348),
     [anon_sym_where] = ACTIONS(348),
@@ -4106,7 +4033,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(316),
     [anon_sym_let] = ACTIONS(316),
     [anon_sym_require] = ACTIONS(316),
-    [anon_sym_ensure] = ACTIONS(316),
     [anon_sym_every] = ACTIONS(316),
     [anon_sym_after] = ACTIONS(316),
     [anon_sym_where] = ACTIONS(316),
@@ -4147,7 +4073,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(320),
     [anon_sym_let] = ACTIONS(320),
     [anon_sym_require] = ACTIONS(320),
-    [anon_sym_ensure] = ACTIONS(320),
     [anon_sym_every] = ACTIONS(320),
     [anon_sym_after] = ACTIONS(320),
     [anon_sym_where] = ACTIONS(320),
@@ -4188,7 +4113,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(358),
     [anon_sym_let] = ACTIONS(358),
     [anon_sym_require] = ACTIONS(358),
-    [anon_sym_ensure] = ACTIONS(358),
     [anon_sym_every] = ACTIONS(358),
     [anon_sym_after] = ACTIONS(358),
     [anon_sym_where] = ACTIONS(358),
@@ -4229,7 +4153,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(292),
     [anon_sym_let] = ACTIONS(292),
     [anon_sym_require] = ACTIONS(292),
-    [anon_sym_ensure] = ACTIONS(292),
     [anon_sym_every] = ACTIONS(292),
     [anon_sym_after] = ACTIONS(292),
     [anon_sym_where] = ACTIONS(292),
@@ -4270,7 +4193,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(362),
     [anon_sym_let] = ACTIONS(362),
     [anon_sym_require] = ACTIONS(362),
-    [anon_sym_ensure] = ACTIONS(362),
     [anon_sym_every] = ACTIONS(362),
     [anon_sym_after] = ACTIONS(362),
     [anon_sym_where] = ACTIONS(362),
@@ -4311,7 +4233,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(366),
     [anon_sym_let] = ACTIONS(366),
     [anon_sym_require] = ACTIONS(366),
-    [anon_sym_ensure] = ACTIONS(366),
     [anon_sym_every] = ACTIONS(366),
     [anon_sym_after] = ACTIONS(366),
     [anon_sym_where] = ACTIONS(366),
@@ -4352,7 +4273,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(327),
     [anon_sym_let] = ACTIONS(327),
     [anon_sym_require] = ACTIONS(327),
-    [anon_sym_ensure] = ACTIONS(327),
     [anon_sym_every] = ACTIONS(327),
     [anon_sym_after] = ACTIONS(327),
     [anon_sym_where] = ACTIONS(327),
@@ -4393,7 +4313,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(370),
     [anon_sym_let] = ACTIONS(370),
     [anon_sym_require] = ACTIONS(370),
-    [anon_sym_ensure] = ACTIONS(370),
     [anon_sym_every] = ACTIONS(370),
     [anon_sym_after] = ACTIONS(370),
     [anon_sym_where] = ACTIONS(370),
@@ -4433,7 +4352,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(358),
     [anon_sym_let] = ACTIONS(358),
     [anon_sym_require] = ACTIONS(358),
-    [anon_sym_ensure] = ACTIONS(358),
     [anon_sym_every] = ACTIONS(358),
     [anon_sym_after] = ACTIONS(358),
     [anon_sym_where] = ACTIONS(358),
@@ -4473,7 +4391,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(370),
     [anon_sym_let] = ACTIONS(370),
     [anon_sym_require] = ACTIONS(370),
-    [anon_sym_ensure] = ACTIONS(370),
     [anon_sym_every] = ACTIONS(370),
     [anon_sym_after] = ACTIONS(370),
     [anon_sym_where] = ACTIONS(370),
@@ -4513,7 +4430,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(358),
     [anon_sym_let] = ACTIONS(358),
     [anon_sym_require] = ACTIONS(358),
-    [anon_sym_ensure] = ACTIONS(358),
     [anon_sym_every] = ACTIONS(358),
     [anon_sym_after] = ACTIONS(358),
     [anon_sym_where] = ACTIONS(358),
@@ -4553,7 +4469,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(327),
     [anon_sym_let] = ACTIONS(327),
     [anon_sym_require] = ACTIONS(327),
-    [anon_sym_ensure] = ACTIONS(327),
     [anon_sym_every] = ACTIONS(327),
     [anon_sym_after] = ACTIONS(327),
     [anon_sym_where] = ACTIONS(327),
@@ -4593,7 +4508,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(375),
     [anon_sym_let] = ACTIONS(375),
     [anon_sym_require] = ACTIONS(375),
-    [anon_sym_ensure] = ACTIONS(375),
     [anon_sym_every] = ACTIONS(375),
     [anon_sym_after] = ACTIONS(375),
     [anon_sym_where] = ACTIONS(375),
@@ -4633,7 +4547,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(379),
     [anon_sym_let] = ACTIONS(379),
     [anon_sym_require] = ACTIONS(379),
-    [anon_sym_ensure] = ACTIONS(379),
     [anon_sym_every] = ACTIONS(379),
     [anon_sym_after] = ACTIONS(379),
     [anon_sym_where] = ACTIONS(379),
@@ -4673,7 +4586,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(362),
     [anon_sym_let] = ACTIONS(362),
     [anon_sym_require] = ACTIONS(362),
-    [anon_sym_ensure] = ACTIONS(362),
     [anon_sym_every] = ACTIONS(362),
     [anon_sym_after] = ACTIONS(362),
     [anon_sym_where] = ACTIONS(362),
@@ -4713,7 +4625,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(366),
     [anon_sym_let] = ACTIONS(366),
     [anon_sym_require] = ACTIONS(366),
-    [anon_sym_ensure] = ACTIONS(366),
     [anon_sym_every] = ACTIONS(366),
     [anon_sym_after] = ACTIONS(366),
     [anon_sym_where] = ACTIONS(366),
@@ -4753,7 +4664,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(354),
     [anon_sym_let] = ACTIONS(354),
     [anon_sym_require] = ACTIONS(354),
-    [anon_sym_ensure] = ACTIONS(354),
     [anon_sym_every] = ACTIONS(354),
     [anon_sym_after] = ACTIONS(354),
     [anon_sym_where] = ACTIONS(354),
@@ -4793,7 +4703,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(383),
     [anon_sym_let] = ACTIONS(383),
     [anon_sym_require] = ACTIONS(383),
-    [anon_sym_ensure] = ACTIONS(383),
     [anon_sym_every] = ACTIONS(383),
     [anon_sym_after] = ACTIONS(383),
     [anon_sym_where] = ACTIONS(383),
@@ -4833,7 +4742,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(387),
     [anon_sym_let] = ACTIONS(387),
     [anon_sym_require] = ACTIONS(387),
-    [anon_sym_ensure] = ACTIONS(387),
     [anon_sym_every] = ACTIONS(387),
     [anon_sym_after] = ACTIONS(387),
     [anon_sym_where] = ACTIONS(387),
@@ -4873,7 +4781,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(391),
     [anon_sym_let] = ACTIONS(391),
     [anon_sym_require] = ACTIONS(391),
-    [anon_sym_ensure] = ACTIONS(391),
     [anon_sym_every] = ACTIONS(391),
     [anon_sym_after] = ACTIONS(391),
     [anon_sym_where] = ACTIONS(391),
@@ -4913,7 +4820,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(395),
     [anon_sym_let] = ACTIONS(395),
     [anon_sym_require] = ACTIONS(395),
-    [anon_sym_ensure] = ACTIONS(395),
     [anon_sym_every] = ACTIONS(395),
     [anon_sym_after] = ACTIONS(395),
     [anon_sym_where] = ACTIONS(395),
@@ -4953,7 +4859,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(399),
     [anon_sym_let] = ACTIONS(399),
     [anon_sym_require] = ACTIONS(399),
-    [anon_sym_ensure] = ACTIONS(399),
     [anon_sym_every] = ACTIONS(399),
     [anon_sym_after] = ACTIONS(399),
     [anon_sym_where] = ACTIONS(399),
@@ -4993,7 +4898,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(403),
     [anon_sym_let] = ACTIONS(403),
     [anon_sym_require] = ACTIONS(403),
-    [anon_sym_ensure] = ACTIONS(403),
     [anon_sym_every] = ACTIONS(403),
     [anon_sym_after] = ACTIONS(403),
     [anon_sym_where] = ACTIONS(403),
@@ -5033,7 +4937,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(407),
     [anon_sym_let] = ACTIONS(407),
     [anon_sym_require] = ACTIONS(407),
-    [anon_sym_ensure] = ACTIONS(407),
     [anon_sym_every] = ACTIONS(407),
     [anon_sym_after] = ACTIONS(407),
     [anon_sym_where] = ACTIONS(407),
@@ -5073,7 +4976,6 @@ static const uint16_t ts_parse_table[LARGE_STATE_COUNT][SYMBOL_COUNT] = {
     [anon_sym_catch] = ACTIONS(411),
     [anon_sym_let] = ACTIONS(411),
     [anon_sym_require] = ACTIONS(411),
-    [anon_sym_ensure] = ACTIONS(411),
     [anon_sym_every] = ACTIONS(411),
     [anon_sym_after] = ACTIONS(411),
     [anon_sym_where] = ACTIONS(411),

@@ -47,7 +47,7 @@ def _sources(context: CheckContext, body: Body, node: n.Node) -> list[tuple[Body
     """Return the expressions whose values become the value of `node`, or items of it."""
     parts: list[n.Node] = []
     match node:
-        case n.ListLit(items) | n.Call("list" | "push", items):
+        case n.ListLit(items) | n.Call("push", items):
             parts += items
         case n.Binary("+" | "??", left, right) if context.types.of(node).kind != "String":
             parts += left, right

@@ -29,11 +29,10 @@ _MODEL_REASON = "calls the LLM (output is not a function of the prompt)"
 _REJECTED_NAMES = {
     name: effect
     for effect, names in {
-        Effect.CLOCK: "now now_ms timestamp today date_now",
+        Effect.CLOCK: "now_ms timestamp today date_now",
         Effect.RANDOM: "random rand uuid next_id job_status",
         Effect.ENVIRONMENT: "env",
-        Effect.NETWORK: """http_get http_post http_request http_put http_patch http_delete fetch
-            fetch_json""",
+        Effect.NETWORK: "http_request http_put http_patch http_delete fetch fetch_json",
         Effect.READ_FILE: "read_file write_file append_file delete_file",
         Effect.DELEGATE: "delegate",
     }.items()

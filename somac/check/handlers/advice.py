@@ -6,7 +6,6 @@ from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
 from ...frontend.catalogue.builtins import BUILTINS
 from ...frontend.catalogue.slot_operations import OPERATIONS
-from ...frontend.catalogue.synonyms import BUILTIN_SYNONYMS
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.expansion.builtin_names import hides_handlers
 from ...frontend.program import handlers_of, sections
@@ -39,13 +38,12 @@ def advise(context: CheckContext) -> Iterator[Diagnostic]:
                 body.root,
                 "use a comparison, such as `slot.len <= 100`",
             )
-        yield from _lost_pairs(nodes)
         yield from _patterns(context, nodes)
 
 
 def _handlers(context: CheckContext, cell: n.Cell) -> Iterator[Diagnostic]:
     for handler in sections(cell, n.Handler):
-        info = BUILTINS.get(BUILTIN_SYNONYMS.get(handler.name, handler.name))
+        info = BUILTINS.get(handler.name)
         if info is None or not hides_handlers(context.program, handler.name):
             continue
         if handler.routes and not _seems_called(context, handler):
@@ -64,8 +62,8 @@ def _seems_called(context: CheckContext, handler: n.Handler) -> bool:
     """Return whether any code has a call that fits a handler and does not name its cell."""
     without_request = context.program.given(handler)  # as a test calls it
     return any(
-        call.spelling == handler.name
-        and call.site.text.startswith(handler.name)  # a Map literal is a call of `map` too
+        call.name == handler.name
+        and call.site.text.startswith(handler.name)
         and (handler.takes(len(call.args)) or without_request.takes(len(call.args)))
         for body in context.bodies
         for call in calls(context.resolution.nodes(body))
@@ -80,21 +78,6 @@ def _never_false(root: n.Node) -> bool:
     if isinstance(root, n.Binary):
         return root.op in "+-*/%"
     return isinstance(root, n.Int | n.Float | n.Str | n.Duration | n.Percent | n.ListLit | n.Unit)
-
-
-def _lost_pairs(nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
-    for node in nodes:
-        if not (isinstance(node, n.Assign) and node.op == "=" and isinstance(node.value, n.Call)):
-            continue
-        call = node.value
-        is_update = call.piped and isinstance(call, n.Update) and call.base == n.Name(node.name)
-        if is_update and len(call.args) > 3:
-            yield diagnose(
-                "A310",
-                f"'{node.name} = {node.name} |> with(…)' sets only the first key",
-                node,
-                f"write `{node.name} = with({node.name}, …)` to set all keys",
-            )
 
 
 def _patterns(context: CheckContext, nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:

@@ -70,14 +70,9 @@ def _indexing(node: n.Node) -> Iterator[Diagnostic]:
 
 
 def _single_argument_calls(node: n.Call) -> Iterator[Diagnostic]:
-    """Report calls with other languages' arguments: `range(3)`, `list(m.keys())`."""
-    if len(node.args) != 1:
-        return
-    inner = node.args[0]
-    if node.name == "range":
+    """Report `range(3)`, which other languages allow."""
+    if node.name == "range" and len(node.args) == 1:
         yield foreign_idiom(node, "`range` fails with only one argument", hints()["range"])
-    elif node.name == "list" and isinstance(inner, n.Method) and inner.name in ("keys", "values"):
-        yield foreign_idiom(node, "this creates a List that contains one List", hints()["keys"])
 
 
 def _string_arithmetic(node: n.Binary) -> Iterator[Diagnostic]:

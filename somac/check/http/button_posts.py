@@ -44,7 +44,7 @@ def _unfilled_fields(
     """Report a `from` row that lacks fields of the form. Saving would reset them."""
     dropped: list[str] = []
     while isinstance(row, n.Call) and row.name == "without":
-        if not row.synonym:  # the generated one leaves out the suggestions
+        if not row.is_builtin:  # the generated one leaves out the suggestions
             strings = (x for name in row.args[1:] for x in walk(name) if isinstance(x, n.Str))
             dropped += filter(None, map(literal_string, strings))
         row = row.args[0]

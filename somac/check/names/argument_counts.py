@@ -11,7 +11,7 @@ from ...frontend.nodes import Node
 
 METHODS: dict[str, int] = {
     **dict.fromkeys(("get", "has", "split"), 1),
-    **dict.fromkeys(("keys", "values", "len", "length"), 0),
+    **dict.fromkeys(("keys", "values"), 0),
 }
 """All methods of ordinary values, with the number of arguments that each takes."""
 
@@ -21,9 +21,7 @@ INSTEAD: dict[str, str] = {
     "concat": 'join more than two values with `+` or interpolation: "{a}{b}{c}"',
     **dict.fromkeys(("min", "max"), "nest the calls for more than two values"),
     "range": "use `filter` to skip values",
-    "format_date": "the format is always YYYY-MM-DD, and `format_time` takes another",
     "get": DEFAULT,
-    "nth": DEFAULT,
     "today": "write `date(utc_now(), zone)` for the date in a zone",
     "enumerate": "it counts from 0, so add the start to each index",
     "trim": 'remove other characters with a pattern, as in `regex_replace(text, "^x+|x+$", "")`',
@@ -52,10 +50,7 @@ def builtin_arity_error(builtin: Builtin, got: int, node: Node) -> Diagnostic | 
         )
     if pairs is None or got <= pairs or (got - pairs) % 2 == 0:
         return None
-    if name == "map":
-        what = f"map() requires an even number of arguments (key-value pairs), got {got}"
-    else:
-        what = f"{name}() takes key-value pairs, but the last key has no value"
+    what = f"{name}() takes key-value pairs, but the last key has no value"
     fix = f"add a value for the last key of `{name}(…)`, or remove the key"
     if name == "response":
         fix = 'pass each header as two arguments: `response(200, body, "Content-Type", "text/csv")`'

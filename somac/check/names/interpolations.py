@@ -45,6 +45,8 @@ def _check_interpolation(names: NameChecker, part: n.Hole) -> Iterator[Diagnosti
     first = names.unresolved[0]
     message = f"cannot interpolate '{{{part.text}}}': {first.finding.message}"
     fix = "define the name, or write a literal brace as `{{`"
+    if first.finding.foreign:
+        fix = first.finding.fix or fix
     yield Diagnostic(
         "E208", Severity.ERROR, message, part.span, hint=first.finding.hint, fix=fix
     ).about(first.name, first.finding.suggestion)

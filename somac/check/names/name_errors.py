@@ -15,13 +15,13 @@ from ...frontend.catalogue.slot_operations import LIST_SLOT, OPERATIONS, slot_ki
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import bare_name, handlers_of, slots_of
 from ...frontend.source import Span
-from ...frontend.syntax.foreign_syntax import Hint, library_hint, syntax_hint
+from ...frontend.syntax.foreign_syntax import Hint, hints, library_hint, syntax_hint
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, UnresolvedCall, VariantCall
+from ...typecheck.model import SCALARS
 from ..context import CheckContext
 from . import argument_counts
-lazy from ...reference.entries import entries
 
 
 def check_names(context: CheckContext) -> Iterator[Diagnostic]:
@@ -40,6 +40,7 @@ def undefined_names(context: CheckContext) -> Iterator[Span]:
 
 _MODULES = ("fmt", "os", "strings", "strconv")
 _QUALIFIED_CALL = re.compile(r"[A-Z]\w*\.[\w.]+|\w+\.[\w.]+(?=\()")
+_LIST_SLOT_HINTS = ("slot-length", "slot-list", "slot-append")
 _LEAVE_LOOPS = {n.Break, n.Continue}
 
 
@@ -171,6 +172,8 @@ class NameChecker:
             yield from self._payload(node, name, len(target.info.decl.types), len(args))
         elif isinstance(target, BuiltinCall) and name == "delegate" and len(args) >= 2:
             yield from self._delegate(node, args)
+        elif isinstance(target, BuiltinCall) and (misuse := self._misused_builtin(node)):
+            yield misuse
         elif isinstance(target, BuiltinCall):
             count = len(args) - self._has_selector(target.builtin, args)
             if found := argument_counts.builtin_arity_error(target.builtin, count, node):
@@ -190,6 +193,23 @@ class NameChecker:
         elif isinstance(target, UnresolvedCall) and self._is_in_migration_file():
             fix = "a migration file cannot call the program: copy the handler into its `migrate`"
             yield self._undefined_function(node, name, fix)
+
+    def _misused_builtin(self, call: n.Call) -> Diagnostic | None:
+        """Return the error for `map("a", 1)`, or for a lambda of `reduce` with one parameter."""
+        function = call.args[-1] if call.args else None
+        if call.name == "reduce" and isinstance(function, n.Lambda) and len(function.params) == 1:
+            message = "the lambda of `reduce` takes two parameters, got 1"
+            return hints()["reduce-pair"].added_to(self._error("E203", message, function, ""))
+        if call.name == "map" and not call.piped and self._has_entries(call.args):
+            message = "map() takes a list and a lambda, not keys and values"
+            return hints()["map"].added_to(self._error("E203", message, call, ""))
+        return None
+
+    def _has_entries(self, args: tuple[n.Expr, ...]) -> bool:
+        if len(args) != 2:
+            return len(args) % 2 == 0
+        key, value = (self.context.types.of(arg) for arg in args)
+        return key.kind in SCALARS or (key.dynamic and not value.dynamic and value.kind != "Lambda")
 
     def _is_in_migration_file(self) -> bool:
         return self.body.root.span.source in self.resolution.program.migration_files
@@ -221,7 +241,7 @@ class NameChecker:
     def _uncallable(self, node: n.Node, name: str, got: int) -> Diagnostic:
         if name in BUILTINS:
             found = argument_counts.too_few_arguments(BUILTINS[name], got, node)
-            return _with_hint(found, library_hint(name))
+            return _with_hint(found, library_hint(f"call.{name}", name))
         if "." in name:
             return self._unknown_handler(node, *name.split("."))
         if name in IN_TESTS and self.body.cell.kind == "test" and self.body.kind != "test":
@@ -246,9 +266,7 @@ class NameChecker:
 
     def _related_builtins(self, name: str) -> set[str]:
         """Return the builtins that are worth suggesting in place of an undefined function."""
-        related = {known for known, row in BUILTINS.items() if is_related(name, known)}
-        related -= {known for known, entry in entries().items() if entry.is_deprecated}
-        return related
+        return {known for known in BUILTINS if is_related(name, known)}
 
     def _malformed_failure(self, call: n.Call) -> Diagnostic:
         """Return the error for a `fail` that loading has not expanded, because of its arguments."""
@@ -321,17 +339,16 @@ class NameChecker:
             message = f"'{slot.name}' is a slot here, but a variable elsewhere in this handler"
             yield self._error("E204", message, node, "rename the variable")
         elif operation is None:
-            known = [name for name, row in OPERATIONS.items() if name == row.name]  # no aliases
-            near = nearest(node.name, known)
+            near = nearest(node.name, OPERATIONS)
             message = f"unknown method '{node.name}' on memory slot '{slot.name}'"
             hint = f"did you mean '{near}'?" if near else None
-            fix = f"use one of {', '.join(known)} on slot '{slot.name}'"
+            fix = f"use one of {', '.join(OPERATIONS)} on slot '{slot.name}'"
             foreign = library_hint(f"slot.{node.name}")
             if slot.type.name == "List":
                 hint = f"a List slot is append-only; read it with `{slot.name}.list`"
                 fix = "to change or remove items, use a Map slot"
                 near = None
-                foreign = foreign if foreign and foreign.name == "slot-length" else None
+                foreign = foreign if foreign and foreign.name in _LIST_SLOT_HINTS else None
             unknown = self._error("E204", message, node, fix, hint).about(node.name, near)
             yield _with_hint(unknown, foreign)
         elif got < operation.arguments:
@@ -339,9 +356,9 @@ class NameChecker:
             yield self._error("E203", operation.missing, node, fix)
         elif got > operation.arguments:
             found_here = argument_counts.operation_arity_error(
-                slot.name, node.spelling, operation, got, node
+                slot.name, node.name, operation, got, node
             )
-            yield _with_hint(found_here, library_hint(f"slot.{node.spelling}"))
+            yield _with_hint(found_here, library_hint(f"slot.{node.name}"))
 
     def _unknown_slot(self, node: n.Field | n.Method) -> Diagnostic | None:
         """Return the error for `Cell.name`, which loading leaves only if it names nothing."""

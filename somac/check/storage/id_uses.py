@@ -16,8 +16,8 @@ from ...resolve.code.call_syntax import literal_string
 from ...resolve.data_flow.id_flow import ITSELF, IdWrite, id_writes
 from ..context import CheckContext, diagnose
 
-_FROM_THE_END = ("reverse", "last", "bottom")
-_NEW_ITEMS = ("map", "pluck", "flatten", "agg")
+_FROM_THE_END = ("reverse", "last")
+_NEW_ITEMS = ("map", "flatten", "agg")
 _INEQUALITIES = ("<", "<=", ">", ">=")
 _LARGEST_ID = 2**53 - 1
 _MOST_STEPS = 50

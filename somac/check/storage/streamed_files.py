@@ -131,8 +131,8 @@ def _implicit_reads(context: CheckContext, body: Body) -> Iterator[tuple[n.Node,
     readers = ("from_csv", "csv_report")
     for node in context.resolution.nodes(body):
         if isinstance(node, n.Call) and node.args and uses.holds_file(node.args[0]):
-            is_plucked = CONTENT in map(literal_string, node.args[1:])
-            names = (*readers, "pluck", "select") if is_plucked else readers
+            is_selected = CONTENT in map(literal_string, node.args[1:])
+            names = (*readers, "select") if is_selected else readers
             if uses.is_builtin(body, node, *names):
                 yield node, node.args[0]
         elif isinstance(node, n.Call) and node.args and uses.is_builtin(body, node, *readers):

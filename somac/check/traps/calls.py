@@ -4,15 +4,11 @@ import re
 from collections.abc import Callable, Iterator
 
 from ...frontend import nodes as n
-from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
-from ...frontend.expansion.typed_literals import is_inline_list
 from ...frontend.program import sections
-from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import calls
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
-from ...typecheck.model import SCALARS
 from ..context import CheckContext
 from ..types.sum_types import states
 from .findings import BuiltinUse, builtin_uses, trap
@@ -25,17 +21,10 @@ def _is_negative(at: int) -> Callable[[BuiltinUse], bool]:
 _MISREAD: tuple[tuple[str, Callable[[BuiltinUse], bool], str, str], ...] = (
     ("range", lambda use: len(use.args) < 2, "needs a start and an end", "write `range(0, n)`"),
     ("pow", lambda use: len(use.args) < 2, "is 0.0 without an exponent", "add the exponent"),
-    ("nth", _is_negative(1), "returns `()` for a negative index", "write `xs[-1]`"),
     (
-        "take bottom drop",
+        "take drop",
         _is_negative(1),
         "keeps all items for a negative count",
-        "use `slice`",
-    ),
-    (
-        "substring",
-        lambda use: _is_negative(1)(use) or (use.integer(2) or 0) < -1,
-        "does not count from the end",
         "use `slice`",
     ),
     (
@@ -43,12 +32,6 @@ _MISREAD: tuple[tuple[str, Callable[[BuiltinUse], bool], str, str], ...] = (
         lambda use: use.string(1) == "",
         'with "" adds an empty String at both ends',
         'write `regex_find_all(text, "(?s).")`',
-    ),
-    (
-        "is_type",
-        lambda use: use.string(1) in (*SCALARS, "List", "Map"),
-        "is always false for a built-in type",
-        "compare `type_of(x)` with the name",
     ),
     (
         "concat",
@@ -63,40 +46,19 @@ _RULES = {name: rule[1:] for rule in _MISREAD for name in rule[0].split()}
 
 
 def check_calls(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    """Check the calls and slot operations of one body."""
+    """Check the calls of one body."""
     yield from _hidden_variables(context, body)
-    yield from _slot_operations(context, body)
     for use in builtin_uses(context, body):
         yield from _misdirected_call(use)
         if use.name in _RULES and (rule := _RULES[use.name])[0](use):
             yield trap("A437", f"`{use.name}` {rule[1]}", use.node, rule[2])
         elif use.name in ("get_status", "valid_transitions", "transition"):
             yield from _ambiguous_machine(use)
-        elif use.name == "list" and use.type(0).kind == "List" and may_append(use):
-            yield from _appending_list(use)
-
-
-def may_append(use: BuiltinUse) -> bool:
-    """Return whether `list(…)` appends to its first argument, should that be a List."""
-    return len(use.args) >= 2 and not is_inline_list(use.args[0])
-
-
-def is_update(use: BuiltinUse) -> bool:
-    """Return whether the call is `x = f(x, …)`."""
-    assignments = (one for one in use.context.nodes(use.body.root) if isinstance(one, n.Assign))
-    return any(one.value is use.node and use.args[:1] == (n.Name(one.name),) for one in assignments)
-
-
-def _appending_list(use: BuiltinUse) -> Iterator[Diagnostic]:
-    if not is_update(use):
-        edit = Edit(use.node.site.start, use.node.site.start + len("list"), "push")
-        message = "`list` appends to its first argument, because that is a List"
-        yield trap("A434", message, use.node, "write `[xs, y]` to nest, or `push(xs, y)`", edit)
 
 
 def hidden_handler(use: BuiltinUse) -> Body | None:
     """Return the handler that a call of a builtin was probably meant for."""
-    handler = use.context.resolution.handler(use.body.cell, use.node.spelling)
+    handler = use.context.resolution.handler(use.body.cell, use.node.name)
     if handler is None or handler.root is use.body.root or not handler.takes(len(use.args)):
         return None
     if use.node.span.source in use.context.program.migration_files:  # it cannot mean the program
@@ -107,12 +69,10 @@ def hidden_handler(use: BuiltinUse) -> Body | None:
 
 def _misdirected_call(use: BuiltinUse) -> Iterator[Diagnostic]:
     if handler := hidden_handler(use):
-        name = use.node.spelling
+        name = use.node.name
         message = f"this calls the builtin `{name}`, not the handler of that name"
         fix = f"write `{handler.cell.name}.{name}(…)`, or rename the handler"
-        span = use.node.site
-        edits = [Edit(span.start, span.end, "[]")] if span.text == "list()" else []
-        yield trap("A436", message, use.node, fix, *edits)
+        yield trap("A436", message, use.node, fix)
 
 
 def _hidden_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
@@ -122,10 +82,10 @@ def _hidden_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]
     if not starts:
         return
     for node in calls(nodes):
-        is_visible = node.spelling in starts and starts[node.spelling] <= node.site.start
+        is_visible = node.name in starts and starts[node.name] <= node.site.start
         target = context.resolution.call(body, node)
         if is_visible and isinstance(target, BuiltinCall | HandlerCall):
-            message = f"this calls the function `{node.spelling}`, not the lambda in the variable"
+            message = f"this calls the function `{node.name}`, not the lambda in the variable"
             yield trap("A436", message, node, "rename the variable")
 
 
@@ -168,15 +128,3 @@ def _shared_targets(machines: list[n.Machine]) -> set[str]:
         shared |= seen & {one.target for one in machine.transitions}
         seen |= states(machine)
     return shared
-
-
-def _slot_operations(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    for one in context.effects.own(body, Effect.READ_SLOT | Effect.WRITE_SLOT):
-        if one.slot is None or one.slot[1].type.name != "Map":
-            continue
-        node = one.node
-        if isinstance(node, n.Field | n.Method) and node.synonym == "entries":
-            at = node.span.source.text.index("entries", node.target.span.end)
-            message = "`entries` returns the values of a slot, without their keys"
-            edit = Edit(at, at + len("entries"), "list")
-            yield trap("A437", message, node, "use `keys` or `values`", edit)

@@ -8,7 +8,6 @@ from ..context import CheckContext
 from .addresses import check_connections, check_paths, check_redirects
 from .calls import check_calls, hidden_handler
 from .constant_conditions import check_constant_conditions
-from .deprecations import check_deprecations
 from .findings import builtin_uses
 from .framework_habits import check_framework_habits
 from .misread_literals import check_misread_literals
@@ -104,9 +103,9 @@ def without_consequences(diagnostics: list[Diagnostic], context: CheckContext) -
 
 
 def unreported_traps(found: Sequence[Diagnostic], context: CheckContext) -> Iterator[Diagnostic]:
-    """Yield the traps and deprecations, except on lines where `found` has the likely cause."""
+    """Yield the traps, except on lines where `found` has the likely cause."""
     lines = {_line(d) for d in found if d.severity is Severity.ERROR}
-    traps = [*find_traps(context), *(check_deprecations(context) if context.warns else ())]
+    traps = list(find_traps(context))
     for general in _futile_code(context):
         # A more specific rule has the better advice.
         if not any(_overlap(general.span, specific.span) for specific in traps):

@@ -22,10 +22,10 @@ def check_slot_kinds(context: CheckContext) -> Iterator[Diagnostic]:
     used = {(id(slot), operation) for slot, operation, _ in uses}
     for slot, operation, node in uses:
         kind = slot_kind(slot.type.name)
-        if operation not in kind.misfits or node.spelling not in node.span.text:
+        if operation not in kind.misfits or node.name not in node.span.text:
             continue
         has_rows, fix = (id(slot), "set") in used, kind.misfits[operation].format(slot=slot.name)
-        written = f"`{slot.name}.{node.spelling}`"
+        written = f"`{slot.name}.{node.name}`"
         if kind is LIST_SLOT and ((id(slot), kind.adds) in used or not has_rows):
             message = f"{written} uses keyed rows, which are separate from this List's items"
             yield trap("A451", message, node, fix, *(() if has_rows else _edits(context, node)))
@@ -43,7 +43,3 @@ def _edits(context: CheckContext, node: n.Field | n.Method) -> Iterator[Edit]:
     target, argument = node.target.span, node.args[0]
     if node.name == "get" and context.types.of(argument).kind == "Int":
         yield Edit(target.end, target.end, ".list")
-    elif node.synonym == "contains":
-        yield Edit(
-            target.start, node.span.end, f"contains({target.text}.list, {argument.span.text})"
-        )

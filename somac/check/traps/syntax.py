@@ -64,7 +64,7 @@ def _continued(node: n.Call | n.Return) -> Iterator[Diagnostic]:
     if _BROKEN_AFTER_WORD.match(node.span.source.text, node.span.start, node.span.end):
         message = "this `return` returns the value on the next line"
         if isinstance(node, n.Call):
-            message = f"the `(` on the next line calls `{node.spelling}`"
+            message = f"the `(` on the next line calls `{node.name}`"
         yield trap("A431", message, node, "join the lines if they are one statement")
 
 

@@ -98,7 +98,7 @@ def _may_reject(context: CheckContext, body: Body, nodes: list[n.Node]) -> bool:
 
 
 def _overwritten_fields(context: CheckContext, first: n.Expr, last: n.Expr) -> Iterator[Diagnostic]:
-    """Report `{ status: "closed", ...ticket }`, which is `merge(map(…), with(ticket))`."""
+    """Report `{ status: "closed", ...ticket }`, in which the spread wins."""
     spread = _spread(last)
     if not (replacing := _certain_fields(context, spread)):
         return

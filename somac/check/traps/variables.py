@@ -6,7 +6,6 @@ from functools import partial
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.text_edits import Edit
 from ...resolve.code.bodies import Body
@@ -25,7 +24,7 @@ def check_variables(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     for node in context.resolution.nodes(body):
         if type(node) is n.Let and names[node.name] > 1:
             yield from _shadowing_let(variables, node)
-        elif type(node) is n.Field and node.name in HIDDEN_FIELDS:
+        elif type(node) is n.Field and node.name in ("keys", "values"):
             yield from _property_or_entry(context, body, variables, node)
         elif isinstance(node, n.RecordBuilder):
             for key, value in node.entries:

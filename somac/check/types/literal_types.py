@@ -57,7 +57,7 @@ def type_mismatches(wanted: n.TypeRef, value: n.Node, program: Program) -> Itera
 
 
 def literal_fields(value: n.Node, program: Program) -> Sequence[tuple[str, n.Node]] | None:
-    """Return the fields of a Map literal (`Order { id: 1 }` or `map("id", 1)`), or None."""
+    """Return the fields of a Map literal (`Order { id: 1 }` or `{ id: 1 }`), or None."""
     if isinstance(value, n.Record):
         return None if value.name in program.variants else value.fields
     if not isinstance(value, n.MapLit):

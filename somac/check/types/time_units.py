@@ -1,6 +1,6 @@
 """Times that meet a number of another unit, money or text. `typecheck/units.py` infers the units.
 
-Seconds from `now()` among milliseconds are A450, and other mismatches A516. A duration that is
+Unix time in seconds among milliseconds is A450, and other mismatches are A516. A duration that is
 shown without a unit may be meant, so A518 is advice.
 """
 
@@ -49,16 +49,16 @@ _SAYS_MILLISECONDS = re.compile(
     r"(?:(?<![a-z])ms(?:ec)?|;dur|(?<![A-Z])MS|Ms|[Mm]illis(?:econds?)?)\b(?!\()"
 )
 _LITERALS = {"seconds": "1s", "minutes": "1min", "hours": "1h", "weeks": "7d", "years": "365d"}
-_USE_NOW_MS = "write `now_ms()` instead of `now()`"
+_KEEP_MILLISECONDS = "keep the time in milliseconds, as `now_ms()` gives it"
 _WRONG_OPTIONS = {
-    ("in", Unit.SECONDS): _USE_NOW_MS + ", and `at` for an instant",
+    ("in", Unit.SECONDS): _KEEP_MILLISECONDS + ", and write `at` for an instant",
     ("in", Unit.INSTANT): "write `at` for an instant",
     ("at", Unit.DURATION): "write `in` for a delay",
 }
 
 
 def check_time_units(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report code like `now() + 2s`, which is 33 minutes ahead, or `ttl(3600)`."""
+    """Report code like `idiv(now_ms(), 1000) + 2s`, which is 33 minutes ahead, or `ttl(3600)`."""
     units = Units(context.program)
     for body in context.bodies:
         uses = _Uses(context, units, body)
@@ -185,7 +185,9 @@ class _Uses:
     ) -> Iterator[Diagnostic]:
         for seconds, other in ((left, right), (right, left)):
             if seconds and other and seconds.unit is Unit.SECONDS and other.unit in IN_MILLISECONDS:
-                yield diagnose(_WRONG_CLOCK, f"{seconds} are mixed with {other}", node, _USE_NOW_MS)
+                yield diagnose(
+                    _WRONG_CLOCK, f"{seconds} are mixed with {other}", node, _KEEP_MILLISECONDS
+                )
 
     def _same_unit(self, node: n.Node, left: n.Expr, right: n.Expr) -> Iterator[Diagnostic]:
         if isinstance(node, n.Binary):
@@ -283,7 +285,7 @@ class _Uses:
 
     def _builtin(self, call: n.Call) -> Iterator[Diagnostic]:
         name, args = call.name, call.args
-        if name == "format_date" or name in _TAKE_MILLISECONDS:
+        if name in _TAKE_MILLISECONDS:
             yield from self._instant(call)
         elif name in SELECTORS:
             for first, second in combinations(args, 2):
@@ -310,14 +312,9 @@ class _Uses:
         time = call.args[0]
         if (given := self._of(time)) is None:
             return
-        if call.name == "format_date":
-            if given.unit in IN_MILLISECONDS:
-                message = f"`format_date` takes seconds, not {given}"
-                fix = "write `date(…)`, which takes milliseconds"
-                yield diagnose(_WRONG_CLOCK, message, time, fix)
-        elif given.unit is Unit.SECONDS:
+        if given.unit is Unit.SECONDS:
             message = f"`{call.name}` takes milliseconds, not {given}"
-            yield diagnose(_WRONG_CLOCK, message, time, _USE_NOW_MS)
+            yield diagnose(_WRONG_CLOCK, message, time, _KEEP_MILLISECONDS)
         elif given.unit not in TIMES:
             is_seconds = given.period == "seconds" or int(given.amount) in _UNIX_SECONDS
             if is_seconds:

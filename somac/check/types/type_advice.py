@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import has_trait
+from ...frontend.catalogue.slot_operations import SIZE_FIELDS
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.syntax.foreign_syntax import hints, library_hint
 from ...resolve.code.bodies import Body
@@ -15,20 +16,20 @@ from ...typecheck.model import JSON_STRING, MAPS, NUMBERS
 from ..context import CheckContext
 from ..handlers.unused_expressions import foreign_idiom
 
-_FIELDS = frozenset(["len", "length", "first", "last", "keys", "values"])
+_FIELDS = frozenset(["first", "last", "keys", "values"])
 _JUDGED = frozenset([n.Field, n.Unary, n.Binary, n.Block, n.For, n.While])
 _POSTFIX_BANG = re.compile(r"(?<=[\w)\]])! *\r?\n")
 _SIZED = ("String", "List", *MAPS)
 
 
 def check_type_misuse(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report code like `"n: " + n` (fails), `xs.size` (is `()`) or an unused `push(xs, 1)`."""
+    """Report code like `"n: " + n` (fails), `xs.size` or an unused `push(xs, 1)`."""
     kinds = context.types
     for body in context.bodies:
         for node in context.nodes(body.root):
             if type(node) not in _JUDGED:
                 continue
-            if isinstance(node, n.Field):
+            if isinstance(node, n.Field) and not context.resolution.slot(body, node.target):
                 yield from _property(node, kinds)
             elif isinstance(node, n.Unary) and node.op == "!":
                 yield from _check_negation(node, kinds)
@@ -64,15 +65,16 @@ def _property(node: n.Field, kinds: ProgramTypes) -> Iterator[Diagnostic]:
     if node.name in _FIELDS:
         return
     kind = kinds.of(node.target)
+    if node.name in SIZE_FIELDS:
+        if kinds.field_access(node) == "property":
+            message = f"a value of type {kind} has no field '{node.name}'"
+            yield foreign_idiom(node, message, hints()["length"])
+        return
     text = kind.kind == "String" and kind.name != JSON_STRING.name
-    if kind.kind in ("List", *NUMBERS) or (text and (kind.declared or node.name == "size")):
+    if kind.kind in ("List", *NUMBERS) or (text and kind.declared):
         article = "an" if kind.kind == "Int" else "a"
         message = f"{article} {kind.kind} has no field '{node.name}', so the result is `()`"
-        location = node.span.source.text.find(".", node.target.span.end)
-        if node.name == "size" and kind.kind in _SIZED:
-            whole = node.span.source.text[node.span.start : location]
-            yield _suggest_replacement(node, message, "`len` counts the items", f"len({whole})")
-        elif not kind.is_time and (hint := library_hint(node.name)):
+        if not kind.is_time and (hint := library_hint(node.name)):
             yield foreign_idiom(node, message, hint)
 
 

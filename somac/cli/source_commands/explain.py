@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from ...frontend.base.spelling import nearest
 from ...frontend.catalogue.annotations import describe_targets, meanings_of
 from ...frontend.catalogue.builtins import BUILTINS
-from ...frontend.catalogue.synonyms import BUILTIN_SYNONYMS
 from ...frontend.linking.import_paths import UI_LIBRARY
 from ...frontend.syntax.foreign_syntax import library_hint
 from ...reference.entries import entries
@@ -22,6 +21,7 @@ from ...reference.manual import CONTENTS, Section, sections_of, subsections_of, 
 from ...reference.page import format_entry
 from ..base.terminal import print_error, print_stderr, print_stdout
 lazy from ...check.codes import CODES
+lazy from ...formatter import format_text
 lazy from ..base.terminal_markdown import print_formatted
 
 _DIAGNOSTIC = re.compile(r"[A-Za-z][0-9]{2,}")
@@ -36,7 +36,6 @@ def explain_word(query: str) -> int:
         print_stdout(UI_LIBRARY.read_text("utf-8").rstrip())
         return 0
     word = bare_word(query)
-    word = BUILTIN_SYNONYMS.get(word, word)
     if word in entries():
         print_stdout(with_commands(format_entry(entries()[word]), "builtins"))
         if other_meanings := declared_sections(word):
@@ -64,9 +63,16 @@ def _explain_diagnostic(code: str) -> int:
     print_stdout(f"{info.code}: {info.title}\n\n{with_commands(info.explanation, 'diagnostics')}")
     for title, example in (("Wrong", info.wrong), ("Right", info.right)):
         if example:
-            body = "\n".join(f"    {line}".rstrip() for line in example.strip("\n").split("\n"))
+            body = "\n".join(f"    {line}".rstrip() for line in _formatted(example).split("\n"))
             print_stdout(f"\n{title}:\n\n{body}")
     return 0
+
+
+def _formatted(example: str) -> str:
+    """Lay out an example that is on one line. The mistake of a longer one may be its layout."""
+    if "\n" in example:
+        return example
+    return (format_text(example).text or example).strip("\n")
 
 
 def _suggestion(word: str, known: Sequence[str]) -> str:

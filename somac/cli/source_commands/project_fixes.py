@@ -14,7 +14,6 @@ from ...check.contracts.policies import check_policies
 from ...check.effects.plain_secrets import check_plain_secrets
 from ...check.names.import_order import check_import_order
 from ...check.names.visibility import check_visibility
-from ...check.traps.deprecations import check_deprecations
 from ...check.traps.passes import find_traps
 from ...check.traps.propagation import check_propagation
 from ...check.traps.responses import check_responses
@@ -60,7 +59,6 @@ def keep_digests(folder: FolderPrograms, programs: dict[Path, Program]) -> list[
 
 def _fixable(context: CheckContext) -> list[Diagnostic]:
     return [
-        *check_deprecations(context),
         *check_propagation(context),
         *check_slot_kinds(context),
         *check_policies(context),

@@ -15,7 +15,7 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.linking.slot_names import with_shortest_names
 from ...frontend.program import Program
-from ...frontend.syntax.printer import ExpressionPrinter
+from ...frontend.syntax.digest_printer import DigestPrinter
 from ...resolve.code.jobs import batched_jobs
 from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.code.scopes import Var
@@ -76,7 +76,7 @@ def continuation_of(
     collect(roots)
     if not all(_is_assigned(routine, var, each) for var in variables):
         return None
-    printer = ExpressionPrinter(None)
+    printer = DigestPrinter()
     content = [
         printer.block(n.Block((*lambdas.values(), each))),
         "" if source is None else f"{source.slot[1].name} {source.keys}",

@@ -50,7 +50,7 @@ class EscapeAnalysis:
                 writes.setdefault(var, []).append(node)
         for var, nodes in writes.items():
             grows = all(
-                isinstance(w, n.Assign) and (self._update(w) or ("with",))[0] != "with"
+                isinstance(w, n.Assign) and (self._update(w) or ("",))[0] in ("push", "append")
                 for w in nodes
             )
             if var.origin == "assigned" and grows:

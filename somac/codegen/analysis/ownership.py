@@ -357,9 +357,7 @@ class OwnershipAnalysis:
             return False
         if len(call.args) != (3 if name == "reduce" else 2):
             return False
-        # With another first argument, `map` makes the lambda the value of an entry.
-        maps_list = name != "map" or self.types.of(call.args[0]).kind == LIST
-        return maps_list and isinstance(call.args[-1], n.Lambda)
+        return isinstance(call.args[-1], n.Lambda)
 
     def applied_lambdas(self, call: n.Call) -> set[int]:
         """Return the ids of the inline lambdas that a builtin is done with when it returns."""
@@ -660,9 +658,11 @@ class _Tracer:
             entries = self._entries(others, self._is_same_map(base, path))
             has_parts = self._flow_into_parts(entries, path)
             if is_update:
-                self._record_update(call, "with_", [path])
+                self._record_update(call, "with_entries", [path])
             return is_update or has_parts
-        if others and (name in ("push", "without") or isinstance(call, n.Merge)):
+        if isinstance(call, n.Merge):
+            return self._update(call, "merge", base, others, path)
+        if others and name in ("push", "without"):
             return self._update(call, name, base, others, path)
         if name == "reduce" and self._analysis.applies_lambda(call):
             return self._flow_through_reduce(call, path)
@@ -670,7 +670,7 @@ class _Tracer:
         return False
 
     def _flow_into_base(self, base: n.Expr, keys: Sequence[n.Expr], path: Path) -> bool:
-        """Trace the Map of a `with`, whose entries may be stale if `keys` replace them."""
+        """Trace the Map of a spread, whose entries may be stale if `keys` replace them."""
         if self._path(base) != path or self._types.conversion(base):
             return self._flow(base, path)
         replaced = set(filter(_is_constant, ((*path, self._key(key)) for key in keys)))
@@ -681,7 +681,7 @@ class _Tracer:
         return comes_back
 
     def _is_same_map(self, base: n.Expr, path: Path) -> bool:
-        """Return whether a `with` on this base fails if the value at `path` is a List."""
+        """Return whether a spread of this base fails if the value at `path` is a List."""
         match base:
             case n.Binary("??"):
                 return self._is_same_map(base.left, path)
@@ -861,7 +861,9 @@ class _Tracer:
     def _argument_retention(self, call: n.Call, position: int) -> Retention:
         name = self._analysis.builtin(call)
         if position == 0 and has_trait(name, "borrows"):
-            is_summary = name not in HIGHER_ORDER and BUILTINS[name].result in _SCALARS
+            is_summary = (
+                name in BUILTINS and name not in HIGHER_ORDER and BUILTINS[name].result in _SCALARS
+            )
             return NOTHING if is_summary else ITEMS
         helper = self._analysis.of_helper(call, position)
         is_reader = helper is not None and not helper.updated and not helper.is_returned
@@ -939,7 +941,7 @@ class _Tracer:
         """Return whether the value of a node depends only on its children."""
         if isinstance(node, n.Call):
             name = self._analysis.builtin(node)
-            if not (name and BUILTINS[name].runs_in_index):
+            if not (name in BUILTINS and BUILTINS[name].runs_in_index):
                 return False
         return isinstance(node, _KEY_PARTS) and not self._types.conversion(node)
 

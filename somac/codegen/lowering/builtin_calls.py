@@ -2,7 +2,7 @@
 
 trim(name)              →       std.trim(name)
 len(items)              →       len(items)          if `items` is proved to be a List
-map("a", 1)             →       {"a": 1}
+{ a: 1 }                →       {"a": 1}
 """
 
 from collections.abc import Sequence
@@ -16,7 +16,6 @@ from ...frontend.catalogue.builtins import (
     Effect,
     std_name,
 )
-from ...frontend.expansion.typed_literals import is_inline_list
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.name_resolution import BuiltinCall
 from ...resolve.stored.runtime_types import runtime_type
@@ -57,9 +56,7 @@ def builtin_call(
         function = PyExpr(f"{lowering.use('std')}.{std_name(target.builtin)}")
         listed = argument_list([function, *lowering.operands(args)])
         return PyExpr(f"self.soma_running_backfill().draw({listed})", static="Value")
-    if name == "list":
-        return _list(lowering, args)
-    if target.builtin is MAP_LITERAL or (name == "map" and not _may_map(lowering, args)):
+    if target.builtin is MAP_LITERAL:
         return _map_display(lowering, args)
     if name in HIGHER_ORDER:
         return higher_order_call(lowering, target, name, args, piped)
@@ -123,32 +120,11 @@ def _displayed_type(lowering: Lowering, node: n.Expr) -> str:
     return kind.name if kind.format == "DateTime" or kind.kind == "Record" else ""
 
 
-def _list(lowering: Lowering, args: tuple[n.Expr, ...]) -> PyExpr:
-    """Lower `list(…)`. A List as first argument is extended, unless it is written inline."""
-    values = lowering.operands(args)
-    listed = ", ".join(v.text for v in values)
-    written = args and is_inline_list(args[0])
-    if len(args) < 2 or written or values[0].kind not in (k.ANY, k.LIST):
-        return PyExpr(f"[{listed}]", k.LIST)
-    if values[0].kind == k.LIST:
-        return PyExpr(f"[*{listed}]", k.LIST)
-    return PyExpr(f"{lowering.use('std')}.list({listed})", k.LIST)
-
-
-def _may_map(lowering: Lowering, args: Sequence[n.Expr]) -> bool:
-    """Return whether `map(…)` may be the higher-order builtin or has an odd argument count."""
-    if not args or len(args) % 2:
-        return bool(args)
-    if lowering.kind(args[0]) not in (k.ANY, k.LIST):
-        return False
-    return lowering.kind(args[1]) in (k.ANY, k.LAMBDA)
-
-
 def _map_display(lowering: Lowering, args: Sequence[n.Expr]) -> PyExpr:
     values = lowering.operands(args)
     keys = [lowering.string_of(v).text for v in values[::2]]
     if len(set(map(unmarked, keys))) < len(keys):
         listed = ", ".join(v.text for v in values)
-        return PyExpr(f"{lowering.use('std')}.map({listed})", k.MAP)
+        return PyExpr(f"{lowering.use('std')}.make_map({listed})", k.MAP)
     items = [f"{key}: {v.text}" for key, v in zip(keys, values[1::2], strict=True)]
     return PyExpr("{" + ", ".join(items) + "}", k.MAP)

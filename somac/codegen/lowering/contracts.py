@@ -1,8 +1,7 @@
-"""Lowers `require` and `ensure`.
+"""Lowers `require`, and the conditions that a lowered workflow relies on.
 
 require n > 0 else 400 "empty"  →       if n <= 0: raise ops.rejected(400, "empty")
 require ok else 409 "no" at rows[i].qty  →  … ops.rejected(409, "no", "rows", i, "qty")
-ensure total >= 0               →       ops.ensure(total >= 0)
 """
 
 from ...frontend import nodes as n

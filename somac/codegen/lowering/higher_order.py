@@ -32,7 +32,7 @@ def higher_order_call(
     if waits and len(args) > 1 and not literal:
         values[-1] = PyExpr(f"{lowering.use('ops')}.awaiting({values[-1].text})")
     listed = ", ".join(v.text for v in values)
-    if name != "map" and not (values and values[0].kind == k.LIST and literal):
+    if not (values and values[0].kind == k.LIST and literal):
         listed += suggestion_argument(lowering, name, piped)
     suffix = "_async" if waits else ""
     return lowering.awaited(f"{lowering.use('std')}.{name}{suffix}({listed})", waits, kind)
@@ -43,11 +43,10 @@ def _comprehension(
 ) -> PyExpr | None:
     """Lower a higher-order builtin to a comprehension if its lambda is one expression.
 
-    An operand that may not be a List is checked at run time. For `map` it must be a proven
-    List, because `map` builds a Map from other operands.
+    An operand that may not be a List is checked at run time.
     """
     proven = lowering.kind(items) == k.LIST
-    if not proven and (name == "map" or lowering.kind(items) != k.ANY):
+    if not proven and lowering.kind(items) != k.ANY:
         return None
     if isinstance(body.body, n.Block) or needs_statements(body.body):
         return None
@@ -103,9 +102,7 @@ def _generated(lowering: Lowering, name: str, param: str, over: str, value: PyEx
 
 
 def _mapped(lowering: Lowering, name: str, source: PyExpr, body: n.Lambda, piped: bool) -> PyExpr:
-    meant = (
-        "" if name == "map" or source.kind == k.LIST else suggestion_argument(lowering, name, piped)
-    )
+    meant = "" if source.kind == k.LIST else suggestion_argument(lowering, name, piped)
     kind = {"map": k.LIST, "filter": k.LIST, "count": k.NAT, "find": k.ANY}.get(name, k.BOOL)
     called = f"{lowering.use('std')}.{name}"
     return PyExpr(f"{called}({source.text}, {lowering.expr(body).text}{meant})", kind)

@@ -41,8 +41,6 @@ def field(lowering: Lowering, node: n.Field) -> PyExpr:
             return PyExpr(f"{target.text}[{key}]", pure=target.pure)
         if target.kind == k.MAP:
             return PyExpr(f"{target.text}.get({key})", pure=target.pure, looks_up=True)
-    if target.kind in (k.LIST, k.STRING) and node.name in ("len", "length"):
-        return PyExpr(f"len({target.text})", k.NAT)
     helper = "field" if node.name in ("first", "last") else _FIELD_READERS[access]
     return PyExpr(f"{lowering.use('ops')}.{helper}({target.text}, {key})", static="Value")
 

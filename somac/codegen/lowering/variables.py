@@ -224,7 +224,7 @@ def _update(
     has_writer = any(var in ownership.holders for ownership in lowering.writers)
     in_place = lowering.fresh.allows(node) and not has_writer
     in_place = in_place and not lowering.ownership.needs_old_value(node)
-    if name == "with":
+    if name == n.MAP_UPDATE:
         _update_map(lowering, var, args, in_place)
         return
     values = lowering.operands(args)
@@ -247,7 +247,9 @@ def _update_map(lowering: Lowering, var: Var, args: tuple[n.Expr, ...], in_place
     if in_place and kind == k.MAP:
         lowering.out.add(f"{name}[{lowering.string_of(key).text}] = {value.text}")
     else:
-        lowering.out.add(f"{name} = {lowering.use('std')}.with_({name}, {key.text}, {value.text})")
+        lowering.out.add(
+            f"{name} = {lowering.use('std')}.with_entries({name}, {key.text}, {value.text})"
+        )
 
 
 def _convert_variable(

@@ -57,8 +57,6 @@ also from_json(parsed: maybe Number | Bool | List | Map | Variant | Lambda | (),
     -     --C-- --- validates polls
 type_of(value: Any) -> String
     -     --C-- --- borrows pathless
-is_type(value: Any, name: as String) -> Bool
-    -     --C-- --- min_args=0
 decimal(value: Number | PlainString, places: Int?, rounding: PlainString? = "half_up") -> Decimal
     -     -IC-- --- late validates
 print(value: Any…) -> Unit
@@ -159,8 +157,6 @@ pad_end(text: String | Int, width: Int, fill: String = " ") -> String
     -     -IC-- --- late joins leads orders
 index_of(where: List | Map | String | Bytes, what: as Data) -> Int
     -     EIC-- T-- min_args=0 borrows orders searches polls-on-items
-substring(text: String | Bytes, start: Int, end: Int) -> String | Bytes
-    -     EIC-- --- min_args=0 returns=Any orders
 join(items: List, separator: as String = "") -> String
 also join(left: List, right: Any, key: as String)
     -     -IC-- --- min_args=0 returns=Any borrows joins orders polls
@@ -198,13 +194,9 @@ collation_key(text: String) -> String
     -     EIC-- --- late orders polls
 
 [lists]
-list(item: Any…) -> List
-    -     --C-- --- fresh orders passes-files
 push(items: List, item: Any…) -> List
 also push()
     -     -IC-- --- copies-fields fresh passes-files updates
-nth(items: List, index: Int) -> Any
-    one   EIC-- --- min_args=0 borrows leads orders passes-files
 range(start: Int, end: Int) -> List
     -     --C-- --- min_args=0 fresh
 reverse(items: List) -> List
@@ -220,8 +212,6 @@ enumerate(items: List) -> List
 distinct(items: List) -> List
 distinct(rows: List, field: as String) -> List
     some* EIC-- --- polls
-bottom(items: List, most: Int) -> List
-    some  -IC-- --- min_args=0 returns=Any orders
 take(items: List, most: Int) -> List
     some  EIC-- --- late min_args=0 returns=Any orders passes-files
 drop(items: List, count: Int) -> List
@@ -234,20 +224,10 @@ last(items: List) -> Any
     one   EIC-- --- late borrows orders passes-files
 
 [maps]
-map(items: List, change: maybe Lambda) -> List
-also map(key: Any…, value: Any…)
-    each  --C-- --- returns=Any borrows fresh passes-files
-with(entries: Map, key: as Key…, value: Any…) -> Map
-    -     --C-- --- min_args=0 borrows copies-fields fresh passes-files updates
 without(entries: Map, key: as Key | List<Key>…) -> Map
     -     --C-- --- min_args=0 borrows copies-fields passes-files updates polls-on-items
-merge(a: Map | (), b: Map | ()) -> Map
-    -     --C-- --- min_args=0 returns=Any copies-fields passes-files updates
 
 [queries]
-filter_by(rows: List, field: FieldName, operator: maybe PlainString, value: as Data) -> List
-filter_by(rows: List, field: FieldName, value: as Data) -> List
-    some  --C-- --- min_args=0 polls
 sort_by(rows: List, key: FieldName | Lambda, order: maybe PlainString | Lambda? = "asc",
         more: Any…) -> List
     some  --C-- --- min_args=0 orders sorts updates polls
@@ -267,10 +247,6 @@ min_by(rows: List, key: FieldName | Lambda) -> Map?
     one   --C-- --- min_args=0 returns=Any orders passes-files sorts polls
 max_by(rows: List, key: FieldName | Lambda) -> Map?
     one   --C-- --- min_args=0 returns=Any orders passes-files sorts polls
-count_by(rows: List, field: FieldName, value: as Data) -> Int
-    -     --C-- --- min_args=0 borrows natural polls
-pluck(rows: List, field: FieldName) -> List
-    each  --C-- --- min_args=0 polls
 select(rows: List, field: FieldName, more: as FieldName…) -> List
     each  --C-- --- min_args=0 copies-fields polls
 inner_join(left: List, right: List, key: as FieldName) -> List
@@ -279,15 +255,10 @@ left_join(left: List, right: List, key: as FieldName) -> List
     -     --C-- --- min_args=0 copies-fields polls
 
 [time]
-format_date(seconds: Number) -> String
-also format_date()
-    -     -IC-- --- pathless
 format_time(time: Int | Date | DateTime [Number], zone: PlainString?, format: String?) -> String
     -     -IC-- --- late milliseconds pathless
 parse_time(text: PlainString | Date | DateTime, zone: PlainString?, format: String?) -> Int
     -     E-C-- --- late validates
-now() -> Int
-    -     E---- T-- CLOCK natural
 now_ms() -> Int
     -     ----- T-- CLOCK natural
 today() -> Date
@@ -344,10 +315,6 @@ url_decode(text: String) -> String
     -     EIC-- --- late leads polls
 to_uuid(text: String) -> UUID?
     -     E-C-- --- late pathless
-
-[text in bulk]
-word_count(texts: maybe String | List<String | Map>) -> Map
-    -     --C-- --- rare min_args=0 polls
 
 [responses]
 response(status: Int, body: as Data?, header: as String…, value: as Text | List?…) -> Response
@@ -471,10 +438,6 @@ call_key() -> String?
     -     ----- --- ENVIRONMENT late returns=Any
 
 [HTTP client]
-http_get(url: String, options: as Map?) -> Any
-    -     ----- --- NETWORK async min_args=0 superseded
-http_post(url: String, body: as Data) -> Any
-    -     ----- --- NETWORK SEND async min_args=0 sends serializes superseded polls-on-items
 http_request(method: PlainString, url: String, options: maybe Map?) -> Map
     -     ----- --- NETWORK SEND async late sends polls-on-items
 
@@ -498,6 +461,8 @@ check_password(password: String, hash: maybe PlainString | ()) -> Bool
 [higher order]
 filter(items: List, test: maybe Lambda) -> List
     some  ----- --- lambda min_args=0 borrows fresh passes-files
+map(items: List, change: maybe Lambda) -> List
+    each  ----- --- lambda min_args=0 borrows fresh passes-files
 find(items: List, test: maybe Lambda) -> Any
     one   ----- --- lambda min_args=0 borrows passes-files
 any(items: List, test: maybe Lambda) -> Bool
@@ -508,6 +473,16 @@ count(items: List, test: maybe Lambda) -> Int
     -     ----- --- lambda min_args=0 borrows natural passes-files
 reduce(items: List, start: Any, step: maybe Lambda) -> Any
     -     ----- --- lambda min_args=0 borrows orders passes-files
+"""
+
+RECORD_ROWS = """
+[maps]
+literal(key: Any…, value: Any…) -> Map
+    -     --C-- --- min_args=0 borrows fresh passes-files
+update(entries: Map, key: as Key…, value: Any…) -> Map
+    -     --C-- --- min_args=0 borrows copies-fields fresh passes-files updates
+merge(first: Map, second: Map) -> Map
+    -     --C-- --- min_args=0 returns=Any copies-fields passes-files updates
 """
 
 ROUND_PLACES_ROW = """

@@ -19,6 +19,7 @@ from . import operators
 from .builtin_signatures import Signature, parse_signature
 from .builtin_table import (
     FURTHER_FORM_ROWS,
+    RECORD_ROWS,
     ROUND_PLACES_ROW,
     ROWS,
     TEST_ROWS,
@@ -271,16 +272,17 @@ _FURTHER_FUNCTIONS = {
     "split": "split_limited",
     "to_int": "to_int_in_base",
 }
+_RECORD_FUNCTIONS = {
+    operators.MAP_LITERAL: "make_map",
+    operators.MAP_UPDATE: "with_entries",
+    operators.MAP_MERGE: "merge",
+}
 
-MAP_LITERAL = replace(
-    BUILTINS["map"],
-    name=operators.MAP_LITERAL,
-    min_args=0,
-    returns="Map",
-    signatures=BUILTINS["map"].signatures[1:],
-    items=Items.NONE,
+MAP_LITERAL, MAP_UPDATE, MAP_MERGE = (
+    replace(row, name=f"map {row.name}") for row in _parse_table(RECORD_ROWS)
 )
-"""The operation of a `MapLit`, which never applies a lambda."""
+_RECORD_OPERATIONS = {row.name: row for row in (MAP_LITERAL, MAP_UPDATE, MAP_MERGE)}
+"""The operations of the nodes `MapLit`, `Update` and `Merge`."""
 
 SETTING = Builtin("a setting", 2, Effect.ENVIRONMENT)  # no program can write this name
 """Reads a setting, given its name and its type. With a third argument, a test assigns it."""
@@ -313,14 +315,12 @@ IN_TESTS: dict[str, Builtin] = {
 }
 """The builtins that exist only in `test` blocks. A handler of the same name takes precedence."""
 
-HIGHER_ORDER: frozenset[str] = frozenset(
-    {"map"} | {b.name for b in BUILTINS.values() if b.lambda_only}
-)
+HIGHER_ORDER = frozenset(name for name, builtin in BUILTINS.items() if builtin.lambda_only)
 
 
 def builtin_named(name: str) -> Builtin | None:
     """Return the builtin that a call with this name may resolve to, or that of a literal."""
-    return MAP_LITERAL if name == operators.MAP_LITERAL else BUILTINS.get(name)
+    return BUILTINS.get(name) or _RECORD_OPERATIONS.get(name)
 
 
 def further_form(name: str, count: int) -> Builtin | None:
@@ -352,7 +352,8 @@ def has_trait(name: str, trait: Trait) -> bool:
 
 def builtins_marked(trait: Trait) -> frozenset[str]:
     """Return the names of the builtins that have a trait, including those of tests."""
-    return frozenset(name for name, row in (BUILTINS | IN_TESTS).items() if trait in row.traits)
+    rows = BUILTINS | _RECORD_OPERATIONS | IN_TESTS
+    return frozenset(name for name, row in rows.items() if trait in row.traits)
 
 
 PROGRESS = builtins_with(Effect.STREAM)
@@ -362,13 +363,12 @@ RESPONSE_BUILDERS = frozenset(
 
 
 _SUGGESTIONS = """
-    print len push map list filter sort_by filter_by to_string to_int to_float from_json to_json
-    reverse range random abs round floor ceil min max clamp pow sqrt contains starts_with ends_with
-    replace split trim join uppercase lowercase substring index_of concat type_of now now_ms
-    http_get http_post html response redirect next_id transition get_status valid_transitions
-    is_type take bottom agg group_by distinct describe flatten zip sum_by avg_by min_by max_by
-    count_by escape_html find any all count sse link ws_connect ws_send subscribe keys values sort
-    sleep nth read_file write_file read_csv"""
+    print len push map filter sort_by to_string to_int to_float from_json to_json reverse range
+    random abs round floor ceil min max clamp pow sqrt contains starts_with ends_with replace split
+    trim join uppercase lowercase index_of concat type_of now_ms html response redirect next_id
+    transition get_status valid_transitions take agg group_by distinct describe flatten zip sum_by
+    avg_by min_by max_by escape_html find any all count sse link ws_connect ws_send subscribe keys
+    values sort sleep read_file write_file read_csv"""
 
 SUGGESTIONS: tuple[str, ...] = tuple(_SUGGESTIONS.split())
 """The candidates for "did you mean", in order of preference. Handler names precede them."""
@@ -404,6 +404,4 @@ def std_name(builtin: Builtin) -> str:
         return "round_places"
     if builtin is FURTHER_FORMS.get(builtin.name):
         return _FURTHER_FUNCTIONS[builtin.name]
-    if builtin is MAP_LITERAL:
-        return "map"
-    return "with_" if builtin.name == "with" else builtin.name
+    return _RECORD_FUNCTIONS.get(builtin.name, builtin.name)

@@ -16,5 +16,7 @@ PRECEDENCE = {
 }
 """An operator with a higher number binds more tightly."""
 
-MAP_LITERAL = "map literal"
-"""The name of the operation of `{ a: 1 }`. No program can write it."""
+# The names of the operations that a record literal consists of. No program can write them.
+MAP_LITERAL = "map literal"  # `{ a: 1 }`
+MAP_UPDATE = "map update"  # `{ ...row, a: 1 }`
+MAP_MERGE = "map merge"  # `{ a: 1, ...row }`

@@ -64,5 +64,8 @@ def slot_kind(type_name: str) -> SlotKind:
     return LIST_SLOT if type_name in ("List", "Log") else MAP_SLOT
 
 
-HIDDEN_FIELDS = frozenset({"keys", "values", "length", "len", "size"})
-"""Built-in properties of Maps, which shadow entries of the same name."""
+SIZE_FIELDS = frozenset({"length", "len", "size"})
+"""How other languages measure a value. A Map without such an entry fails instead of giving `()`."""
+
+HIDDEN_FIELDS = frozenset({"keys", "values", *SIZE_FIELDS})
+"""The fields of a Map that are more than a lookup of the entry with their name."""

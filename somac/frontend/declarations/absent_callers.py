@@ -211,7 +211,7 @@ class _Body:
     def _optional_parts(self, node: n.Node) -> list[n.Expr]:
         """Return the parts of a value that come from the caller, and may be absent."""
         name, args = self.call_at(node)
-        if has_trait(name, "keeps") or isinstance(node, n.MapLit) or name in ("map", "list"):
+        if has_trait(name, "keeps") or isinstance(node, n.MapLit) or name == "map":
             return [*self._optional_parts(arg) for arg in args]
         if isinstance(node, n.Str | n.Hole | n.ListLit | n.Record):
             return [*self._optional_parts(child) for child in children(node)]

@@ -1,6 +1,6 @@
 """Decides whether a name means a builtin or the program's handler of that name.
 
-A rarely used builtin, such as `load`, leaves its name to a handler if all calls fit that handler.
+A rarely used builtin, such as `render`, leaves its name to a handler if all calls fit that handler.
 Each such call would otherwise be the error A436, so no working program changes its meaning.
 """
 
@@ -9,7 +9,6 @@ from collections.abc import Iterator
 from .. import nodes as n
 from ..ast_walk import walk
 from ..catalogue.builtins import BUILTINS, Builtin
-from ..catalogue.synonyms import BUILTIN_SYNONYMS, RARE_SYNONYMS
 from ..program import Program, handlers_of, per_program
 
 
@@ -21,16 +20,12 @@ def yields_to_handlers(program: Program, builtin: Builtin) -> bool:
 
 
 def hides_handlers(program: Program, name: str) -> bool:
-    """Return whether a builtin, or a synonym of one, takes precedence over handlers of `name`."""
-    if name in RARE_SYNONYMS:
-        return name in _contested_names(program)
-    if name in BUILTIN_SYNONYMS:
-        return True
+    """Return whether a builtin takes precedence over handlers of `name`."""
     return name in BUILTINS and not yields_to_handlers(program, BUILTINS[name])
 
 
 def _is_rare(name: str) -> bool:
-    return name in RARE_SYNONYMS or (name in BUILTINS and BUILTINS[name].rare)
+    return name in BUILTINS and BUILTINS[name].rare
 
 
 @per_program
@@ -56,7 +51,7 @@ def _calls(section: n.Node) -> Iterator[tuple[str, int]]:
         if isinstance(node, n.Pipe):
             piped.add(id(node.right))
         elif isinstance(node, n.Call):
-            yield node.spelling, len(node.args) + (id(node) in piped)
+            yield node.name, len(node.args) + (id(node) in piped)
 
 
 def _fits_handler(program: Program, cell: n.Cell, section: n.Node, name: str, count: int) -> bool:

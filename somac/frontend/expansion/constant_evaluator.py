@@ -30,7 +30,7 @@ from ..syntax.shorthands import spread_binding
 from .builtin_types import formatted_types
 from .constants import constant_problem
 from .decimals import has_decimals
-from .typed_literals import ANY, field_types, inner_type, is_inline_list, with_typed_literals
+from .typed_literals import ANY, field_types, inner_type, with_typed_literals
 
 __all__ = ["NotConstant", "evaluate"]
 
@@ -203,8 +203,6 @@ class _Evaluator:
         builtin, values = self._builtin(call), self._values(args)
         if name == "decimal" and isinstance(args[0], n.Float) and args[0].digits:
             values[0] = args[0].digits
-        if name == "list" and args and is_inline_list(args[0]):
-            return values
         if name == "range" and ops.gt(ops.sub(*values[1::-1]), limits.CONSTANT_NODES):
             raise NotConstant(f"it has more than {limits.CONSTANT_NODES} parts")
         if self._types:

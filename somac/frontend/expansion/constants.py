@@ -6,14 +6,14 @@ from dataclasses import replace
 from .. import nodes as n
 from ..ast_walk import bound_names, rewrite, walk
 from ..base import limits
-from ..catalogue.builtins import builtin_named
+from ..catalogue.builtins import BUILTINS, builtin_named
 from ..diagnostics import Diagnostic, Severity
 from ..program import Program, sections
+from ..syntax.foreign_syntax import library_hint
 from ..syntax.pipes import pipe_as_call
 from ..syntax.regex_patterns import with_literal_pattern
 from ..syntax.shorthands import list_with_spread
 from .builtin_names import hides_handlers
-from .preferred_names import as_preferred_builtin
 
 _SCALARS = n.Int | n.Float | n.Bool | n.Duration | n.Percent
 _NOT_CONSTANT = n.Lambda | n.Block | n.Match | n.Try | n.Propagate | n.NamedArgument
@@ -153,7 +153,7 @@ class ConstantScope:
         """Return a node of a constant or a default, or the value that it names."""
         node = list_with_spread(node)
         if isinstance(node, n.Call):
-            return with_literal_pattern(as_preferred_builtin(node))
+            return with_literal_pattern(node)
         return self.qualified(node) if isinstance(node, n.Field) else self.substitute(node)
 
     def _validated(self, const: n.Const, value: n.Expr) -> n.Expr:
@@ -166,6 +166,10 @@ class ConstantScope:
 
     def _invalid(self, const: n.Const, node: n.Node, reason: str) -> n.Expr:
         fix = "compute the value in a handler, and call the handler"
+        name = node.name if isinstance(node, n.Call) else ""
+        is_undefined = name not in self.program.handlers and (name == "map" or name not in BUILTINS)
+        if is_undefined and (hint := library_hint(f"call.{name}", name)):
+            fix = f"{hint.message}; for example, `{hint.example}`"
         self.constants.report("E026", f"constant '{const.name}' {reason}", node, fix)
         return n.Unit(span=const.span)
 
@@ -179,9 +183,9 @@ def constant_problem(node: n.Node, program: Program) -> str | None:
     if isinstance(node, n.Name):
         return f"uses '{node.name}', which is not a constant"
     builtin = builtin_named(node.name)
-    if builtin is None or builtin.effects:
+    if builtin is None or builtin.effects or builtin.lambda_only:
         return f"calls '{node.name}', which is not a pure builtin"
-    if node.spelling in program.handlers and not hides_handlers(program, node.spelling):
+    if node.name in program.handlers and not hides_handlers(program, node.name):
         return f"calls '{node.name}', which is a handler"
     return None
 

@@ -20,12 +20,6 @@ def field_types(declared: n.TypeRef, program: Program) -> dict[str, n.TypeRef]:
     return {field.name: field.type for field in record.fields} if record else {}
 
 
-def is_inline_list(node: n.Node) -> bool:
-    """Return whether `node` is written as `[…]` or `list(…)`, which `list(node, x)` nests."""
-    is_call = isinstance(node, n.Call) and node.name == "list" and not node.piped
-    return is_call or isinstance(node, n.ListLit)
-
-
 def with_typed_literals(
     node: n.Expr,
     declared: n.TypeRef,

@@ -9,7 +9,6 @@ from .. import nodes as n
 from ..ast_walk import walk
 from ..catalogue.builtins import TEMPLATE_FILLERS
 from ..catalogue.slot_operations import WRITES
-from ..catalogue.synonyms import SLOT_SYNONYMS
 
 IMPLICIT_VARIABLES = ("caller", "result")
 
@@ -34,9 +33,8 @@ def _other_uses(node: n.Node) -> Iterator[n.Node]:
 
 
 def _unread_arguments(function: str, args: Sequence[n.Node]) -> Iterator[n.Node]:
-    if (
-        SLOT_SYNONYMS.get(function, function) in WRITES
-    ):  # `push(notes, x)` means to write the slot, and would change a copy
+    # `push(notes, x)` means to write the slot, and would change a copy.
+    if function == "push" or function in WRITES:
         yield from args[:1]
     elif function in TEMPLATE_FILLERS:  # "{notes}" is a placeholder there
         strings = (part for arg in args for part in walk(arg) if isinstance(part, n.Str))

@@ -24,7 +24,6 @@ from ..catalogue.builtins import (
     builtins_with,
 )
 from ..catalogue.slot_operations import LIST_SLOT, slot_kind
-from ..catalogue.synonyms import BUILTIN_SYNONYMS, SLOT_SYNONYMS
 from ..declarations.backfills import slot_types
 from ..declarations.route_paths import with_full_paths
 from ..diagnostics import Diagnostic
@@ -33,7 +32,6 @@ from ..expansion.constant_defaults import as_argument, with_folded_default
 from ..expansion.constants import Constants, ConstantScope
 from ..expansion.form_records import BUILT_IN_FORM, NEW_FORM
 from ..expansion.named_arguments import InvalidArguments, in_position, named_arguments
-from ..expansion.preferred_names import as_preferred_builtin, with_preferred_names
 from ..expansion.request_arguments import omits_request
 from ..expansion.time_formats import TAKE_TIME_FORMAT, with_default_zone
 from ..expansion.value_names import value_names
@@ -96,7 +94,6 @@ class _CellRewriter:
         self.report = constants.constants.report
 
     def section(self, section: n.Section) -> n.Section:
-        section = with_preferred_names(self.program, self.cell, section)
         nodes = list(walk(section))
         binders = list(filter(bound_names, nodes))
         self.variables = variable_starts(binders)
@@ -144,7 +141,7 @@ class _CellRewriter:
         return self._shorthand(node)
 
     def _note_omitted_request(self, helper: n.Handler, call: n.Call) -> None:
-        callee = self._handler(call.spelling)
+        callee = self._handler(call.name)
         if callee and omits_request(self.program, helper, call, callee, call.span in self.piped):
             self.without_request.add(call.span)
 
@@ -157,7 +154,7 @@ class _CellRewriter:
         has_fields = variant.decl.shape == "struct" if variant else call.name in program.records
         if isinstance(call, n.Call) and has_fields and len(named) == len(call.args):
             return n.Record(call.name, tuple((a.name, a.value) for a in named), span=call.span)
-        name = call.spelling if isinstance(call, n.Call) else call.name
+        name = call.name
         handler = self._handler(name, is_job=isinstance(call, n.Later))
         if handler is None or not isinstance(call, n.Call | n.Later):
             message = f"'{name}' is not a handler, so its arguments have no names"
@@ -177,7 +174,7 @@ class _CellRewriter:
         """Supply the `Request` arguments of the handlers that a test calls, as a node does."""
 
         def supply(node: n.Node) -> n.Node:
-            handler = self._handler(node.spelling) if isinstance(node, n.Call) else None
+            handler = self._handler(node.name) if isinstance(node, n.Call) else None
             missing = set(self.program.requests(handler)) if handler else set()
             if not (isinstance(node, n.Call) and handler and missing and self._omits_request(node)):
                 return node
@@ -239,7 +236,7 @@ class _CellRewriter:
             isinstance(use, n.Method)
             and isinstance(use.target, n.Name)
             and bare_name(use.target.name) == slot.name
-            and SLOT_SYNONYMS.get(use.name, use.name) == "set"
+            and use.name == "set"
             for cell in self.program.cells
             for use in walk(cell)
         )
@@ -272,7 +269,7 @@ class _CellRewriter:
     def _call(self, call: n.Call) -> n.Call:
         """Resolve the arguments that name a function, a type or a state machine."""
         name, args, piped = call.name, list(call.args), call.span in self.piped
-        second, handler = 1 - piped, self._handler(call.spelling)
+        second, handler = 1 - piped, self._handler(call.name)
         if name in HIGHER_ORDER and len(args) + piped == 2 + (name == "reduce"):
             args[-1] = self._function(args[-1], 1 + (name == "reduce"))
         elif handler is not None:
@@ -308,13 +305,11 @@ class _CellRewriter:
         elif handler:
             count = max(handler.least, passed)
         else:
-            builtin = BUILTINS.get(BUILTIN_SYNONYMS.get(name, name))
+            builtin = BUILTINS.get(name)
             count = max(builtin.min_args, passed) if builtin else 0
         if not count:
             return node
         function = shorthands.function_value(name, count, node.span)
-        if not handler:
-            function = rewrite(function, as_preferred_builtin)
         return rewrite(function, self._shorthand)
 
     def _type_argument(self, call: n.Call, given: list[n.Expr]) -> list[n.Expr]:

@@ -12,7 +12,7 @@ from ..base import limits
 from ..catalogue.operators import PRECEDENCE
 from ..source import Source, Span
 from ..syntax.lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
-from ..syntax.records import as_record_operation, map_literal
+from ..syntax.records import map_literal
 from ..syntax.shorthands import lambda_of, type_value, whole_name
 from . import braces, pages, workflows
 from .expected_tokens import STATEMENT, expectation
@@ -658,7 +658,7 @@ class AstBuilder:
         if not self.in_test:
             first = ParseTree("", tree.start, tree.start + len("assert"), [], self.text)
             raise self.reject("E011", f"expected {STATEMENT}, found 'assert'", first)
-        return self.visit_ensure(tree)
+        return n.Ensure(self.only(tree), span=self.span(tree))
 
     visit_inner_assertion = visit_helper_assertion = visit_test_assertion
 
@@ -839,9 +839,6 @@ class AstBuilder:
     def visit_continue(self, tree: ParseTree) -> n.Continue:
         return n.Continue(span=self.span(tree))
 
-    def visit_ensure(self, tree: ParseTree) -> n.Ensure:
-        return n.Ensure(self.only(tree), span=self.span(tree))
-
     def visit_require(self, tree: ParseTree) -> n.Require:
         constraint, otherwise, *blamed = tree.kids
         condition, span = self.build(constraint), self.span(tree)
@@ -850,8 +847,6 @@ class AstBuilder:
             status, value = self.all(otherwise.kids)
             refusal = n.Refusal(status.value, value, at, span=self.span(otherwise))
             return n.Require(condition, "", refusal, span=span)
-        if otherwise.name != "string":
-            return n.Require(condition, word(otherwise), span=span)
         reason = self.visit_string(otherwise)
         if at or any(isinstance(part, n.Hole) for part in reason.parts):
             refusal = n.Refusal(_CONFLICT, reason, at, span=reason.span)
@@ -1029,8 +1024,7 @@ class AstBuilder:
     def visit_call(self, tree: ParseTree) -> n.Name | n.Call:
         name, *arguments = tree.kids
         if arguments:
-            call = n.Call(word(name), self.build(arguments[0]), span=self.span(tree))
-            return as_record_operation(call)
+            return n.Call(word(name), self.build(arguments[0]), span=self.span(tree))
         return n.Name(word(name), span=self.span(tree))
 
     visit_call_or_name = visit_variant = visit_call

@@ -27,10 +27,8 @@ _STATEMENTS = [
     "while",
     "break",
     "continue",
-    "ensure",
     "require",
     "emit",
-    "signal",
     "match",
 ]
 _NAME_RULES = frozenset(

@@ -1,6 +1,6 @@
 """Maps the grammar rule that failed last to the "expected …" part of a syntax error."""
 
-STATEMENT = "statement (let, return, if, match, signal, require, or expression)"
+STATEMENT = "statement (let, return, if, match, emit, require, or expression)"
 SECTION = "face, memory, interior, on, rule, state, every, or scale"
 FACE_ITEM = "promise, signal, or await"
 SCALE_KEY = "replicas, shard, consistency, tolerance, cpu, memory, or disk"

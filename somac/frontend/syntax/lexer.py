@@ -19,7 +19,7 @@ from .nested_strings import masked_string
 RESERVED = frozenset(
     [
         *("let", "return", "if", "else", "for", "in", "while", "break", "continue"),
-        *("ensure", "require", "match", "try", "true", "false"),
+        *("require", "match", "try", "true", "false"),
     ]
 )
 """Strict keywords. As identifiers they can only be field names."""

@@ -8,18 +8,16 @@ becomes `len(filter(rows, is_open))`, in which both calls are `piped` and know t
 from dataclasses import replace
 
 from .. import nodes as n
-from .records import as_record_operation
 
 
 def pipe_as_call(node: n.Node) -> n.Node:
     """Return the call that `node` makes if it is a pipe into a function, or else `node`."""
     match node:
+        case n.Pipe(_, n.RecordBuilder() | n.Merge()):
+            return node
         case n.Pipe(value, n.Call(piped=False) as stage):
-            if isinstance(stage, n.RecordBuilder | n.Merge):  # the value shifts its arguments
-                stage = n.Call(stage.spelling, stage.args, span=stage.span)
             args = (value, *stage.args)
-            call = replace(stage, args=args, piped=True, stage=stage.span, span=node.span)
-            return as_record_operation(call)
+            return replace(stage, args=args, piped=True, stage=stage.span, span=node.span)
         case n.Pipe(value, n.Name(name) as stage):
             return n.Call(name, (value,), piped=True, bare=True, stage=stage.span, span=node.span)
     return node
@@ -30,5 +28,5 @@ def as_written(node: n.Expr) -> n.Expr:
     if not (isinstance(node, n.Call) and node.piped):
         return node
     call = replace(node, args=node.args[1:], piped=False, stage=None, span=node.site)
-    stage = n.Name(node.spelling, span=node.site) if node.bare else call
+    stage = n.Name(node.name, span=node.site) if node.bare else call
     return n.Pipe(node.args[0], stage, span=node.span)

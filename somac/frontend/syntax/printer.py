@@ -50,7 +50,7 @@ class ExpressionPrinter:
         self.indent = indent
 
     def inner(self) -> ExpressionPrinter:
-        return ExpressionPrinter(None if self.indent is None else self.indent + 1)
+        return type(self)(None if self.indent is None else self.indent + 1)
 
     @property
     def line(self) -> str:
@@ -131,11 +131,11 @@ class ExpressionPrinter:
         while True:
             match expr:
                 case n.Field(target):
-                    trailers.append(f".{expr.spelling}")
+                    trailers.append(f".{expr.name}")
                 case n.Method(target, n.INDEX, args):
                     trailers.append(f"[{self.args(args)}]")
                 case n.Method(target, _, args):
-                    trailers.append(f".{expr.spelling}({self.args(args)})")
+                    trailers.append(f".{expr.name}({self.args(args)})")
                 case n.Propagate(target):
                     trailers.append("?")
                     if isinstance(target, n.Propagate):
@@ -153,7 +153,7 @@ class ExpressionPrinter:
         match expr:
             case n.Name(name):
                 return (expr.span.text or name) if " " in name else name
-            case n.Call() if expr.sugar:
+            case n.RecordBuilder() | n.Merge():
                 inside = ", ".join(self._entries(expr))
                 return f"{{ {inside} }}" if inside else "{}"
             case n.Call(BACKFILL_SLOT.name, (n.Str(slot), n.Str(operation), _, _, *operands)):
@@ -161,7 +161,7 @@ class ExpressionPrinter:
             case n.Call(SETTING.name, (n.Str(name), _)):
                 return name
             case n.Call(_, args):
-                return f"{expr.spelling}({self.args(args)}){self._options(expr.audience)}"
+                return f"{expr.name}({self.args(args)}){self._options(expr.audience)}"
             case n.Str():
                 return string_text(expr)
             case n.Int(value):
@@ -247,7 +247,7 @@ class ExpressionPrinter:
         if not block.statements:
             return "{}"
         if len(_as_written(block.statements)) == 1:
-            text = ExpressionPrinter(None).statements(block.statements)[0]
+            text = type(self)(None).statements(block.statements)[0]
             if self.indent is None or (len(text) <= WIDTH and "\n" not in text):
                 return f"{{ {text} }}"
         inner = self.inner()
@@ -263,6 +263,12 @@ class ExpressionPrinter:
             if end is not None and end.search(texts[i]):
                 texts[i] = self.stmt(statements[i], closed=True)
         return texts
+
+    def _assertion_word(self) -> str:
+        return "assert"
+
+    def _reason(self, otherwise: str) -> str:
+        return quoted(otherwise)
 
     def stmt(self, stmt: n.Stmt | n.Step | n.Undo | n.End, *, closed: bool = False) -> str:
         """Print a statement. With `closed`, its last expression is parenthesized."""
@@ -280,11 +286,9 @@ class ExpressionPrinter:
             case n.Return(expr):
                 return f"return {value(expr)}"
             case n.Ensure(expr):
-                text = value(expr)
-                typed = stmt.span.source.text.startswith("assert", stmt.span.start)
-                return f"{'assert' if typed and text[0].isalnum() else 'ensure'} {text}"
+                return f"{self._assertion_word()} {value(expr)}"
             case n.Require(constraint, otherwise, refusal):
-                reason = otherwise if is_name(otherwise) else quoted(otherwise)
+                reason = self._reason(otherwise)
                 if refusal is not None:
                     reason = f"{refusal.status} {value(refusal.value)}"
                     reason += f" at {self.expr(refusal.at)}" if refusal.at else ""

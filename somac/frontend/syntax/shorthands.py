@@ -13,7 +13,7 @@ from ..ast_walk import walk
 from ..catalogue.slot_operations import HIDDEN_FIELDS
 from ..source import Span
 from .printer import type_text
-from .records import as_record_operation, map_literal
+from .records import map_literal
 
 _VALUE = "the value"
 
@@ -57,7 +57,7 @@ def _item(whole: str, index: int, count: int, span: Span) -> n.Method:
 def function_value(name: str, count: int, span: Span) -> n.Lambda:
     """Return a lambda that passes `count` arguments to the function `name`."""
     params = tuple(n.Name(f"argument {at + 1}", span=span) for at in range(count))
-    return lambda_of(params, as_record_operation(n.Call(name, params, span=span)), span, span)
+    return lambda_of(params, n.Call(name, params, span=span), span, span)
 
 
 def list_with_spread(node: n.Node) -> n.Node:

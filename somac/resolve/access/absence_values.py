@@ -24,7 +24,7 @@ _OF_EMPTY: dict[str, Outcome] = {
     **{name: EMPTY for name, row in BUILTINS.items() if row.items is not Items.NONE},
     **{name: None for name, row in BUILTINS.items() if row.items is Items.ONE},
     "flatten": EMPTY,
-    **dict.fromkeys(("len", "length", "count", "count_by", "sum", "sum_by"), 0),
+    **dict.fromkeys(("len", "count", "sum", "sum_by"), 0),
     **dict.fromkeys(("any", "contains"), False),
     "all": True,
 }

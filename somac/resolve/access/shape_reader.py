@@ -177,9 +177,6 @@ class ShapeReader:
                 return args[0].member(f".{name}")
             case n.Method(_, n.INDEX, (n.Int(position),)):
                 return args[0].member(f"[{position}]")
-            case n.Call("filter_by" | "count_by", (_, n.Str(column), _, *_)):
-                tests = [merged(_item_of(args[0]).member(f".{column}"), args[-1], operator="==")]
-                args = [args[0], *tests]
         if not (args and args[0].listings):
             return Shape(merged(*args).atom) if _picks_one(name) else merged(*args, operator=name)
         stage = s.atoms_in(*(arg.when(True) for arg in args[1:]))

@@ -215,7 +215,7 @@ class Resolution:
         continues among the handlers.
         """
         name, args = call.name, call.args
-        if call.synonym:  # loading has found that it means the builtin
+        if call.is_builtin:
             return BuiltinCall(BUILTINS[name])
         info = self.program.variants.get(name)
         if info is not None and info.decl.shape == "tuple" and not call.piped:
@@ -283,7 +283,7 @@ class Resolution:
         return isinstance(target, HandlerCall | LocalCall)
 
     def update(self, body: Body, node: n.Assign) -> tuple[str, tuple[n.Expr, ...]] | None:
-        """Match the update statements `x = push(x, a…)` and `x = x |> with(k, v)`.
+        """Match the update statements `x = push(x, a…)` and `x = { ...x, k: v }`.
 
         Return the function and its other arguments, or None for any other assignment. `append`
         exists only in such statements, and only if no handler has that name.
@@ -295,8 +295,7 @@ class Resolution:
             return None
         if name == "append" and (piped or self.handler(body.cell, name) is not None):
             return None
-        sets_one = len(args) == 3 or (len(args) > 3 and piped)  # a piped `with` ignores the others
-        if name in ("push", "list", "append") or (isinstance(node.value, n.Update) and sets_one):
+        if name in ("push", "append") or (isinstance(node.value, n.Update) and len(args) == 3):
             return name, args[1:]
         return None
 
@@ -381,9 +380,8 @@ class _BodyEnvironment(Frozen):
 
     def calls_variable(self, call: n.Call) -> bool:
         target = self.resolution.function(self.body, call)
-        if (
-            _is_late(target) and not call.synonym
-        ):  # `let last = last(xs)` does not shadow `last(ys)`.
+        # `let last = last(xs)` does not shadow `last(ys)`.
+        if _is_late(target) and not call.is_builtin:
             if call.args == (n.Name(call.name),):  # `date(date)` converts the variable
                 return False
             nodes = self.resolution.written(self.body.root)

@@ -18,7 +18,6 @@ from ..code.effects import combined, effects_of
 from ..code.name_resolution import FoundSlot
 from ..code.scopes import Var
 
-_FILTERS = frozenset({"filter", "filter_by"})
 _ROWS = frozenset({"values", "list"})
 
 
@@ -66,7 +65,7 @@ class EachSources:
         filters: list[n.Call] = []
         while True:
             if (stage := self._selection(items)) is not None:
-                filters[:0] = [stage] if stage.name in _FILTERS else []
+                filters[:0] = [stage] if stage.name == "filter" else []
                 items = stage.args[0]
             elif (binding := self._binding(items, each)) is not None:
                 bindings.insert(0, binding)

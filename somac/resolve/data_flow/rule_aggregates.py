@@ -25,7 +25,7 @@ from .rule_reads import Read, RuleReads, builtin_of, comparisons, is_range, prin
 _OPPOSITES = {"<": ">=", "<=": ">", ">": "<=", ">=": "<", "!=": "==", "==": "!="}
 _MAX_NESTED_HELPERS = 4
 _TOTALS = ("sum", "sum_by", "count", "len")
-_ROW_BY_ROW = ("filter", "map", "pluck")
+_ROW_BY_ROW = ("filter", "map")
 
 
 class Input(NamedTuple):

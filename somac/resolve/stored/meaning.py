@@ -3,7 +3,6 @@
 They are stored with the data, so a later compiler must give the same ones.
 """
 
-from dataclasses import replace
 from hashlib import sha256
 
 from somart.core.model.migration_spec import unmarked
@@ -13,7 +12,7 @@ from ...frontend.ast_walk import bound_names, walk
 from ...frontend.expansion.constant_defaults import digested_default
 from ...frontend.linking.slot_names import has_namesake
 from ...frontend.program import Program, handlers_of, per_program, sections, slots_of
-from ...frontend.syntax.printer import expr_text
+from ...frontend.syntax.digest_printer import DigestPrinter
 from ..code.bodies import Body, handler_body
 from ..code.call_syntax import literal_string
 from ..code.callgraph import call_graph
@@ -60,8 +59,9 @@ def _step(
         moves = sorted([unmarked(stored.get(x, x)) for x in move] for move in step.moves)
         return "state", [*map(stored_name, machines)] or [step.machine], moves
     if isinstance(step, n.RunConversion):
+        text = DigestPrinter().expr
         return "runs", [
-            (move.source, move.target, move.skipped, [(x, expr_text(v)) for x, v in move.values])
+            (move.source, move.target, move.skipped, [(x, text(v)) for x, v in move.values])
             for move in step.moves
         ]
     if step.kind == "revert":  # it has no effect on the converted rows
@@ -98,8 +98,6 @@ class NormalForm:
 
     def _of(self, node: object) -> object:
         match node:
-            case n.Field() | n.Method() if node.synonym:
-                return self._of(replace(node, name=node.synonym, synonym=""))
             case tuple():
                 return [self._of(one) for one in node]
             case n.Call():
@@ -148,7 +146,7 @@ class NormalForm:
             for at in range(1 if node.base else 0, len(args), 2):
                 if (key := literal_string(args[at])) is not None:
                     found[at] = self._key(key)
-        return node.spelling, found
+        return node.digest_name, found
 
     def _key(self, name: str) -> str:
         return stored_name(self._written[name]) if name in self._written else name
@@ -183,6 +181,6 @@ class _ConditionForm(NormalForm):
                 return "slot", stored_names(self._program).of(*slot)
             return "slot", stored_name(slot[1])
         if isinstance(node, n.Field):
-            names = _stored_field_names(self._program).get(node.spelling, set())
-            return ".", self._of(node.target), min(names) if len(names) == 1 else node.spelling
+            names = _stored_field_names(self._program).get(node.name, set())
+            return ".", self._of(node.target), min(names) if len(names) == 1 else node.name
         return super()._of(node)

@@ -69,7 +69,7 @@ def _only_shown(scopes: Scopes, nodes: Sequence[n.Node]) -> set[int]:
 
 
 def _looks_up_key(builtin: Builtin | None) -> bool:
-    """Return whether a builtin looks for its second argument, as `pluck` and `contains` do."""
+    """Return whether a builtin looks for its second argument, as `sum_by` and `contains` do."""
     if builtin is None:
         return False
     seconds = (*form.parameters[1:2] for form in builtin.signatures)

@@ -33,8 +33,6 @@ _INSTEAD_OF_LAMBDA = {
     "distinct": "write `map(…) |> distinct()` for the values, or `group_by(…)` for their rows",
     "contains": "write `any(items, …)`",
     "index_of": "write `enumerate(items) |> find(…)`",
-    "count_by": "write `count(rows, …)`",
-    "filter_by": "write `filter(rows, …)`",
     "join": "write `map(…) |> join(separator)`",
     "sort": 'write `sort_by(items, item => …)`, whose lambda returns a key; "desc" may follow',
     "min": "write `min_by(items, item => …)`",

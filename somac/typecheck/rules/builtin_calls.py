@@ -26,10 +26,10 @@ from ...resolve.annotations.routes import ERROR_HANDLER
 from ...resolve.annotations.wire_options import is_file
 from ...resolve.code.call_syntax import calls, listed_keys, literal_string
 from .. import model as t
-from ..context import BodyContext, quoted
+from ..context import BodyContext
 from ..conversions import action_for, is_widened
 from ..declarations import conversion
-from ..findings import ARGUMENT_AS_TEXT, ERASING_SPREAD, UNORDERED
+from ..findings import ERASING_SPREAD, UNORDERED
 from ..model import Absence, Type
 from . import forms, members, operators
 from .builtin_arguments import check_arguments
@@ -48,7 +48,7 @@ _RESULTS: dict[str, Type] = {
     **{kind.kind: kind for kind in (t.INT, t.FLOAT, t.DECIMAL, t.STRING, t.BOOL, t.LIST, t.MAP)},
     "Unit": t.UNIT,
 }
-_SPREAD_COUNTS = {n.MAP_LITERAL: 0, "map": 0, "with": 1, "without": 1, "merge": 2}
+_SPREAD_COUNTS = {n.MAP_LITERAL: 0, n.MAP_UPDATE: 1, "without": 1, n.MAP_MERGE: 2}
 """For each builtin that builds a Map, how many leading arguments supply their entries."""
 _STRINGS = t.list_of(t.STRING)
 _FIXED = {
@@ -131,7 +131,7 @@ def builtin_call(
         if builtin.name in ("to_string", "concat"):
             check_formatted(context, argument)
     if builtin.name in HIGHER_ORDER and len(args) > 1 and not applies:
-        applies = call.type(-1).kind == "Lambda" and literal_string(args[0]) is None
+        applies = call.type(-1).kind == "Lambda"
     fits = check_arguments(context, builtin, args, applies)
     if applies:
         return _higher_order(call)
@@ -205,7 +205,7 @@ def _entries(call: Call, first: int) -> dict[str, Type] | None:
 
 
 def _has_data_keys(call: Call) -> bool:
-    """Return whether only a computed key can give the new Map an entry such as "len"."""
+    """Return whether only a computed key can give the new Map an entry such as "keys"."""
     count = _SPREAD_COUNTS[call.name]
     names = set() if call.name == "without" else set(map(literal_string, call.args[count::2]))
     for position in range(count):
@@ -219,21 +219,12 @@ def _has_data_keys(call: Call) -> bool:
     return names.isdisjoint(HIDDEN_FIELDS)
 
 
-def _map(call: Call) -> Type:
-    kind = call.type(0).kind  # a List and a function, or one entry
-    if kind == "Lambda" and len(call.args) == 2:
-        message = "this builds a Map with the lambda as its key, and does not call it"
-        fix = f"reorder the arguments: `map({', '.join(map(quoted, call.args[::-1]))})`"
-        call.context.trap(ARGUMENT_AS_TEXT, call.args[0], call.type(0), message, fix)
-    return t.LIST if kind == "List" else t.MAP if kind in t.SCALARS else t.ANY
-
-
 def _map_literal(call: Call) -> Type:
     fields = _entries(call, 0)
     return t.MAP if fields is None else t.shape(fields, call.node.site)
 
 
-def _with(call: Call) -> Type:
+def _update(call: Call) -> Type:
     added = _entries(call, 1)
     base = call.type(0)
     if base.kind == "Map" and not base.element.dynamic:
@@ -327,9 +318,7 @@ def _without(call: Call) -> Type:
 def _merge(call: Call) -> Type:
     context, base, update = call.context, call.type(0), call.type(1)
     _check_erasure(call)
-    merged = merged_fields(context, base, call.args[1]) if call.args[1:] else {}
-    if any(context.type(side).absence for side in call.args):
-        return t.MAP
+    merged = merged_fields(context, base, call.args[1])
     if base.kind == update.kind == "Map":
         return t.join(base, update)
     added = context.declarations.fields(update)
@@ -381,12 +370,6 @@ def list_literal(items: Iterable[Type]) -> Type:
     mixed = item.members and any(member.kind not in t.MAPS for member in item.members)
     found = t.list_of(t.ANY if mixed else item)
     return found if item is t.NEVER else found._replace(filled=True)
-
-
-def _list(call: Call) -> Type:
-    if call.args and (call.type(0).kind == "List" or call.type(0).dynamic):
-        return t.list_of(t.ANY)  # may append to its first argument
-    return list_literal(map(call.context.type, call.args))
 
 
 def _push(call: Call) -> Type:
@@ -452,13 +435,6 @@ def _group_by(call: Call) -> Type:
     if any(variant.wire is not None for variant in variants.values()):
         call.context.enum_groups.append((groups, key.name))
     return groups
-
-
-def _matching(call: Call) -> Type:
-    column = call.column()
-    if len(call.args) > 2 and (column.kind != "String" or call.type(-1).kind not in t.NUMBERS):
-        operators.compare(call.context, call.args[-1], column, call.type(-1))
-    return call.items if call.name == "filter_by" else t.INT
 
 
 def _total(call: Call) -> Type:
@@ -644,7 +620,7 @@ def _end_item(call: Call) -> Type:
 
 
 def _first_items(call: Call) -> Type:
-    """Type `take`, `top` and `bottom`, which return `()` for a dynamic `()`."""
+    """Type `take`, which returns `()` for a dynamic `()`."""
     return _same_kind(call) if call.type(0).dynamic else call.items
 
 
@@ -711,11 +687,6 @@ def _response(call: Call) -> Type:
     return t.RESPONSE
 
 
-def _is_type(call: Call) -> Type:
-    members.record_test(call.context, call.node, call.type(0))
-    return t.BOOL
-
-
 def _file_info(call: Call) -> Type:
     info = t.shape({"name": t.STRING, "content_type": t.STRING, "size": t.INT})
     file = call.context.type(call.args[0]) if call.args else t.ANY
@@ -756,11 +727,9 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     **{name: lambda call: call.items for name, row in BUILTINS.items() if row.items is Items.SOME},
     **dict.fromkeys(DOUBLES, lambda call: double_call(call.context, call.name, call.args)),
     n.MAP_LITERAL: _map_literal,
-    "map": _map,
-    "with": _with,
+    n.MAP_UPDATE: _update,
     "without": _without,
-    "merge": _merge,
-    "list": _list,
+    n.MAP_MERGE: _merge,
     "push": _push,
     "flatten": _flatten,
     "sort": _sort,
@@ -769,11 +738,9 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "join": _joined,
     "len": _length,
     **dict.fromkeys(("inner_join", "left_join"), _join_rows),
-    "nth": lambda call: call.item.optional(Absence.UNCHECKED)._replace(cause=t.LOOKUP),
     "enumerate": lambda call: t.list_of(t.shape({"index": t.INT, "value": call.item})),
     "zip": lambda call: t.list_of(t.shape({"left": call.item, "right": call.type(1).element})),
     "distinct": _distinct,
-    "pluck": lambda call: t.list_of(call.column()),
     "sort_by": _sort_by,
     TEXT_SEARCH: _text_search,
     "group_by": _group_by,
@@ -798,13 +765,11 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     **dict.fromkeys(("add_days", "add_months"), _shifted),
     **dict.fromkeys(("from_csv", "read_csv", "from_json"), _decoded),
     "csv_report": _csv_report,
-    "is_type": _is_type,
     "concat": lambda call: t.STRING if call.type(0).kind == "String" else t.ANY,
-    **dict.fromkeys(("take", "bottom"), _first_items),
+    "take": _first_items,
     **dict.fromkeys(("first", "last"), _end_item),
     **dict.fromkeys(("min_by", "max_by"), _extreme),
-    **dict.fromkeys(("slice", "substring", "reverse"), _same_kind),
-    **dict.fromkeys(("filter_by", "count_by"), _matching),
+    **dict.fromkeys(("slice", "reverse"), _same_kind),
     **dict.fromkeys(("sum_by", "avg_by"), _total),
     **dict.fromkeys(("contains", "index_of"), _contains),
     **dict.fromkeys(("to_int", "to_float"), _converted),

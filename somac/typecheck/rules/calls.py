@@ -33,7 +33,7 @@ def call(context: BodyContext, node: n.Call) -> Type:
         if has_trait(name, "sends"):
             for argument in args:
                 context.send(argument)
-        if has_trait(name, "copies-fields") or (node.spelling == "map" and found.kind == "Map"):
+        if has_trait(name, "copies-fields") or (isinstance(node, n.MapLit) and found.kind == "Map"):
             context.note_lost_types(node, found, args)
         contents = args[:1] if name in ROW_STREAMS else args[:0]
         if name == "response":

@@ -14,7 +14,7 @@ from somart.core.errors import SomaError
 from somart.core.values.response_marker import REDIRECT_STATUSES
 lazy from somart.core import std
 lazy from somart.core.model.header_syntax import check_header
-lazy from somart.core.model.http_options import GET_OPTIONS, REQUEST_OPTIONS
+lazy from somart.core.model.http_options import REQUEST_OPTIONS
 lazy from somart.core.model.time_zones import zone_of
 lazy from somart.core.std.conversions import to_int_in_base
 lazy from somart.core.std.csv.csv_format import csv_dialect, csv_options
@@ -65,8 +65,8 @@ def _parsers(name: str, values: Sequence[Any]) -> Iterator[tuple[int, Parser]]:
     match name, values:
         case "date", [int(), int(), int()]:
             yield 0, _call(_HERE, *values[1:])
-        case ("date" | "filter_by", [_, _, _]) | ("html", [_]) | ("from_json", [_]):
-            pass  # the form without a zone, an operator, a status or a type
+        case ("date", [_, _, _]) | ("html", [_]) | ("from_json", [_]):
+            pass  # the form without a zone, a status or a type
         case "datetime", [str(), _]:
             yield 0, _call(_HERE, "UTC")
             yield 1, _zone
@@ -169,10 +169,10 @@ def _file_encoding(_name: str, encoding: Any) -> None:
 
 
 def _request_options(name: str, options: Any) -> None:
-    known = GET_OPTIONS if name == "http_get" else REQUEST_OPTIONS
-    if type(options) is dict and (unknown := [key for key in options if key not in known]):
-        is_elsewhere = unknown[0] in REQUEST_OPTIONS
-        advice = "`http_request` has it" if is_elsewhere else f"use {', '.join(known)}"
+    if type(options) is dict and (
+        unknown := [key for key in options if key not in REQUEST_OPTIONS]
+    ):
+        advice = f"use {', '.join(REQUEST_OPTIONS)}"
         raise ValueError(f'{name}: unknown option "{unknown[0]}"; {advice}')
 
 
@@ -232,8 +232,6 @@ PARSERS: dict[str, dict[int, Parser]] = {
     "to_csv": {1: _csv_dialect},
     "stream_csv": {2: _csv_dialect},
     "read_file": {1: _file_encoding},
-    "filter_by": {2: _call([], "", _HERE, 0)},
-    "http_get": {1: _request_options},
     "http_request": {2: _request_options},
     "sort": {1: _order},
     "split": {2: _limit},

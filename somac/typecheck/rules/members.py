@@ -2,7 +2,7 @@
 
 from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
-from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS, OPERATIONS
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS, OPERATIONS, SIZE_FIELDS
 from ...frontend.declarations.foreign_keys import cascades_from
 from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.syntax.printer import type_text
@@ -18,22 +18,19 @@ from ..model import Absence, Type
 from .entity_ids import convert_entity_id
 from .field_names import note_looked_up_name
 from .orders import KEYED
-from .record_sizes import DATE_PARTS, PAIRS, SIZES, check_counted_fields, has_byte_size
+from .record_sizes import DATE_PARTS, PAIRS
 
 POSITIONAL_INDEX = "A468"
 
-_LENGTHS = ("len", "length")
 _SLOT_RESULTS = {"len": t.INT, "has": t.BOOL, "delete": t.BOOL, "backend": t.STRING}
 _FIELDS = {
-    "List": ("len", "length", "first", "last"),
-    "String": _LENGTHS,
-    "Bytes": ("len", "length", "size", "text", "base64"),
+    "List": ("first", "last"),
+    "Bytes": ("text", "base64"),
 }
 _METHODS = {
     **dict.fromkeys(t.MAPS, ("get", "has", "keys", "values")),
-    "List": ("get", *_LENGTHS),
-    "String": ("split", *_LENGTHS),
-    "Bytes": _LENGTHS,
+    "List": ("get",),
+    "String": ("split",),
 }
 
 
@@ -60,7 +57,10 @@ def member(context: BodyContext, node: n.Field | n.Method) -> Type:
     if isinstance(node, n.Field) and (computed := _property(context, node, owner)) is not None:
         return computed
     if owner.dynamic:
-        return t.INT if node.name in _LENGTHS else t.ANY
+        return t.ANY
+    if isinstance(node, n.Field) and node.name in SIZE_FIELDS:
+        # Only a file has a size. The error for any other value is in `type_advice.py`.
+        return t.INT
     for one in owner.members:
         if one.kind not in t.MAPS:
             if isinstance(node, n.Field):
@@ -100,8 +100,6 @@ def _own_field(context: BodyContext, node: n.Field, owner: Type) -> Type | None:
         record_test(context, node, owner)
     if node.name not in HIDDEN_FIELDS or not (has_field or may_have_any_field(owner)):
         return None
-    if node.name in SIZES and not has_field:
-        check_counted_fields(context, node, node.target)  # of a response
     return context.field(owner, node.name, node) if has_field else t.ANY
 
 
@@ -167,13 +165,6 @@ def _map_field(context: BodyContext, node: n.Field | n.Method, owner: Type) -> T
     if node.name in ("keys", "values"):
         key = listed_key(context, node.target, owner)
         return t.list_of(key if node.name == "keys" else _any_value(owner))
-    if node.name in SIZES:
-        declarations = context.declarations
-        is_file_size = node.name == "size" and has_byte_size(declarations, owner)
-        is_hidden_field = any(node.name in (declarations.fields(x) or ()) for x in owner.options)
-        if not (is_file_size or is_hidden_field):
-            check_counted_fields(context, node, node.target)
-        return t.INT
     return context.field(owner, node.name, node, node.target)
 
 
@@ -190,7 +181,7 @@ def _other_field(context: BodyContext, node: n.Field, owner: Type) -> Type:
     if node.name in known:
         if node.name in ("first", "last"):
             return end_item(context, node.target, owner)
-        return t.STRING if node.name in ("text", "base64") else t.INT
+        return t.STRING
     if owner.declared:
         fix, replacement = _field_fix(node, owner)
         edits: tuple[Edit, ...] = ()
@@ -218,7 +209,7 @@ def _field_fix(node: n.Field, owner: Type) -> tuple[str, str]:
         return f"`{target}` is the message; the result of `try` also has `status` and `reason`", ""
     if owner.kind == "Variant":
         return "read the fields of a variant with `match`", ""
-    known = ", ".join(name for name in _FIELDS.get(owner.kind, ()) if name not in SIZES)
+    known = ", ".join(_FIELDS.get(owner.kind, ()))
     return f"use a record here, or one of: {known}" if known else "use a record here", ""
 
 
@@ -239,7 +230,7 @@ def _method(context: BodyContext, node: n.Method, owner: Type) -> Type:
         return _map_field(context, node, owner)
     if node.name == "split" and node.args:
         context.expect(node.args[0], t.STRING, "separator")
-    return {"has": t.BOOL, "split": t.list_of(t.STRING), "get": t.ANY}.get(node.name, t.INT)
+    return {"has": t.BOOL, "split": t.list_of(t.STRING)}.get(node.name, t.ANY)
 
 
 def _index(context: BodyContext, target: n.Expr, key: n.Expr, owner: Type) -> Type:

@@ -1,4 +1,4 @@
-"""Decides what `len`, `.size`, `.len` and `.length` mean for a value that has fixed fields."""
+"""Decides what `len` and `.size` mean for a value that has fixed fields."""
 
 from ...frontend import nodes as n
 from ...resolve.annotations.wire_options import is_file
@@ -8,7 +8,6 @@ from ..declarations import REQUEST_FIELDS, Declarations
 from ..findings import COUNTED_FIELDS
 from ..model import Type
 
-SIZES = ("len", "length", "size")
 DATE_PARTS = ("year", "month", "day", "hour", "minute", "second", "weekday")
 TRANSITION_FIELDS = ("id", "from", "to")
 PAIRS = (("acc", "val"), ("key", "value"), ("index", "value"), ("left", "right"))

@@ -9,7 +9,7 @@ from typing import cast
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.catalogue.builtins import BUILTINS
+from ...frontend.catalogue.builtins import builtin_named
 from ...resolve.code.jobs import is_outside
 from ...resolve.code.scopes import Var
 from .. import model as t
@@ -129,7 +129,8 @@ class Suspensions:
 
     def _is_pure_builtin(self, name: str) -> bool:
         is_handler = name in self._context.resolution.program.handlers
-        return name in BUILTINS and not BUILTINS[name].effects and not is_handler
+        builtin = builtin_named(name)
+        return builtin is not None and not builtin.effects and not is_handler
 
     def _as_stored(self, kind: Type) -> Type:
         """Return the type of a loaded value, which is no longer known to be a key of a slot."""

@@ -11,7 +11,7 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.effects import effects_of
 from ..model import Type, has_untyped_part, inner_types
 from ..program_types import infer
-from ..rules.record_sizes import SIZES, has_byte_size
+from ..rules.record_sizes import has_byte_size
 from .result_sources import ResultSources
 
 CONTENT = "content"
@@ -154,10 +154,6 @@ class FileUses:
 
     def partial_read(self, body: Body, node: n.Node) -> tuple[str, tuple[n.Expr, ...]] | None:
         """Return the builtin and arguments of a `len`, `sha256` or `slice` of a `content`."""
-        if isinstance(node, n.Field) and node.name in SIZES:
-            is_bytes = infer(self._program).of(node.target).kind == "Bytes"
-            is_size = is_bytes and self.may_be_content(body, node.target)
-            return ("len", (node.target,)) if is_size else None
         if not (isinstance(node, n.Call) and self.is_builtin(body, node, "len", "sha256", "slice")):
             return None
         is_valid = len(node.args) in (2, 3) if node.name == "slice" else bool(node.args)

@@ -20,7 +20,7 @@ from ..model import Type, has_untyped_part, inner_types
 from ..program_types import infer
 
 _REARRANGING = builtins_marked("rearranges") | {"values", "entries"}
-_COMBINING = ("map", "list", "merge", "push", "append", "zip", "without", "response")
+_COMBINING = ("map", n.MAP_MERGE, "push", "append", "zip", "without", "response")
 
 
 class _Frame(NamedTuple):

@@ -155,9 +155,8 @@ class Operations:
             return built
         if (use := self._effects.at(body, node)) and builtin:
             return self._with_effects(builtin, use, args)
-        # Committed fingerprints contain the name as it is written.
         args = [v.exact(x) if x.literal else x for x in args]
-        result = self._applied(node.spelling, builtin, args, [])
+        result = self._applied(node.digest_name, builtin, args, [])
         if node.name == "sse":
             self._note(Kind.STREAM, node, result)
         elif self._trace.as_system and self._program.is_generated(node.name.rpartition(".")[2]):
@@ -245,8 +244,7 @@ class Operations:
         # Under the policies, one new id is as good as another, so a further one changes nothing.
         is_counted = use.effects & _DRAWS and (trace.as_system or not use.effects & Effect.NEXT_ID)
         draw = [trace.drawn(use.name)] if is_counted else []
-        name = use.node.spelling if isinstance(use.node, n.Call) and use.node.synonym else use.name
-        result = _pure(name, builtin, [*args, *draw], [])
+        result = _pure(use.name, builtin, [*args, *draw], [])
         if use.effects & Effect.RANDOM and "one-way" not in builtin.traits:
             result = v.from_origin(result, v.Draw(None, result.digest), *result.shows)
         if use.effects & (Effect.PUBLISH | Effect.WRITE_STREAM):

@@ -104,7 +104,7 @@ class Backfill:
         return self._ids.draw([slots[name] for name in keyed], [slots[name] for name in holders])
 
     def draw(self, builtin: Callable[..., Value], *args: Value) -> Value:
-        """Return the result of `uuid`, `now` or the like, which stays the same in a rerun.
+        """Return the result of `uuid`, `now_ms` or the like, which stays the same in a rerun.
 
         A batch starts over after each fetch. With another key each time, it would never end.
         """

@@ -1,6 +1,5 @@
 """The names of the options of outgoing requests. The compiler and the client both use this."""
 
-GET_OPTIONS = ("timeout", "max_bytes")
 STREAM_OPTIONS = ("on_line", "on_event")
 REQUEST_OPTIONS = (
     "headers",

@@ -56,8 +56,8 @@ def take_failure(app: App) -> str:
 class TestClock:
     """The clock of one test app. It starts at the current time and stands still until it is moved.
 
-    `now`, `today`, `ttl`, `retain`, `every` and `after` follow it. `sleep` takes real time, because
-    it may be waiting for another task.
+    `now_ms`, `today`, `ttl`, `retain`, `every` and `after` follow it. `sleep` takes real time,
+    because it may be waiting for another task.
     """
 
     __test__ = False

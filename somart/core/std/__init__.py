@@ -59,36 +59,30 @@ from .containers.higher_order import filter_ as filter
 from .containers.higher_order import map_ as map
 from .containers.lists import (
     append,
-    bottom,
     distinct,
     drop,
     first,
     flatten,
     last,
-    nth,
     push,
     reverse,
     sort,
     take,
 )
 from .containers.lists import enumerate_ as enumerate
-from .containers.lists import list_ as list
 from .containers.lists import range_ as range
 from .containers.lists import slice_ as slice
 from .containers.lists import zip_ as zip
-from .containers.maps import merge, with_, without
+from .containers.maps import make_map, merge, with_entries, without
 from .containers.row_queries import (
     agg,
     avg_by,
-    count_by,
-    filter_by,
     group_by,
     inner_join,
     join,
     left_join,
     max_by,
     min_by,
-    pluck,
     select,
     sort_by,
     sum_by,
@@ -96,7 +90,6 @@ from .containers.row_queries import (
 from .conversions import (
     decimal,
     from_json,
-    is_type,
     to_float,
     to_int,
     to_int_in_base,
@@ -153,7 +146,8 @@ from .numbers.numeric import pow_ as pow
 from .numbers.numeric import round_ as round
 from .numbers.numeric import sum_ as sum
 from .numbers.randomness import random, shuffle, uuid
-from .part_builtins import http_get, http_post, http_request
+from .old_data import OLD_INDEX_FUNCTIONS
+from .part_builtins import http_request
 from .program_faults import miscalled, with_invalid, with_setting
 from .queries import (
     Comparison,
@@ -224,15 +218,13 @@ from .texts.strings import (
     str_at,
     str_eq,
     str_len,
-    substring,
     trim,
     uppercase,
 )
 from .texts.strings import len_ as len
 from .texts.text_format import collation_key, format_number, normalize
 from .texts.url_encoding import external_url, url_decode, url_encode
-from .texts.word_count import word_count
-from .times.clock import format_date, now, now_ms, sleep, today
+from .times.clock import now_ms, sleep, today
 from .times.dates import (
     add_days,
     add_months,
@@ -272,14 +264,14 @@ _IN_INDEXES = """
     to_string to_int to_float decimal abs round round_places floor ceil sqrt min max clamp idiv
     sum pow log log10 exp band bor bxor bnot shl shr bit_test bit_set bit_clr bit_len gcd
     sqrt_int len concat split replace contains starts_with ends_with lowercase uppercase trim
-    index_of substring join regex_test regex_find regex_find_all regex_split regex_replace
-    regex_count regex_match format_number normalize push nth reverse sort flatten distinct
-    bottom take drop slice first last format_date format_time date datetime date_parts add_days
-    add_months days_between add_time time_between sha256 sha512 sha1 md5 base64_encode
-    url_encode url_decode collation_key pad_start pad_end"""
+    index_of join regex_test regex_find regex_find_all regex_split regex_replace regex_count
+    regex_match format_number normalize push reverse sort flatten distinct take drop slice first
+    last format_time date datetime date_parts add_days add_months days_between add_time
+    time_between sha256 sha512 sha1 md5 base64_encode url_encode url_decode collation_key
+    pad_start pad_end"""
 index_expressions.FUNCTIONS.update(
     (name, preempt.uninterrupted(globals()[name])) for name in _IN_INDEXES.split()
 )
 for _name in ("==", "!=", SEARCH_WORDS):  # they too may pause within a long value
     index_expressions.FUNCTIONS[_name] = preempt.uninterrupted(index_expressions.FUNCTIONS[_name])
-index_expressions.FUNCTIONS.update(ln=log, top=take)  # in indexes that 0.8 has stored
+index_expressions.FUNCTIONS.update(OLD_INDEX_FUNCTIONS)

@@ -108,11 +108,3 @@ def from_json(v: Value, *_: Value) -> Value:
 
 def type_of(v: Value, *_: Value) -> str:
     return type_name(v)
-
-
-def is_type(*args: Value) -> bool:
-    """Return whether a Map is a record of the named type. This does not test basic types."""
-    if len(args) < 2:
-        raise type_error("is_type expects (value, type_name)")
-    record, name = args[:2]
-    return type(record) is dict and type(name) is str and record.get("_type") == name

@@ -52,6 +52,7 @@ from ..values.argument_checks import is_descending, is_function, list_argument
 from ..values.number_coercion import as_int
 from ..values.value_types import Lambda, Value
 from .containers import lists, row_queries
+from .containers.higher_order import check_reducer
 from .numbers.numeric import add_up
 from .row_streams import Download, streamed_response
 
@@ -193,12 +194,6 @@ class LazyQuery:
         """Skip the rows that an index rules out. The caller tests the others."""
         return self.filter(None, condition)
 
-    def filter_by(self, *args: Value, condition: Condition = None) -> LazyQuery:
-        return self.filter(Lambda("", lambda row: row_queries.filter_by([row], *args)), condition)
-
-    def count_by(self, *args: Value, condition: Condition = None) -> LazyQuery:
-        return self.filter_by(*args, condition=condition).len()
-
     def matching(self, test: Value, condition: Condition = None) -> LazyQuery:
         """Select the first row that passes, as a List."""
         return self._then(FilterStage(test, condition, stops=True), TakeStage(1))
@@ -278,12 +273,6 @@ class LazyQuery:
         items = self.sort_by(Order(), SortBy(function, direction, order)) if order else self
         return items._then(MapStage(partial(applied, function), Step("map", (column,))))
 
-    def pluck(
-        self, field: Value, column: str = "", order: q.Columns = (), direction: str = ""
-    ) -> LazyQuery:
-        items = self.sort_by(Order({field: ""}), SortBy(field, direction, order)) if order else self
-        return items._by_page(Step("map", (column,)), row_queries.pluck, field)
-
     def before_maps(self) -> LazyQuery:
         """Move the filters and sorts that follow maps before those, which must be pure."""
         stages = self._stages
@@ -294,7 +283,7 @@ class LazyQuery:
         return LazyQuery(self._source, self._part, stages, self._fold, self._policies)
 
     def presorted(self) -> LazyQuery:
-        """Stand for a `sort` that the `map` or `pluck` before it has done."""
+        """Stand for a `sort` that the `map` before it has done."""
         return self._by_page(Step("map"), list)
 
     def select(self, *fields: Value) -> LazyQuery:
@@ -311,12 +300,9 @@ class LazyQuery:
 
     # --- limits -----------------------------------------------------------------------------------
 
-    def take(self, count: Value, name: str = "take") -> LazyQuery:
-        most = as_int(count, name)
+    def take(self, count: Value) -> LazyQuery:
+        most = as_int(count, "take")
         return self if most < 0 else self._then(TakeStage(most))
-
-    def bottom(self, count: Value) -> LazyQuery:
-        return self.reverse().take(count, "bottom")._finally(lists.reverse)
 
     def drop(self, count: Value) -> LazyQuery:
         lists.drop([], count)  # validates the argument
@@ -325,7 +311,7 @@ class LazyQuery:
     def slice(self, start: Value, end: Value = None) -> LazyQuery:
         lists.slice_([], start, end)  # validates the arguments
         if start < 0 and end is None:
-            return self.bottom(-start)
+            return self.reverse().take(-start)._finally(lists.reverse)
         if start < 0 or (end or 0) < 0:
             return self._then(WholeStage(lambda items: items[start:end]))
         return self.drop(start).take(-1 if end is None else max(end - start, 0))
@@ -335,10 +321,6 @@ class LazyQuery:
 
     def last(self) -> LazyQuery:
         return self.reverse().first()
-
-    def nth(self, position: Value) -> LazyQuery:
-        lists.nth([], position)  # validates the argument
-        return self.drop(position).take(int(position >= 0))._finally(lists.first)
 
     def item(self, position: int) -> LazyQuery:
         """Evaluate `rows[position]`."""
@@ -378,6 +360,8 @@ class LazyQuery:
         return self._then(FinalStage(Step("fold", any_order=any_order)), fold=fold)
 
     def reduce(self, start: Value, function: Lambda) -> LazyQuery:
+        check_reducer(function)
+
         async def fold(stream: Stream) -> Value:
             found, waits = start, iscoroutinefunction(function.fn)
             while page := await stream.read():

@@ -22,6 +22,6 @@ def typed_from_json(source: Value, declared: str, *_: Value) -> Value:
     except (InvalidJSON, TextDecodingError) as error:
         raise invalid_value(f"from_json: not valid JSON: {error}") from None
     except TypeMismatch as error:
-        if type(source) is dict and list(source) == ["error"]:  # from `read_file` or `http_get`
+        if type(source) is dict and list(source) == ["error"]:  # from `read_file`
             raise invalid_value(f"from_json: expected JSON, got {excerpt(source)}") from None
         raise invalid_value(f"from_json: {error}") from None

@@ -1,4 +1,4 @@
-"""Lets tests, the verifier and the simulator supply the values of `now`, `random` and the like.
+"""Lets tests, the verifier and the simulator supply the values of `now_ms`, `random` and the like.
 
 Without a source, those builtins behave as usual.
 """

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from ..errors import type_error
+from ..errors import SomaError, type_error
 from .byte_strings import base64_of
 from .debug_format import debug
 from .file_references import reference_of
@@ -19,7 +19,7 @@ def field(v: Value, name: str) -> Value:
     if kind is list:
         return _list_field(v, name)
     if kind is str:
-        return len(v) if name in ("length", "len") else _field_of_json(v, name)
+        return _field_of_json(v, name)
     if kind is bytes:
         return _bytes_field(v, name)
     raise type_error(f"cannot access field '{name}' on {debug(v)}")
@@ -52,13 +52,13 @@ def _file_size(v: dict[str, Value]) -> int | None:
 
 
 def _bytes_field(v: bytes, name: str) -> Value:
-    """Return a field of Bytes: the length, `text` (decoded as UTF-8) or `base64`."""
-    if name in ("length", "len", "size"):
-        return len(v)
+    """Return a field of Bytes: `text` (decoded as UTF-8) or `base64`."""
+    if name in _SIZES:
+        raise _no_size(v, name)
     if name == "base64":
         return base64_of(v)
     if name != "text":
-        raise type_error(f"Bytes have no field '{name}', but `len`, `text` and `base64`")
+        raise type_error(f"Bytes have no field '{name}', but `text` and `base64`")
     try:
         return v.decode("utf-8")
     except UnicodeDecodeError:
@@ -78,22 +78,33 @@ def _field_of_json(v: str, name: str) -> Value:
 
     This lets programs read the `to_json` strings that they store.
     """
+    if name in ("length", "len"):
+        raise _no_size(v, name)
     found = looks_like_json(v)
     return field(found, name) if type(found) is dict else None
 
 
-_MAP_PROPERTIES = frozenset({"keys", "values", "length", "len", "size"})
+_SIZES = ("length", "len", "size")
+_MAP_PROPERTIES = frozenset({"keys", "values", *_SIZES})
+
+
+def _no_size(v: Value, name: str) -> SomaError:
+    """Return the error for `v.size` and the like. As `()`, it would pass for a count of none."""
+    fix = "get the number of items with `len(x)`"
+    if type(v) is dict:
+        fix += f', or an optional entry with `x["{name}"]`'
+    return type_error(f"this {type_name(v)} has no field '{name}': {fix}")
 
 
 def _map_property(v: dict[str, Value], name: str) -> Value:
-    if name == "keys":
-        return list(v)
-    return list(v.values()) if name == "values" else len(v)
+    if name in _SIZES:
+        raise _no_size(v, name)
+    return list(v) if name == "keys" else list(v.values())
 
 
 def _list_field(v: list[Value], name: str) -> Value:
     if name in ("length", "len"):
-        return len(v)
+        raise _no_size(v, name)
     if name == "first":
         return v[0] if v else None
     if name == "last":
@@ -108,10 +119,8 @@ def method(v: Value, name: str, args: Sequence[Value] = (), target: str | None =
     kind = type(v)
     if kind is dict and name in ("get", "has", "keys", "values"):
         return _map_method(v, name, args)
-    if kind is list and name in ("get", "len", "length"):
-        return list_item(v, args[0]) if name == "get" and args else _list_size(v, name)
-    if kind in (str, bytes) and name in ("len", "length"):
-        return len(v)
+    if kind is list and name == "get":
+        return list_item(v, args[0]) if args else None
     if kind is str and name == "split" and args:
         if type(args[0]) is not str:
             raise type_error("split expects (string, delimiter)")
@@ -127,10 +136,6 @@ def _map_method(v: dict[str, Value], name: str, args: Sequence[Value]) -> Value:
     if name == "has":
         return bool(args) and text(args[0]) in v
     return list(v) if name == "keys" else list(v.values())
-
-
-def _list_size(v: list[Value], name: str) -> int | None:
-    return None if name == "get" else len(v)
 
 
 def index(v: Value, key: Value) -> Value:

@@ -16,16 +16,16 @@ _SECTIONS = """
     memory { probes: Map<String, Map> [persistent] }
 
     on fill_probes(start: Int) {
-        for n in range(start, start + 500) { probes.set("p{n}", map("n", n, "bin", n % 100)) }
+        for n in range(start, start + 500) { probes.set("p{n}", { n: n, bin: n % 100 }) }
     }
 
-    on move_probe(n: Int) { probes.set("p{n}", map("n", n, "bin", (n + 1) % 100)) }
+    on move_probe(n: Int) { probes.set("p{n}", { n: n, bin: (n + 1) % 100 }) }
 
     on _probes_in(bin: Int) { probes.values |> filter(p => p.bin == bin) |> map(p => p.n) }
 
     on audit_probes() {
         let scanned = probes.values |> map(p => [p.n, p.bin])
-        map("scanned", scanned, "indexed", range(0, 100) |> map(bin => _probes_in(bin)))
+        { scanned: scanned, indexed: range(0, 100) |> map(bin => _probes_in(bin)) }
     }
 """
 

@@ -14,7 +14,7 @@ ON_CALL = """cell Ward {
         !teams.has(_id) || !absent.has(teams.get(_id).first) || !absent.has(teams.get(_id).second)
     rule "a pager is not shared" [enforced, scan] (teams.values |> count(t => t.pager == _id)) <= 1
     on form(id: String, pager: String) {
-        teams.set(id, map("first", "{id}-1", "second", "{id}-2", "pager", pager))
+        teams.set(id, { first: "{id}-1", second: "{id}-2", pager: pager })
     }
     on leave(doctor: String) { absent.set(doctor, true) }
     on away() { absent.len }

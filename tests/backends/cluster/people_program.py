@@ -16,8 +16,8 @@ def people(scale=""):
     state account {{ initial: new  new -> active  active -> closed }}
     after 1h in active {{ transition(_id, "closed") }}
     on join(id: String) {{
-        users.set(id, map("mail", id + "@old"))
-        users.set(id, map("mail", id + "@example.org"))
+        users.set(id, {{ mail: id + "@old" }})
+        users.set(id, {{ mail: id + "@example.org" }})
         follows.set((id, 7), true)
         transition(id, "active")
         progress("joined", id)
@@ -29,7 +29,7 @@ def people(scale=""):
     on joined() {{ sse_progress("joined") }}
     on by_mail(mail: String) {{ users.values |> filter(u => u.mail == mail) |> len() }}
     on fill(n: Int) {{
-        for i in range(0, n) {{ users.set("u{{i}}", map("mail", "{{i}}@{"x" * 200}")) }}
+        for i in range(0, n) {{ users.set("u{{i}}", {{ mail: "{{i}}@{"x" * 200}" }}) }}
     }}
     on erase(id: String) {{
         users.delete(id)

@@ -28,6 +28,6 @@ def test_one_of_two_conflicting_calls_is_rejected(tmp_path, capsys):
             first, second = sorted((call.result() for call in calls), key=lambda one: one.status)
             assert (first.status, second.status) == (200, 409)
             assert "someone is on call" in str(second.body)
-        code = 'teams.set("x", map("pager", "p0"))'
+        code = 'teams.set("x", { pager: "p0" })'
         assert run_command(["eval", nodes[1].bus, "--write", code]) == 1
         assert 'rule "a pager is not shared" violated' in capsys.readouterr().err

@@ -31,7 +31,7 @@ cell Bank {
     scale { replicas: 3, consistency: strong }
     on deposit(account: String, amount: Int) {
         accounts.set(account, (accounts.get(account) ?? 0) + amount)
-        return map("balance", accounts.get(account))
+        return { balance: accounts.get(account) }
     }
     on balance(account: String) { return accounts.get(account) ?? 0 }
 }

@@ -21,14 +21,16 @@ cell Shop {
         transition(id, "paying")
         later charge(id) [tries forever, pause 100ms..500ms]
     }
-    on charge(id: String) [outside] { http_post("URL", map("id", id, "key", call_key())) }
+    on charge(id: String) [outside] {
+        http_request("POST", "URL", { json: { id, key: call_key() } })
+    }
     on charge_done(id: String, answer: Map) {
         told.set(id, (told.get(id) ?? 0) + 1)
         if get_status(id) == "paying" {
             if answer.refused { transition(id, "refused") } else { transition(id, "paid") }
         }
     }
-    on order(id: String) { map("is", get_status(id), "told", told.get(id)) }
+    on order(id: String) { { is: get_status(id), told: told.get(id) } }
 }
 """
 

@@ -13,8 +13,8 @@ cell People {
     state account { fresh -> flagged }
     scale { replicas: 3, consistency: LEVEL }
     on put(id: String) { users.set(id, User { bio: id })  transition(id, "flagged") }
-    on edit(id: String, row: Any) { users.set(id, with(users.get(id) ?? row, "bio", "edited")) }
-    on show(id: String) { [(users.get(id) ?? map()).bio, get_status(id)] }
+    on edit(id: String, row: Any) { users.set(id, { ...users.get(id) ?? row, bio: "edited" }) }
+    on show(id: String) { [(users.get(id) ?? {}).bio, get_status(id)] }
 }
 """
 RENAMED = OLD.replace("bio", "about")

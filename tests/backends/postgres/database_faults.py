@@ -39,12 +39,12 @@ RANGE_STEP = """
     // A list is a set of rows. An append inserts a row that nobody else writes, so only the
     // validation of range reads prevents write skew.
     on _step(step: List) {
-        let key = nth(step, 1)
+        let key = step.get(1)
         if contains(key, "u") { return _point_step(step) }
         let before = if contains(key, "v") { _by_index(key) } else { _by_key(key) }
-        if nth(step, 0) == "r" { return before |> sort_by("position") |> pluck("element") }
-        let element = nth(step, 2)
-        items.set("{key}/{element}", map("list", key, "position", len(before), "element", element))
+        if step.get(0) == "r" { return before |> sort_by("position") |> map(row => row.element) }
+        let element = step.get(2)
+        items.set("{key}/{element}", { list: key, position: len(before), element: element })
         ()
     }
     on _by_index(key: String) { items.values |> filter(item => item.list == key) }

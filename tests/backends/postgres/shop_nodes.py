@@ -76,7 +76,7 @@ ROWS = """
 memory { rows: Map<String, Map> [persistent] }
 state flow { initial: fresh  fresh -> paid  paid -> sent }
 on put(key: String, row: Map) { rows.set(key, row) }
-on fill(n: Int) { for i in range(0, n) { rows.set("k{i}", map("id", "k{i}", "g", i % 3, "n", i)) } }
+on fill(n: Int) { for i in range(0, n) { rows.set("k{i}", { id: "k{i}", g: i % 3, n: i }) } }
 on drop(key: String) { rows.delete(key) }
 on move(key: String, to: String) { transition(key, to) }
 on of(g: Any) { rows.values |> filter(r => r.g == g) }

@@ -53,7 +53,7 @@ CASES = {  # with the round trips for 60 uncached rows
     "ids |> map(i => _card(i))": 1,
     "ids |> map(i => { a: rows.get(i), b: rows.get(_key(i)), i })": 1,
     "let f = i => _n(i)\n ids |> map(f)": 1,
-    "ids |> reduce(0, p => p.acc + _n(p.val))": 1,
+    "ids |> reduce(0, (acc, val) => acc + _n(val))": 1,
     "ids |> map(i => _bump(i, 1))\n ids |> map(i => rows.get(_key(i)))": 1,
     "let sum = 0\n for i in ids { sum += _n(i)\n _bump(i, sum) }\n sum": 1,
     'for i in sort(ids, "desc") { let j = i + 1\n if _n(i) > 5 { _bump(j, 1) } }\n _n(0)': 2,

@@ -41,8 +41,8 @@ cell Shop {
     state order { initial: new  new -> paid -> sent  paid -> late }
     SCALE
     on fill() {
-        for i in range(0, 300) { items.set("k{i}", map("n", i % 7, "big", shl(1, 80), "f", 1.0)) }
-        items.set("__reserved", map("n", 1))
+        for i in range(0, 300) { items.set("k{i}", { n: i % 7, big: shl(1, 80), f: 1.0 }) }
+        items.set("__reserved", { n: 1 })
         brief.set("a", 1)
         secrets.set("a", "old")
         secrets.set("a", "new")
@@ -61,12 +61,12 @@ cell Shop {
     }
     on remind(what: String) { ran.set(what, 1) }
     on show() {
-        map(
-            "items", [items.len, items.get("k1"), items.get("k2"), items.get("__reserved")],
-            "query", items.values |> filter(item => item.n == 3) |> len(),
-            "others", [brief.get("a"), secrets.get("a"), get_status("o\\t1")],
-            "logs", [diary.list, secret_diary.list],
-        )
+        {
+            items: [items.len, items.get("k1"), items.get("k2"), items.get("__reserved")],
+            query: items.values |> filter(item => item.n == 3) |> len(),
+            others: [brief.get("a"), secrets.get("a"), get_status("o\\t1")],
+            logs: [diary.list, secret_diary.list],
+        }
     }
     on runs() { ran.keys |> map(name => [name, ran.get(name)]) }
     every 1h { ran.set("hourly", (ran.get("hourly") ?? 0) + 1) }

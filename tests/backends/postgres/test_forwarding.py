@@ -59,7 +59,7 @@ SOURCE = """cell App {
     on take_first(queue: String) { tickets.values |> filter(t => t.queue == queue) |> first() }
     on remember(shop: String) { own.set(shop, _bump(shop)) }
     on indirect(shop: String) { remember(shop) }
-    on notify(shop: String, url: String) { http_post(url, _bump(shop)) }
+    on notify(shop: String, url: String) { http_request("POST", url, { json: _bump(shop) }) }
 }"""
 
 

@@ -401,7 +401,7 @@ def test_expired_rows_are_deleted_and_counted_correctly(database_url, monkeypatc
 
 
 SECRETS = """memory { rows: Map<String, Map> [persistent, encrypted] }
-on put(key: String) { rows.set(key, map("g", "hunter2"))  rows.append({ g: "hunter2" }) }
+on put(key: String) { rows.set(key, { g: "hunter2" })  rows.append({ g: "hunter2" }) }
 on of() { [rows.values |> filter(r => r.g == "hunter2"), rows.list] }"""
 
 

@@ -53,7 +53,7 @@ DEPTHS = {  # with the round trips for 20 items on a cold node
     }""": 2,
     """let batch = { sent: [] }
     for id in ids { batch = { sent: [...batch.sent, _ship(id)] } }
-    require len(batch.sent) == len(ids) else RehearsalChangedTheList""": 2,
+    require len(batch.sent) == len(ids) else "RehearsalChangedTheList" """: 2,
     "for id in ids { if _ship(id) > 1000 { break } }": 4,
 }
 

@@ -40,12 +40,12 @@ cell Shop {
 }
 cell Front {
     memory { recent: Map<String, Int> [ephemeral] }
-    on number() { recent.set("at", now())  next_id() }
+    on number() { recent.set("at", idiv(now_ms(), 1000))  next_id() }
 }
 cell Billing { after 10ms { Shop.tick() } }
 cell Cache {
     memory { pages: Map<String, Int> [ephemeral, local] }
-    every 1h { pages.set("at", now()) }
+    every 1h { pages.set("at", idiv(now_ms(), 1000)) }
 }
 """
 

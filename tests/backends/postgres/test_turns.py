@@ -11,7 +11,7 @@ from tests.backends.postgres.shop_nodes import BANK, node, run, together
 
 QUEUES = """
     memory { waiting: Map<String, Map> [persistent]  totals: Map<String, Int> [persistent] }
-    on fill() { for id in range(0, 90) { waiting.set("{id}", map("id", id, "queue", id % 3)) } }
+    on fill() { for id in range(0, 90) { waiting.set("{id}", { id: id, queue: id % 3 }) } }
     on deliver() {
         print("run")
         for queue in range(0, 3) {

@@ -33,16 +33,16 @@ SOURCE = """cell Bank {
         fresh -> open { guard { accounts.get(_id).cents > 0 } }
         open -> closed
     }
-    on create(id: String, cents: Int) { accounts.set(id, map("id", id, "cents", cents)) }
+    on create(id: String, cents: Int) { accounts.set(id, { id: id, cents: cents }) }
     on activate(id: String) { transition(id, "open").to }
     on status(id: String) { get_status(id) }
-    on active() { accounts.values |> filter(a => get_status(a.id) == "open") |> pluck("id") }
+    on active() { accounts.values |> filter(a => get_status(a.id) == "open") |> map(row => row.id) }
     on rich(n: Int) { accounts.values |> filter(a => a.cents >= n) |> sort_by("cents") |> first() }
     on cap(id: String, n: Int) { caps.set(id, n) }
     on spend(id: String, n: Int) { used.set(id, n) }
     on transfer(a: String, b: String, mark: String) {
-        accounts.set(a, accounts.get(a) |> with("cents", accounts.get(a).cents - 1))
-        accounts.set(b, accounts.get(b) |> with("cents", accounts.get(b).cents + 1))
+        accounts.set(a, { ...accounts.get(a), cents: accounts.get(a).cents - 1 })
+        accounts.set(b, { ...accounts.get(b), cents: accounts.get(b).cents + 1 })
         spent.set(mark, 1)
     }
     on total() { range(0, 4) |> map(n => accounts.get("{n}")) |> sum_by("cents") }

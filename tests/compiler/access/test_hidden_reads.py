@@ -27,7 +27,7 @@ MISLED = [
     f"require !any(bookings.values, b => b.room == room) {NO}",
     f"require all(bookings.values, b => b.room != room) {NO}",
     f"require count(bookings.values, b => b.room == room) < 3 {NO}",
-    f'require count_by(bookings.values, "room", room) == 0 {NO}',
+    f"require count(bookings.values, row => row.room == room) == 0 {NO}",
     f"require bookings.len < 100 {NO}",
     f"require len(of_room(room)) == 0 {NO}",
     f"require of_room(room) == [] {NO}",
@@ -80,7 +80,7 @@ def test_per_user_does_not_excuse_rows_of_which_the_caller_sees_none(check):
         f"require count(bookings.values, b => b.owner == req.user) < 3 {NO}",
         f"require !any(of_room(room), b => b.owner == req.user) {NO}",
         f"require all(bookings.values, b => b.owner != req.user || b.room != room) {NO}",
-        f'require count_by(bookings.values, "owner", req.user) < 3 {NO}',
+        f"require count(bookings.values, row => row.owner == req.user) < 3 {NO}",
         f"require name == req.user {NO}\n"
         f" require count(bookings.values, b => b.owner == name) < 3 {NO}",
         f'require contains(req.roles, "staff") {NO}\n require bookings.len < 100 {NO}',

@@ -40,7 +40,7 @@ cell Shop {
 
     /* Puts things on the shelf. */
     on fill(sku: String, count: Int) {
-        require count > 0 else nothing_to_add
+        require count > 0 else "nothing_to_add"
         stock.set(sku, (stock.get(sku) ?? 0) + count)
         stock.get(sku)
     }
@@ -56,12 +56,12 @@ cell Shop {
 
     on run() {
         fill("pen", 4)
-        orders.set("a1", map("who", "Ada", "total", 17))
-        let items = list(
-            map("sku", "pen", "price", 3, "tags", list("desk")),
-            map("sku", "cup", "price", 5, "tags", list("tea", "new")),
-            map("sku", "pot", "price", 9, "tags", list("tea")))
-        quote("Ada", items, map("eur", 2, "usd", 3), 3)
+        orders.set("a1", { who: "Ada", total: 17 })
+        let items = [
+            { sku: "pen", price: 3, tags: ["desk"] },
+            { sku: "cup", price: 5, tags: ["tea", "new"] },
+            { sku: "pot", price: 9, tags: ["tea"] }]
+        quote("Ada", items, { eur: 2, usd: 3 }, 3)
     }
 }
 """
@@ -88,15 +88,15 @@ cell Shop {
     on run() {
         stock.set("pen", 4)
         stock.set("cup", 2)
-        orders.set("a1", map("who", "Ada", "total", 17))
+        orders.set("a1", { who: "Ada", total: 17 })
         members.set("ann", "admin")
         members.set("bob", "guest")
-        list("a", "b", "c") |> map(entry => log.append(entry))
-        let items = list(
-            map("sku", "pen", "price", 3, "qty", 2),
-            map("sku", "cup", "price", 5, "qty", 1),
-            map("sku", "pot", "price", 9, "qty", 4))
-        ask("a2", items, map("pen", 3, "cup", 5), "Ada Lovelace")
+        ["a", "b", "c"] |> map(entry => log.append(entry))
+        let items = [
+            { sku: "pen", price: 3, qty: 2 },
+            { sku: "cup", price: 5, qty: 1 },
+            { sku: "pot", price: 9, qty: 4 }]
+        ask("a2", items, { pen: 3, cup: 5 }, "Ada Lovelace")
     }
 }
 """
@@ -112,8 +112,8 @@ USERS = """cell Shop {
     }
     on pay(id: String) { transition(id, "paid") }
     on run() {
-        users.set("u1", map("id", "u1", "name", "Ada", "age", 36, "city", "Bern"))
-        users.set("u2", map("id", "u2", "name", "Bob", "age", 17, "city", "Rome"))
+        users.set("u1", { id: "u1", name: "Ada", age: 36, city: "Bern" })
+        users.set("u2", { id: "u2", name: "Bob", age: 17, city: "Rome" })
         stock.set("pen", 4)
         stock.set("cup", 0)
         ask("u1", "Ada Lovelace", 3, [3, 1, 2])

@@ -89,7 +89,7 @@ cell Shop {
     on all_values(a: Int, b: Int) { rows.values }
     on all_len(a: Int, b: Int) { rows.len }
     on all_second_component(a: Int, b: Int) { stock.keys |> filter(k => k[1] == a) }
-    on all_unique(a: Int, b: Int) { users.set(a, map("email", "{a}")) }
+    on all_unique(a: Int, b: Int) { users.set(a, { email: "{a}" }) }
     on all_capacity(a: Int, b: Int) { few.set(a, b) }
     on all_invariant(a: Int, b: Int) { counted.set(a, b) }
     on all_reference(a: Int, b: Int) { items.set(a, b) }

@@ -11,11 +11,11 @@ ORDER = "cell type Order { id: String amount: Int note: String? price: Money } "
 @pytest.mark.parametrize(
     "value",
     [
-        'map("id", "a", "amount", 1)',
-        'map("id", "a", "amount", 1, "note", ())',
+        '{ id: "a", amount: 1 }',
+        '{ id: "a", amount: 1, note: () }',
         'Order { id: "a", amount: 1, note: "x" }',
-        'map("id", "a", "amount", n)',
-        'map(n, "a")',
+        '{ id: "a", amount: n }',
+        '{ "{n}": "a" }',
         "n",
         "made(n)",
     ],
@@ -28,10 +28,10 @@ def test_values_that_may_fit_are_accepted(value):
 @pytest.mark.parametrize(
     ("value", "message"),
     [
-        ('map("id", "a")', "field 'amount' of 'Order' is missing"),
+        ('{ id: "a" }', "field 'amount' of 'Order' is missing"),
         ('Order { id: "a", amount: "1" }', "field 'amount' of 'Order': expected Int, got String"),
         (
-            'map("id", "a", "amount", 1, "nte", 1)',
+            '{ id: "a", amount: 1, nte: 1 }',
             "'Order' has no field 'nte' (did you mean 'note'?)",
         ),
         ("5", "expected Order, got Int"),
@@ -58,7 +58,7 @@ def test_unknown_type_names_are_not_checked(cell):
 
 CALLS = """
 cell A {
-    on page(first: Int, limit: Int = 20, from: String?) { list(first, limit, from) }
+    on page(first: Int, limit: Int = 20, from: String?) { [first, limit, from] }
     on fast(n: Int, m: Int = 3) { return n * m }
     on sum(n: Int, step: Int = 2) { let s = 0 for i in range(0, n) { s += step } s }
     on run() { [page(1), page(1, 2), page(1, 2, "x"), fast(2), fast(2, 2), sum(3), sum(3, 1)] }

@@ -27,7 +27,7 @@ cell Main {
     on map(a: Any, b: Any) { "captured" }
     on run(name: Any, xs: Any, user: Any) {
         rows.set("k", { n: 1 })
-        log.push(7)
+        log.append(7)
         BODY
     }
 }
@@ -89,7 +89,7 @@ def test_list_and_constant_patterns(subject, expected):
         ("xs[-4]", "index -4 is out of range"),
         ('xs["0"]', "must be an Int"),
         ("user.none[0]", "cannot index Unit"),
-        ("{ a: 1, ...user.none }", "with expects"),
+        ("{ a: 1, ...user.none }", "must be a Map"),
         ("[user] |> map((row, i) => i)", "a lambda with 2 parameters cannot take one Map"),
         ("let f = (a, b) => a  f(1, 2, 3)", "expected 2 arguments, got 3"),
     ],

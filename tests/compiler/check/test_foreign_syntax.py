@@ -46,7 +46,7 @@ def test_foreign_syntax_gets_a_located_hint(case: Case) -> None:
 def program(body: str = "", section: str = "", item: str = "") -> str:
     return f"""{item}
 cell A {{
-    memory {{ users: Map<String, Map> [persistent] }}
+    memory {{ users: Map<String, Map> [persistent]  counts: Map<String, Int>  log: List<String> }}
     {section}
     on notify(id: String) {{ id }}
     on example(id: String, name: String, n: Int, ok: Bool, xs: List<Int>, user: Map) {{

@@ -167,7 +167,7 @@ MISMATCHED = [
     "datetime(1700000000)",
     "later note(s) [in 30]",
     "sleep(5)",
-    'http_get("https://a.test", { timeout: 5 })',
+    'http_request("GET", "https://a.test", { timeout: 5 })',
     '"{end - start} days left"',
 ]
 HABITS = [
@@ -200,7 +200,9 @@ def test_code_that_cannot_do_what_it_says_gets_one_error(code, snippet):
 
 
 def test_seconds_that_are_compared_with_milliseconds_get_one_error():
-    snippet = "let at = if ok { now() } else { now() + 60 }  at > now_ms()"
+    snippet = (
+        "let at = if ok { idiv(now_ms(), 1000) } else { idiv(now_ms(), 1000) + 60 }  at > now_ms()"
+    )
     assert [finding.code for finding in diagnostics(program(snippet))] == ["A450"]
 
 
@@ -241,7 +243,8 @@ def test_a_duration_that_is_shown_without_a_unit_gets_advice():
         "id * (utc_now() - since) / 1h",
         "let cost = rate * (end - start)  cost / 1d",
         "[utc_now() + minutes * 1min, utc_now() + minutes * 60 * 1000, start + plan.grace]",
-        "[utc_now() + id, utc_now() + PAUSE_MS, now_ms() + 60000, now_ms() + 1, now() + 60]",
+        "[utc_now() + id, utc_now() + PAUSE_MS, now_ms() + 60000, now_ms() + 1]",
+        "idiv(now_ms(), 1000) + 60",
         "[end - start > 0, end - start > 7d, (utc_now() - since) / 1000 / 60 > 5]",
         '["{utc_now() - since} ms", "{idiv(end - start, 1d)} days", (end - start) * 2]',
         "let stop = id + minutes  xs |> take(stop) |> drop(id)",

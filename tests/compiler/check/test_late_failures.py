@@ -46,7 +46,7 @@ def test_a_due_time_that_no_job_can_have_is_reported(code, fails):
     ("declared", "default", "fits"),
     [
         ("Map<Int, Int>", '{ "010": 1 }', False),
-        ("Map<Int, Int>", 'map("x", 1)', False),
+        ("Map<Int, Int>", "{ x: 1 }", False),
         ("List<Map<Int, Int>>", '[{ "010": 1 }]', False),
         ("Counts", '{ by_id: { "010": 1 } }', False),
         ("Map<Int, Int>", '{ "10": 1, "-1": 2 }', True),

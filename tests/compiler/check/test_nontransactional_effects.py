@@ -8,7 +8,7 @@ CELL = """
 cell A {{
     memory {{ m: Map<String, Int> [persistent] }}
     on put(id: String) {{ m.set(id, 1) }}
-    on ask(id: String) {{ http_post("http://a.example/", id) }}
+    on ask(id: String) {{ http_request("POST", "http://a.example/", {{ json: id }}) }}
     on f(id: String, name: String) {{ {body} }}
 }}
 """

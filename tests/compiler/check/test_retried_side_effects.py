@@ -16,7 +16,7 @@ cell Shop {
 }
 """
 BANK = """cell Bank {
-    on pay(id: String) { http_post("http://bank.example/", id) }
+    on pay(id: String) { http_request("POST", "http://bank.example/", { json: id }) }
 }
 """
 
@@ -32,7 +32,7 @@ def advice(folder: Path, consistency: str) -> list[str]:
 
 def test_the_location_in_another_file_is_reported(tmp_path: Path) -> None:
     (message,) = advice(tmp_path, "strong")
-    assert "handler 'buy' of cell 'Shop' reaches 'http_post' (" in message
+    assert "handler 'buy' of cell 'Shop' reaches 'http_request' (" in message
     assert "bank.cell, line 2, via `pay`)" in message
 
 
@@ -65,7 +65,7 @@ def codes(folder: Path, handlers: str) -> list[str]:
 def test_a_helper_of_outside_handlers_is_no_transaction(tmp_path, helper, route, use, expected):
     handlers = f"""on buy() {route} {{ later pay() {use} }}
         on pay() [outside] {{ {helper}() }}
-        on {helper}() {{ http_post("http://bank.example/", call_key()) }}"""
+        on {helper}() {{ http_request("POST", "http://bank.example/", {{ json: call_key() }}) }}"""
     assert codes(tmp_path, handlers) == expected
 
 

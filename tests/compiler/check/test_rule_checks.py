@@ -148,7 +148,7 @@ def outcome_of_write(write, rule=SAME_CURRENCY, source=ORDERS):
         'for o in orders.values |> filter(o => o.note == "") { _save({ ...o, note: "a" }) }',
         "orders.delete(id)",
         'orders.set(id, { ...(_order(id)), ...without(given, "currency") })',
-        "orders.set(id, merge(_order(id), { note: given.note }))",
+        "orders.set(id, { ..._order(id), ...{ note: given.note } })",
         "let all = orders.values  orders.set(id, { ...all[0], note: given.note })",
     ],
 )

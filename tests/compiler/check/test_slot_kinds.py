@@ -42,8 +42,8 @@ def test_an_operation_works_or_is_reported(declared, written):
         assert [warning.span.text.partition("(")[0] for warning in warnings] == [f"s.{written}"]
 
 
-@pytest.mark.parametrize(("read", "expected"), [("s.get(1)", 7), ("s.contains(7)", True)])
-def test_the_fix_reads_the_items(read, expected):
+def test_the_fix_reads_the_items():
+    read, expected = "s.get(1)", 7
     source = source_of(LIST, f"{FILL[LIST]}  {read}")
     ((edit,),) = (warning.edits for warning in outcome(source)[1])
     assert outcome(source[: edit.start] + edit.text + source[edit.end :]) == (expected, [])

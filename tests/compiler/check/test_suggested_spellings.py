@@ -17,6 +17,7 @@ CAUGHT = "let r = try { idiv(1, code) }\n        "
 
 # The snippet, a part of its message, and the code that the message leads to.
 REWRITTEN = [
+    ("map(x => x + 1, xs)", "`map(xs, x => x + 1)`", "map(xs, x => x + 1)"),
     ('format_time(t, "YYYY-MM-DD")', '"%Y-%m-%d"', 'format_time(t, "%Y-%m-%d")'),
     ('parse_time(s, "D/MM/YYYY")', '"%d/%m/%Y"', 'parse_time(s, "%d/%m/%Y")'),
     ('format_time(t, s, "dd.mm HH:MM")', '"%d.%m %H:%M"', 'format_time(t, s, "%d.%m %H:%M")'),
@@ -62,7 +63,6 @@ LEFT_TO_THE_AUTHOR = [
     ("max(xs, x => -x)", "`max_by(items, item => …)`", "max_by(xs, item => -item)"),
     ('pad_start(s, "0", 3)', '`pad_start(s, 3, "0")`', 'pad_start(s, 3, "0")'),
     ("3 |> take(xs)", "`take(xs, 3)`", "take(xs, 3)"),
-    ("map(x => x + 1, xs)", "`map(xs, x => x + 1)`", "map(xs, x => x + 1)"),
     (
         "map(xs, (x, i) => i)",
         "`enumerate(xs) |> map((index, item) => …)`",
@@ -111,7 +111,7 @@ def test_an_assertion_that_parses_as_a_negation_of_the_next_line_is_explained():
 
 
 @pytest.mark.parametrize("name", ["average", "validate", "eyes", "subtring", "pluk"])
-def test_no_unrelated_unimplemented_or_deprecated_builtin_is_suggested(name):
+def test_no_unrelated_or_removed_builtin_is_suggested(name):
     [message] = messages(f"{name}(xs)")
     assert f"define `on {name}(…)`" in message
 

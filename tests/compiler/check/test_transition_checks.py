@@ -17,7 +17,7 @@ TWO = (
         ('transition(id, "payed")', "E230"),
         ('id |> transition("payed")', "E230"),
         ("transition(id, Payed)", "E230"),
-        ('list(1) |> map(x => transition(x, "payed"))', "E230"),
+        ('[1] |> map(x => transition(x, "payed"))', "E230"),
         ('try { transition(id, "payed") }', "E230"),
         ('transition(id, "cancelled")', "E231"),
         ('try { transition(id, "cancelled") }', "E231"),

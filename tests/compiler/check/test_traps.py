@@ -11,7 +11,6 @@ from somac.manifest import Manifest
 from tests.support.commands import call_soma
 
 MACHINES = "state ticket { open -> closed } state invoice { unpaid -> paid }"
-ROWS = 'let rows = [{ k: "a", n: 1 }, { k: "b", n: 2 }]\n'
 
 
 def program(code):
@@ -78,14 +77,12 @@ REJECTED = [
     ("A432", "state s { a -> b { guard { false } guard { true } } } @ 1"),
     ("A433", 'for x in "abc" { print(x) }'),
     ("A433", "for k in { a: 1 } { print(k) }"),
-    ("A434", "let xs = [1]  list(xs, 2)"),
     ("A436", "on abs(n: Int) { 0 } @ abs(1)"),
     ("A436", "let add = (a, b) => 0  add(1, 2)"),
     ("A437", 'split("ab", "")'),
-    ("A437", "users.entries"),
     ("A309", "on add() { 1 } @ 1"),
     ("A302", '"{1 +}"'),
-    ("A450", "now() + 1h"),
+    ("A450", "idiv(now_ms(), 1000) + 1h"),
 ]
 
 
@@ -182,65 +179,24 @@ def test_the_expected_meaning(on_snippet, text, result):
     assert not codes(text, Severity.WARNING)
 
 
-@pytest.mark.parametrize(
-    ("text", "rewritten"),
-    [
-        ('map("a", list(1, (2)), "b-c", map())', '{ a: [1, (2)], "b-c": {} }'),
-        ('map(\n"a", 1, // one, two\n"b", 2 // three\n)', "{\na: 1, // one, two\nb: 2 // three\n}"),
-        ("[1] |> map(x => map())", "x => ({})"),
-        (r'"{map(\"a\", 1)}"', '"{({ a: 1 })}"'),
-        ('let k = "b"  let m = { a: 1 }  m |> with(k, 2).b', '{ ...m, "{k}": 2 }.b'),
-        ("merge({ a: 1 }, { b: 2 })", "{ ...{ a: 1 }, ...{ b: 2 } }"),
-        ('[[1].length, "ab".len(), users.count]', '[len([1]), len("ab"), users.len]'),
-        ("let xs = [1, 2]  [nth(xs, 0), nth(xs, 5)]", "[first(xs), xs.get(5)]"),
-        ("[1, 2, 3] |> top(2) |> bottom(1)", "take(2) |> slice(-1)"),
-        ('substring("abc", 1, -1)', 'slice("abc", 1)'),
-        (
-            ROWS + 'rows |> filter_by("n", ">", 1) |> pluck("k")',
-            "filter(row => row.n > 1) |> map(row => row.k)",
-        ),
-        (ROWS + 'count_by(rows, "k", "a")', 'count(rows, row => row.k == "a")'),
-        ("[format_date(86400), now() > 0]", "format_time(86400 * 1000"),
-        ("require true else Never", 'else "Never"'),
-        ("users.values |> bottom(2)", "bottom(2)"),
-        ("on take() { 1 } @ top([1, 2], 1)", "top("),
-    ],
-)
-def test_fix_keeps_the_meaning(on_snippet, text, rewritten):
-    before = on_snippet("run", text)
-    assert before[0] == 0
-    assert on_snippet("fix")[0] == 0
-    assert rewritten in Path("main.cell").read_text()
-    assert on_snippet("run") == before
-    assert on_snippet("fix") == (0, "✓ nothing to fix, checking...\n✓ All checks passed.")
-
-
-@pytest.mark.parametrize(
-    "text", [ROWS + 'filter_by(rows, "k", ">", "9")', 'let i = -1  substring("abc", i, 2)']
-)
-def test_fix_leaves_a_synonym_whose_result_could_differ(on_snippet, text):
-    assert "is deprecated" in on_snippet("fix", text)[1]
-    assert Path("main.cell").read_text() == program(text)
-
-
-@pytest.mark.parametrize("name", ["ln", "list", "par_word_count"])
+@pytest.mark.parametrize("name", ["trim", "abs", "reverse"])
 @pytest.mark.parametrize("use", ["CALL", "CALL.age", "let user = CALL\nuser.age"])
 def test_a_call_that_misses_its_handler_is_one_error_which_fix_keeps(on_snippet, name, use):
     text = f"on {name}(name: String) -> User {{ User {{ name: name }} }} @ {use}"
     mistaken = text.replace("CALL", f'{name}("ann")')
     assert codes(mistaken, Severity.ERROR) == {"A436"}
-    assert "deprecated" not in on_snippet("fix", mistaken)[1]
+    on_snippet("fix", mistaken)
     assert Path("main.cell").read_text() == program(mistaken)
     assert not codes(text.replace("CALL", f'A.{name}("ann")'), Severity.ERROR)
 
 
-@pytest.mark.parametrize("name", ["load", "include"])
+@pytest.mark.parametrize("name", ["render", "subscribe"])
 @pytest.mark.parametrize("use", ["CALL", "CALL.age", "let user = CALL\nuser.age"])
 def test_fix_keeps_a_call_of_a_handler_that_has_the_name_of_a_rare_builtin(on_snippet, name, use):
     text = f"on {name}(name: String) -> User {{ User {{ name: name }} }} @ {use}"
     call = text.replace("CALL", f'{name}("ann")')
     assert not codes(call, Severity.ERROR)
-    assert "deprecated" not in on_snippet("fix", call)[1]
+    on_snippet("fix", call)
     assert Path("main.cell").read_text() == program(call)
 
 

@@ -10,14 +10,13 @@ from tests.compiler.check.checked_programs import app_of, errors
 from tests.support.programs import compile_text
 
 IN_A_HANDLER = {
-    "require": "require adminn else forbidden",
-    "require, negated": "require !adminn else forbidden",
-    "require, in parentheses": "require (adminn) else forbidden",
-    "require, a capital": "require Adminn else forbidden",
-    "require, beside another": "require admin && adminn else forbidden",
-    "require, instead of another": "require false || adminn else forbidden",
-    "require, compared": "require adminn == 1 else forbidden",
-    "ensure": "ensure adminn",
+    "require": 'require adminn else "forbidden"',
+    "require, negated": 'require !adminn else "forbidden"',
+    "require, in parentheses": 'require (adminn) else "forbidden"',
+    "require, a capital": 'require Adminn else "forbidden"',
+    "require, beside another": 'require admin && adminn else "forbidden"',
+    "require, instead of another": 'require false || adminn else "forbidden"',
+    "require, compared": 'require adminn == 1 else "forbidden"',
     "if": "if adminn { 1 }",
     "else if": "if !admin { 1 } else if adminn { 2 }",
     "if expression": "let x = if adminn { 1 } else { 2 } x",
@@ -33,14 +32,14 @@ IN_A_HANDLER = {
     "guard of an arm": "match admin { a if adminn -> 1 _ -> 2 }",
     "body of an arm": "match admin { _ -> adminn }",
     "left of a pipe": "adminn |> len",
-    "argument of a pipe": "list(1) |> push(adminn)",
-    "lambda": "list(1) |> map(x => adminn)",
-    "lambda with a block": "list(1) |> map(x => { let y = adminn y })",
+    "argument of a pipe": "[1] |> push(adminn)",
+    "lambda": "[1] |> map(x => adminn)",
+    "lambda with a block": "[1] |> map(x => { let y = adminn y })",
     "field of a record": "P { a: adminn }",
     "field of a variant": "Rect { w: adminn }",
     "payload": "Circle(adminn)",
     "list": "[adminn]",
-    "map": 'map("a", adminn)',
+    "map": "{ a: adminn }",
     "default": "() ?? adminn",
     "operand": "1 + adminn",
     "minus": "-adminn",
@@ -125,7 +124,7 @@ def test_errors_in_a_test_cell_are_reported(rule):
 
 
 def test_the_label_after_else_is_not_resolved_as_a_variable():
-    text = "cell A { on f(admin: Bool) { require admin else forbidden } }"
+    text = 'cell A { on f(admin: Bool) { require admin else "forbidden" } }'
     assert errors(text) == []
     with app_of(text) as app, pytest.raises(SomaError, match="forbidden: constraint violated"):
         app.call("A", "f", [False])

@@ -16,7 +16,7 @@ cell Queue [public] {
         running -> failed -> queued
         queued -> cancelled
     }
-    on submit(id: String, what: String) { jobs.set(id, map("what", what))  id }
+    on submit(id: String, what: String) { jobs.set(id, { what: what })  id }
     on claim(id: String) { transition(id, "running") }
     on complete(id: String) { transition(id, "completed") }
     on share(n: Int) { 100 / n }

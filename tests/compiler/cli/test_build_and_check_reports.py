@@ -80,7 +80,7 @@ def test_every_error_has_a_file_range_code_and_fix(capsys, file, text, line, mar
 def test_strict_fails_on_warnings(capsys):
     Path("main.cell").write_text("cell A { on f() { 1 } }")
     assert run_command(["check", "--strict"]) == 0
-    Path("main.cell").write_text("cell A { on f() { list(1) } }")
+    Path("main.cell").write_text("cell A { on trim(text: String) { 1 } }")
     assert [run_command(["check"]), run_command(["check", "--strict"])] == [0, 1]
     capsys.readouterr()
     assert run_command(["check", "--strict", "--json"]) == 1

@@ -24,12 +24,12 @@ cell type Order { id: String  lines: List<Line>  from: String?  share: Float }
 cell Shop [public] {
     memory { orders: Map<String, Order> [persistent] }
     on place(order: Order, times: Int = 2) -> Order { orders.set(order.id, order) order }
-    on find(id: String) -> Order { orders.get(id) ?? response(404, map("error", "no order {id}")) }
+    on find(id: String) -> Order { orders.get(id) ?? response(404, { error: "no order {id}" }) }
     on count() { orders.len }
     on share_of(id: String) -> Float { orders.get(id)?.share ?? 0.0 }
     on note(a: String, b: Int?) -> String { if b == () { a } else { "{a}{b}" } }
     on nothing() { () }
-    on sizes() { map("result", orders.len) }
+    on sizes() { { result: orders.len } }
     on page(title: String) { html(markup("<b>{title}</b>")) }
     on close(id: String) { id }
     on next() { next_id() }

@@ -63,7 +63,7 @@ def test_the_status_of_a_job_quotes_no_secret(project):
         later post() [unique "post", pause 1h]
     }
     on add(row: Any) { row + 1 }
-    on post() [outside] { map("error", "https://chat.example/T1/abc: status code 500") }"""
+    on post() [outside] { { error: "https://chat.example/T1/abc: status code 500" } }"""
     test = """go()  advance_clock(1s)
         assert contains(job_status("add").error, "encrypted data")
         assert job_status("post").error == "https://chat.example/…: status code 500" """

@@ -93,7 +93,7 @@ def test_deep_recursion_raises_a_program_error(soma, cell) -> None:
 
 
 def test_recursion_through_lambdas_does_not_crash(soma, cell) -> None:
-    source = "cell Main { on run() { f(0) } on f(n: Int) { list(n) |> map(x => f(x + 1)) } }"
+    source = "cell Main { on run() { f(0) } on f(n: Int) { [n] |> map(x => f(x + 1)) } }"
     done = soma("run", cell(source))
     assert done.err.startswith("error: stack overflow (recursion depth exceeded)")
     assert done.code == 1
@@ -426,6 +426,14 @@ def test_explain_of_an_unknown_code(soma) -> None:
     assert soma("explain", "E0101").err.endswith("'E0101' (did you mean 'E101'?)\n")
 
 
+def test_explain_formats_an_example_that_is_on_one_line(soma) -> None:
+    assert "Wrong:\n\n    cell A {\n        on f() {\n" in soma("explain", "A450").out
+
+
+def test_explain_keeps_the_layout_of_a_longer_example(soma) -> None:
+    assert "            let a = 1;\n" in soma("explain", "E001").out
+
+
 # --- init and repl -------------------------------------------------------------------------------
 
 
@@ -445,7 +453,7 @@ def test_repl_accepts_multiline_input_and_programs(soma, cell) -> None:
     cell("use lib::half\ncell Main { on word() { half() } }", "main.cell")
     cell("cell Half { on half() { 21 } }", "lib/half.cell")
     lines = ["cell A {", "    on dbl(n: Int) {", "        n * 2", "    }", "}", "dbl(", "  4)"]
-    lines += ["[1, 2", "", '"one line".len', ":load main.cell", "dbl(word())", ":load gone.cell"]
+    lines += ["[1, 2", "", 'len("one line")', ":load main.cell", "dbl(word())", ":load gone.cell"]
     done = soma("repl", stdin="\n".join([*lines, ":hlep", ":help"]) + "\n")
     shown = done.out.splitlines()
     assert shown[:4] == ["8", "8", "loaded main.cell: Main, Half", "42"]
@@ -458,7 +466,7 @@ def test_repl_accepts_multiline_input_and_programs(soma, cell) -> None:
 
 
 def test_repl_survives_lines_that_return(soma) -> None:
-    lines = ["let x = 1", "return 5", "return [1, 2]", 'map("error", "bad")?', "break", "x"]
+    lines = ["let x = 1", "return 5", "return [1, 2]", '{ error: "bad" }?', "break", "x"]
     done = soma("repl", stdin="\n".join(lines) + "\n")
     assert done.out == '5\n[1, 2]\n{"error": "bad"}\n1\n'
     assert done.err == "error: break outside of loop\n"

@@ -28,7 +28,10 @@ cell Shop {
     MORE
 }
 """
-POST, REQUEST = 'http_post("URL/c", { id })', 'http_request("POST", "URL/c", { json: { id } })'
+POST, REQUEST = (
+    'http_request("POST", "URL/c", { json: { id } })',
+    'http_request("POST", "URL/c", { json: { id } })',
+)
 
 
 @pytest.fixture
@@ -83,7 +86,7 @@ def test_stubs_supply_results_and_record_calls(run, server):
         assert http_request("PUT", "URL/a", options).body == [1]
         let sent = calls("PUT URL/*")[0]
         assert [sent.query.q, sent.headers.key, sent.body.n] == ["x y", "k", "1"]
-        assert http_get("URL/a").error == "URL/a: status code 404" """,
+        assert http_request("GET", "URL/a").error == "URL/a: status code 404" """,
         """stub("GET URL", { events: ["a\\nb", [1], { event: "end", data: "x" }] }, failure("cut"))
         let reply = http_request("GET", "URL", { on_event: e => "{e.event} {e.data}" })
         assert reply.body == ["message a\\nb", "message [1]", "end x"]
@@ -96,8 +99,6 @@ def test_stubs_supply_results_and_record_calls(run, server):
 def test_nothing_hides_a_call_without_a_stub(run, server):
     address = server.url.removeprefix("http://")
     sending = {
-        "http_get": '"URL?key=secret"',
-        "http_post": '"URL", 1',
         "http_request": '"PUT", "URL"',
         **dict.fromkeys(CONNECTIONS, f'"ws://{address}"'),
     }
@@ -116,7 +117,7 @@ def test_nothing_hides_a_call_without_a_stub(run, server):
     ("setup", "sends"), [("", 0), ('passthrough("GET URL/*")', 1), ('stub("mail", true)', 0)]
 )
 def test_sending_needs_passthrough(run, server, setup, sends):
-    code, output = run(f'{setup}  http_get("URL/a")')
+    code, output = run(f'{setup}  http_request("GET", "URL/a")')
     assert (code, server.paths) == (1 - sends, ["/a"] * sends)
     assert "really calls" not in output
 
@@ -174,7 +175,7 @@ def test_unstubbed(soma_app):
 def test_a_replayed_counterexample_sends_nothing(run, server):
     text = """cell A {
         state order { initial: new  new -> paid }
-        on pay(id: String) { http_get("URL")  transition(id, "paid") }
+        on pay(id: String) { http_request("GET", "URL")  transition(id, "paid") }
     }"""
     assert run(text=text, command="check")[0] == 0
     path = walk(Path("main.cell"), "order", "a", [("new", "paid", [("pay", [["a"]])])])
@@ -191,7 +192,7 @@ def outcomes(expected):
     )
 
 
-@pytest.mark.parametrize("send", [POST, REQUEST, 'http_get("URL/c")?'])
+@pytest.mark.parametrize("send", [POST, REQUEST, 'http_request("GET", "URL/c")?'])
 @pytest.mark.parametrize("mode", ["[outside]", ""])
 def test_every_builtin_fails_a_job_alike(run, send, mode):
     expected = {400: [400, 1], 402: [402, 1], 408: [408, 3], 429: [429, 3], 503: [503, 3]}

@@ -43,7 +43,7 @@ cell Main {
     on any_kind(a: Any) { "{type_of(a)} {a}" }
     on total(a: List<Int>) {
         let sum = 0
-        for i in range(0, len(a)) { sum = sum + nth(a, i) }
+        for i in range(0, len(a)) { sum = sum + a[i] }
         return sum
     }
 }
@@ -149,7 +149,7 @@ def test_unexpected_argument_suggests_a_handler(run) -> None:
 def test_read_only_handler_can_be_the_default(run) -> None:
     run.write(SHOP.replace("on clear()", "on count_all() { orders.len } on clear()"))
     assert run() == (0, "0\n", [])
-    run.write("cell Main { on greet(name: String) { print(name) now() > 0 } }")
+    run.write("cell Main { on greet(name: String) { print(name) idiv(now_ms(), 1000) > 0 } }")
     assert run("007") == (0, "007\ntrue\n", [])
 
 

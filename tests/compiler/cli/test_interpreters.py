@@ -29,13 +29,13 @@ cell test Tests {
 DEEP = """
 cell Deep {
     on plain(n: Int) { if n == 0 { 0 } else { plain(n - 1) + 1 } }
-    on mapped(n: Int) { if n == 0 { 0 } else { nth(list(n) |> map(x => mapped(x - 1)), 0) + 1 } }
-    on kept(n: Int) { if n == 0 { true } else { len(list(n) |> filter(x => kept(x - 1))) == 1 } }
-    on found(n: Int) { if n == 0 { 1 } else { list(n) |> find(x => found(x - 1) != ()) } }
-    on some(n: Int) { if n == 0 { true } else { list(n) |> any(x => some(x - 1)) } }
-    on each(n: Int) { if n == 0 { true } else { list(n) |> all(x => each(x - 1)) } }
-    on counted(n: Int) { if n == 0 { 1 } else { list(n) |> count(x => counted(x - 1) == 1) } }
-    on reduced(n: Int) { if n == 0 { 0 } else { list(n) |> reduce(0, p => reduced(n - 1) + 1) } }
+    on mapped(n: Int) { if n == 0 { 0 } else { ([n] |> map(x => mapped(x - 1))).get(0) + 1 } }
+    on kept(n: Int) { if n == 0 { true } else { len([n] |> filter(x => kept(x - 1))) == 1 } }
+    on found(n: Int) { if n == 0 { 1 } else { [n] |> find(x => found(x - 1) != ()) } }
+    on some(n: Int) { if n == 0 { true } else { [n] |> any(x => some(x - 1)) } }
+    on each(n: Int) { if n == 0 { true } else { [n] |> all(x => each(x - 1)) } }
+    on counted(n: Int) { if n == 0 { 1 } else { [n] |> count(x => counted(x - 1) == 1) } }
+    on reduced(n: Int) { if n == 0 { 0 } else { [n] |> reduce(0, (a, x) => reduced(n - 1) + 1) } }
     on asked(n: Int) { if n == 0 { 0 } else { delegate("Deep", "asked", n - 1) + 1 } }
     on tried(n: Int) { if n == 0 { 0 } else { try { tried(n - 1) }.value + 1 } }
     on run() {

@@ -14,8 +14,8 @@ PROGRAM = """
 cell Desk {
     memory { notes: List<String> [persistent] }
     on submit(name: String) { later note(name) }
-    on note(name: String) { notes.push(name) }
-    on noted() { notes.all }
+    on note(name: String) { notes.append(name) }
+    on noted() { notes.list }
     on ws(message: String) { message }
 }
 """

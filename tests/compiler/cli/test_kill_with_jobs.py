@@ -21,18 +21,20 @@ cell Shop {
     on pay(id: String) {
         transition(id, "paying")
         later charge(id) [pause 100ms..200ms]
-        require id != "nobody" else Nobody
+        require id != "nobody" else "Nobody"
     }
     on pay_once(id: String) {
         transition(id, "paying")
         later charge(id) [tries 1]
     }
-    on charge(id: String) [outside] { http_post("URL", map("id", id, "key", call_key())) }
+    on charge(id: String) [outside] {
+        http_request("POST", "URL", { json: { id, key: call_key() } })
+    }
     on charge_done(id: String, answer: Map) {
         if answer.refused { transition(id, "refused") } else { transition(id, "paid") }
-        receipts.set(id, push(receipts.get(id) ?? list(), answer.receipt ?? "none"))
+        receipts.set(id, push(receipts.get(id) ?? [], answer.receipt ?? "none"))
     }
-    on order(id: String) { map("status", get_status(id), "receipts", receipts.get(id)) }
+    on order(id: String) { { status: get_status(id), receipts: receipts.get(id) } }
     on ended() { receipts.len }
     on ping() { "pong" }
 }

@@ -134,7 +134,7 @@ def test_the_repl_keeps_variables(evaluate, monkeypatch):
     [
         ('read_file("x")', "read_file() is not available"),
         ('[1] |> map(x => "{env(x)}")', "env() is not available"),
-        ('"http://localhost" |> http_get()', "http_get() is not available"),
+        ('"GET" |> http_request("http://localhost")', "http_request() is not available"),
         ('delegate("Shop", "seed")', "delegate() is not available"),
         ("later seed()", "is not available"),
         ("emit seed()", "is not available"),

@@ -38,7 +38,7 @@ cell Shop {
     state life { initial: open open -> paid }
     on put(order: Order) { orders.set(order.id, order) order }
     on find(id: String, first: Int = 20, tags: List<String>?) {
-        require orders.has(id) else 404 map("error", "no order", "id", id)
+        require orders.has(id) else 404 { error: "no order", id: id }
         orders.get(id)
     }
     on pay(id: String) { transition(id, "paid") }
@@ -48,7 +48,7 @@ cell Shop {
     on page(title: String) { html(markup("<h1>{title}</h1>")) }
     on echo(v: Any) { v }
     on text(v: String) -> String { v }
-    on pair(a: Int, b: Map<String, Int>?, c: List<Float?>) { list(a, b, c) }
+    on pair(a: Int, b: Map<String, Int>?, c: List<Float?>) { [a, b, c] }
     on go() { redirect("/count") }
     on status() { response(204, ()) }
 }

@@ -218,7 +218,7 @@ def test_python_tests_ignore_the_environment(monkeypatch):
         ("setting Y: Int = X", "E055"),
         ('setting Y: Int = "a"', "E187"),
         ("setting Y: Int [ge(1)] = 0", "E187"),
-        ("setting Y: Int = now()", "E187"),
+        ("setting Y: Int = idiv(now_ms(), 1000)", "E187"),
         ("setting Y: Money", "A449"),
         ("setting Y: Int [secert]", "E460"),
         ('test "t" { Y = 1 }', "E055"),

@@ -40,7 +40,7 @@ def test_division_is_exact_and_every_builtin_is_interpolated(on_main, body, resu
 
 
 FAILING = {
-    "negation": handler("let a = true  require !a && false else No  1"),
+    "negation": handler('let a = true  require !a && false else "No"  1'),
     "unknown name in a string": handler('"{who}" + """{who}"""'),
     "invariant that raises": handler('n.set("a", "text")  1', INVARIANT),
     "ambiguous call": handler("f()") + TWO_CELLS,
@@ -62,9 +62,9 @@ SHOP = """cell Shop {
     memory { orders: Map<String, String> [persistent]  sent: List<String> [persistent] }
     on place(req: Request, id: String) [user] { orders.set(id, req.user ?? "")
         later mail(id) [in 1h] }
-    on mail(id: String) { sent.push(id) }
+    on mail(id: String) { sent.append(id) }
     on wipe() [role(admin)] { each 2 id in orders.keys { orders.delete(id) } }
-    every 1d { sent.push("daily") }
+    every 1d { sent.append("daily") }
 }
 test "callers" {
     assert starts_with(try { place("a") }.error ?? "", "401")

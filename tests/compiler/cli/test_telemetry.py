@@ -26,8 +26,8 @@ PROGRAM = """
 cell Shop {
     memory { orders: Map<String, Int> [persistent] }
     on order(id: String) { orders.set(id, 1) later ship(id) "taken" }
-    on ship(id: String) { http_get((env("NEXT") ?? "") + "/pass/" + id) }
-    on pass(id: String) { http_get((env("NEXT") ?? "") + "/keep/" + id) }
+    on ship(id: String) { http_request("GET", (env("NEXT") ?? "") + "/pass/" + id) }
+    on pass(id: String) { http_request("GET", (env("NEXT") ?? "") + "/keep/" + id) }
     on keep(id: String) { id }
     after 10ms { later note("started") }
     on note(what: String) { what }

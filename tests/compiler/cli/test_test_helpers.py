@@ -140,7 +140,7 @@ TRANSACTIONS = """cell test Released {
         [add(req), add({ user: "ann" }), add({ ...req, ip: "" }), post(req, { title: "a" })]
     }
     on seed() [bypass_policies] { notes.set(5, "eve") }
-    on assert(holds: Bool) { ensure holds }
+    on assert(holds: Bool) { require holds else "no" }
     on checked() { assert(false) }
     property "p" forall x: Int in 0..1 ensures the_secret() == 7
     test "a helper is one transaction of the user" {

@@ -25,7 +25,7 @@ cell Up {
         "echo {m}"
     }
     on say(x: String) { emit said(x) emit other(1) }
-    on pub(x: String) { publish("{x}ed", map("x", x)) }
+    on pub(x: String) { publish("{x}ed", { x: x }) }
     on received() { got.list }
     on stream() { sse("said", "pushed") }
 }

@@ -16,14 +16,14 @@ cell Wall [public] {
     on all() { notes.list }
     on tagged(tags: List<String>) { tags }
     on send(title: String, picture: Map) {
-        map("title", title, "name", picture.name, "type", picture.type, "bytes", picture.bytes)
+        { title: title, name: picture.name, type: picture.type, bytes: picture.bytes }
     }
-    on raw(req: Request) { map("method", req.method, "body", req.body) }
+    on raw(req: Request) { { method: req.method, body: req.body } }
     on enter(name: String) { sign_in(name)  "hello {name}" }
     on mine(req: Request) [user] { req.user }
     on leave() { sign_out() }
     on news() { sse("noted") }
-    on ws(text: String) { map("heard", text) }
+    on ws(text: String) { { heard: text } }
 }
 """
 PAGE = """<!doctype html><title>Wall</title>

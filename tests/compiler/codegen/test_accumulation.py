@@ -14,11 +14,11 @@ from somart.core.validation.declared_types import ListType, MapType
 
 ITERATIONS = 200
 LOOPS = {
-    "push": ("list()", "acc = push(acc, i)"),
+    "push": ("[]", "acc = push(acc, i)"),
     "piped push": ("[n]", "acc = acc |> push(piece)"),
     "push to a mapped List": ("range(0, 1) |> map(x => x + n)", "acc = push(acc, i)"),
-    "with": ("map()", "acc = with(acc, to_string(i), i)"),
-    "with on a Map of parameters": ("map(piece, n)", "acc = with(acc, to_string(i), i)"),
+    "with": ("{}", 'acc = { ...acc, "{to_string(i)}": i }'),
+    "with on a Map of parameters": ('{ "{piece}": n }', 'acc = { ...acc, "{to_string(i)}": i }'),
     "a literal suffix": ('""', 'acc = acc + "x"'),
     "a parameter as suffix": ('""', "acc = acc + piece"),
     "a parameter as start": ("piece", 'acc += "{i}"'),
@@ -46,9 +46,9 @@ LOOPS = {
     "groups": ("{}", 'let k = "{i % 3}" acc = { ...acc, "{k}": push(acc[k] ?? [], i) }'),
     "a spread of a Map": ("{}", 'acc = { ...acc, "{i}": i, "other {i}": i }'),
     "two spreads": ("{}", 'let more = { "{i}": i } acc = { ...acc, ...more }'),
-    "merge": ("{}", 'acc = merge(acc, { "{i}": i })'),
-    "without": ("{}", 'acc = acc |> with("{i}", i) |> without("none")'),
-    "a Map in if": ("{}", 'acc = if i >= 0 { with(acc, "{i}", i) } else { acc }'),
+    "merge": ("{}", 'acc = { ...acc, ...{ "{i}": i } }'),
+    "without": ("{}", 'acc = { ...acc, "{i}": i } |> without("none")'),
+    "a Map in if": ("{}", 'acc = if i >= 0 { { ...acc, "{i}": i } } else { acc }'),
     "a Map in a field": ("{ seen: {} }", 'acc = { seen: { ...acc.seen, "{i}": i } }'),
     "a Map in a helper": ("{}", 'acc = _put(acc, "{i}", i)'),
     "a Map that a helper reads": ("{}", 'acc = { ...acc, "{i}": _lookup(acc, "{i}") + 1 }'),
@@ -62,27 +62,33 @@ LOOPS = {
     "a local name": ("[]", "let before = acc  acc = push(before, len(before))"),
     "a named group": (
         "{}",
-        'let k = "{i % 3}" let ids = acc[k] ?? [] acc = with(acc, k, ids + [i])',
+        'let k = "{i % 3}" let ids = acc[k] ?? [] acc = { ...acc, "{k}": ids + [i] }',
     ),
-    "an updated group": ("{}", "let ids = push(acc[i % 3] ?? [], i) acc = with(acc, i % 3, ids)"),
+    "an updated group": (
+        "{}",
+        'let ids = push(acc[i % 3] ?? [], i) acc = { ...acc, "{i % 3}": ids }',
+    ),
     "a matched group": ("{ a: [0] }", "acc = match acc.a { () -> acc  xs -> { a: push(xs, i) } }"),
-    "a computed key": ("{}", "acc = with(acc, trim(piece), push(acc[trim(piece)] ?? [], i))"),
+    "a computed key": ("{}", 'acc = { ...acc, "{trim(piece)}": push(acc[trim(piece)] ?? [], i) }'),
     "nested counters": (
         "{}",
-        "acc = with(acc, piece, with(acc[piece] ?? {}, i, (acc[piece]?[i] ?? 0) + 1))",
+        'acc = { ...acc, "{piece}": { ...acc[piece] ?? {}, "{i}": (acc[piece]?[i] ?? 0) + 1 } }',
     ),
     "a Map of records": (
         "{}",
         """let bag = acc[piece] ?? Bag { items: [] }
-        acc = with(acc, piece, Bag { ...bag, items: push(bag.items, i) })""",
+        acc = { ...acc, "{piece}": Bag { ...bag, items: push(bag.items, i) } }""",
     ),
     "a record taken apart": ("{ items: [] }", "let { items } = acc  acc = { items: items + [i] }"),
     "a copy beside it": (
         "{ items: [], tags: [] }",
         "let more = push(acc.tags, i)  acc = { items: push(acc.items, len(more)), tags: acc.tags }",
     ),
-    "a Map that a sum reads": ("{}", "acc = with(acc, i, sum_by([0, i], k => acc[k] ?? 1))"),
-    "a Map that a sort reads": ("{}", 'acc = with(acc, i, sort_by([0], k => len(acc), "desc"))'),
+    "a Map that a sum reads": ("{}", 'acc = { ...acc, "{i}": sum_by([0, i], k => acc[k] ?? 1) }'),
+    "a Map that a sort reads": (
+        "{}",
+        'acc = { ...acc, "{i}": sort_by([0], k => len(acc), "desc") }',
+    ),
     "a refusal": ("[]", "acc = push(acc, i)  require i < n else 422 { errors: acc }"),
     "a failure": ("[]", "acc = push(acc, i)  if i == n { fail(422, { errors: acc }) }"),
     "a reduce": ("[]", "acc = reduce([i], acc, (xs, x) => push(xs, x))"),
@@ -91,12 +97,12 @@ LOOPS = {
     "a recursive helper": ("[]", "acc = _walk(1, acc)"),
     "groups that a helper reads": (
         "{}",
-        "acc = with(acc, piece, push(acc[piece] ?? [], _count(acc, piece)))",
+        'acc = { ...acc, "{piece}": push(acc[piece] ?? [], _count(acc, piece)) }',
     ),
 }
 WHOLE_BODIES = {
     "reduce": "range(0, n) |> reduce([], (acc, i) => [...acc, i])",
-    "reduce with a pair": "reduce(range(0, n), [], acc => push(acc.acc, acc.val))",
+    "reduce with a pair": "reduce(range(0, n), [], (total, val) => push(total, val))",
     "reduce with a helper": "reduce(range(0, n), [], (acc, i) => _add(acc, i))",
     "reduce to a Map": 'reduce(range(0, n), {}, (acc, i) => { ...acc, "{i}": i })',
     "reduce to a record": "reduce(range(0, n), { xs: [] }, (acc, i) => { xs: push(acc.xs, i) })",
@@ -120,9 +126,10 @@ WHOLE_BODIES = {
         for i in range(0, n) { acc = { ...acc, "{i}": i } } acc""",
     "a declared List": """let acc: List<Int [ge(0)]> = []
         for i in range(0, n) { acc = push(acc, i) } acc""",
-    "a finished Map in a loop": """let acc = {} for i in range(0, n) { acc = with(acc, "{i}", i) }
+    "a finished Map in a loop": """let acc = {} for i in range(0, n) { acc = { ...acc, "{i}": i } }
         for i in range(0, n) { _lookup(acc, "{i}") } acc""",
-    "a finished Map in a lambda": """let acc = {} for i in range(0, n) { acc = with(acc, "{i}", i) }
+    "a finished Map in a lambda": """let acc = {}
+        for i in range(0, n) { acc = { ...acc, "{i}": i } }
         range(0, n) |> map(i => _lookup(acc, "{i}"))""",
     "reduce with a tuple": """let (xs, total) = reduce(range(0, n), ([], 0), (pair, i) => {
         let (acc, sum) = pair  return (push(acc, i), sum + i) }) xs""",
@@ -135,13 +142,14 @@ WHOLE_BODIES = {
     "keys that are checked": """let acc: Map<String [max_length(9)], Int> = {}
         for i in range(0, n) { acc = { ...acc, "{piece}{i}": i } } acc""",
     "entries that are widened": """let acc: Map<String, Float> = {}
-        for i in range(0, n) { acc = with(acc, i, i) } acc""",
+        for i in range(0, n) { acc = { ...acc, "{i}": i } } acc""",
     "items that get defaults": """let acc: List<Line> = []
         for i in range(0, n) { acc = push(acc, { qty: i }) } acc""",
     "a field whose items get defaults": """let acc: Cart = { lines: [] }
         for i in range(0, n) { acc = { ...acc, lines: push(acc.lines, { qty: i }) } } acc""",
     "groups whose items get defaults": """let acc: Map<String, List<Line>> = {}
-        for i in range(0, n) { acc = with(acc, i % 2, push(acc[i % 2] ?? [], { qty: i })) } acc""",
+        for i in range(0, n) {
+            acc = { ...acc, "{i % 2}": push(acc[i % 2] ?? [], { qty: i }) } } acc""",
 }
 HELPERS = """
     on _add(xs: List<Int>, x: Int) -> List<Int> { push(xs, x) }
@@ -170,7 +178,7 @@ HELPERS = """
     on _fold(depth: Int, acc: Map<String, Int>) -> Map<String, Int> {
         let key = len(acc)
         let children = if depth > 0 { [depth - 1, depth - 1] } else { [] }
-        children |> reduce(with(acc, key, depth), (seen, child) => _fold(child, seen))
+        children |> reduce({ ...acc, "{key}": depth }, (seen, child) => _fold(child, seen))
     }
     on _node(depth: Int, acc: Bag) -> Bag { _children(depth, _collect(acc, depth)) }
     on _children(depth: Int, acc: Bag) -> Bag {
@@ -182,7 +190,7 @@ OTHER_CELL = """cell Lists {
     on appended(xs: List<Int>, x: Int) -> List<Int> { push(xs, x) }
     on appended_next(xs: List<Int>, x: Int) -> List<Int> { appended(xs, _next(x)) }
     on recorded(xs: List<Int>, x: Int) -> List<Int> { added.set("{x}", x)  push(xs, x) }
-    on count() -> Int { added.size() }
+    on count() -> Int { added.len() }
     on _next(x: Int) -> Int { x + 1 }
 }"""
 
@@ -301,7 +309,7 @@ def test_a_nested_item_is_completed_and_checked_at_its_position(declared, step, 
     ("kind", "item"), [("Int", 2), ("List<Int>", [2]), ("Map<String, List<Int>>", {"a": [2]})]
 )
 def test_a_second_spelling_of_a_key_is_rejected(kind, item):
-    step = "for more in take(piece, n) { acc = merge(acc, more) }"
+    step = "for more in take(piece, n) { acc = { ...acc, ...more } }"
     key = "6b86b273-ff34-4fce-819d-00000000000a"
     entries = [{key: item}, {key: item}, {key.upper(): item}]
     with app_with(f"let acc: Map<UUID, {kind}> = {{}} {step} acc", "Any") as app:
@@ -333,14 +341,14 @@ def test_undoing_an_update_does_not_change_the_value_of_a_failure(leave):
 
 CONVERSIONS = """
     on _ints(m: Map<String, List<Int>>) -> Int { len(m) }
-    on _floats(m: Any) -> Map<String, List<Float>> { with(m, "other", []) }
+    on _floats(m: Any) -> Map<String, List<Float>> { { ...m, other: [] } }
     on _untyped(m: Any) -> Any { m }
 """
 
 
 def test_a_check_sees_what_another_one_has_converted():
-    step = """acc = with(acc, "a", push(acc.a ?? [], 1))  _ints(acc)
-    acc = _untyped(_floats(acc))  acc = with(acc, "b", [])  _ints(acc)"""
+    step = """acc = { ...acc, a: push(acc.a ?? [], 1) }  _ints(acc)
+    acc = _untyped(_floats(acc))  acc = { ...acc, b: [] }  _ints(acc)"""
     app = app_with(loop("_untyped({})", step), members=CONVERSIONS)
     with app, pytest.raises(SomaError, match=r"a\[0\]: expected Int"):
         app.A.run(1, "")
@@ -348,7 +356,7 @@ def test_a_check_sees_what_another_one_has_converted():
 
 @pytest.mark.parametrize("converted", ["_floats(acc)", "reduce([0], acc, (m, x) => _floats(m))"])
 def test_a_local_variable_does_not_see_a_conversion(converted):
-    step = f"""acc = with(acc, "a", push(acc.a ?? [], 1))
+    step = f"""acc = {{ ...acc, a: push(acc.a ?? [], 1) }}
     let before = acc.a  acc = _untyped({converted})  return to_json(before)"""
     with app_with(loop("_untyped({})", step), members=CONVERSIONS) as app:
         assert app.A.run(1, "") == "[1]"
@@ -357,10 +365,10 @@ def test_a_local_variable_does_not_see_a_conversion(converted):
 @pytest.mark.parametrize(
     ("update", "piece", "problem"),
     [
-        ('with(acc, "{i}", VALUE)', "text", "3: expected Int"),
-        ('with(acc, "{i}", VALUE)', -1, "3: expected .*0"),
-        ('with(acc, "0", VALUE)', -1, "0: expected .*0"),
-        ('merge(acc, { "0": VALUE })', -1, "0: expected .*0"),
+        ('{ ...acc, "{i}": VALUE }', "text", "3: expected Int"),
+        ('{ ...acc, "{i}": VALUE }', -1, "3: expected .*0"),
+        ('{ ...acc, "0": VALUE }', -1, "0: expected .*0"),
+        ('{ ...acc, ...{ "0": VALUE } }', -1, "0: expected .*0"),
         ('_put(acc, "0", VALUE)', -1, "0: expected .*0"),
     ],
 )
@@ -379,7 +387,7 @@ def test_an_appended_item_is_checked_at_its_position():
 
 
 def test_a_constraint_on_the_whole_map_is_checked():
-    with app_of("{}", 'acc = with(acc, "{i}", i) _size(acc)') as app:
+    with app_of("{}", 'acc = { ...acc, "{i}": i } _size(acc)') as app:
         assert len(app.A.run(3, "")) == 3
         with pytest.raises(SomaError, match="_size"):
             app.A.run(4, "")
@@ -397,14 +405,14 @@ def test_copies_that_the_loop_drops_are_freed():
 
 
 def test_an_aliased_list_is_copied():
-    with app_of("list()", "let before = acc  acc = push(acc, i)  len(before)") as app:
+    with app_of("[]", "let before = acc  acc = push(acc, i)  len(before)") as app:
         assert copied_items(app) > ITERATIONS**2 / 4
 
 
 def test_a_map_that_becomes_an_item_is_copied_again():
     body = """let acc: Any = {}  let versions = []
     for i in range(0, n) {
-        acc = with(acc, "k", i)  acc = push(acc, 0)
+        acc = { ...acc, k: i }  acc = push(acc, 0)
         versions = push(versions, acc[0])  acc = acc[0]
     }
     versions"""
@@ -447,10 +455,10 @@ def test_a_failed_update_is_not_seen_after_its_try(declared, step):
     [
         ("List<Int [le(5)]> = []", "acc |> push(i) |> push(i % 2 * 9)", "[0, 0, 2, 0]"),
         ("Map<String, Int [le(5)]> = {}", '{ ...acc, "{i}": i, a: i % 2 * 9 }', "0=0 a=0 2=2"),
-        ("Map<String, Int [le(5)]> = { a: 1 }", "merge(acc, { a: i, b: i % 2 * 9 })", "a=2 b=0"),
+        ("Map<String, Int [le(5)]> = { a: 1 }", "{ ...acc, ...{ a: i, b: i % 2 * 9 } }", "a=2 b=0"),
         (
             "Map<String, Int [le(5)]> = { a: 1, b: 2 }",
-            'acc |> with("c", 0) |> without(if i == 1 { "a" } else { "c" }) |> with("b", i * 9)',
+            '{ ...without({ ...acc, c: 0 }, if i == 1 { "a" } else { "c" }), b: i * 9 }',
             "a=1 b=0",
         ),
     ],
@@ -497,10 +505,10 @@ def test_values_of_other_types_keep_their_meaning():
         pytest.raises(SomaError, match="cannot add String and Int"),
     ):
         app.A.run(1, 5)
-    with app_of("map(piece, n)", 'acc = with(acc, "k", i)', "Any") as app:
+    with app_of('{ "{piece}": n }', "acc = { ...acc, k: i }", "Any") as app:
         assert app.A.run(2, "p") == {"p": 2, "k": 1}
     with (
-        app_of("map(piece, x => x)", 'acc = with(acc, "k", i)', "Any") as app,
-        pytest.raises(SomaError, match="with expects"),
+        app_of("map(piece, x => x)", "acc = { ...acc, k: i }", "Any") as app,
+        pytest.raises(SomaError, match="must be a Map"),
     ):
         app.A.run(1, [1])

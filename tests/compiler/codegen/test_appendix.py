@@ -16,8 +16,8 @@ LINES = [
     ("99999999999999999999 / 7, type_of(99999999999999999999)", "14285714285714285714 BigInt"),
     ("1e3, 1E-3, 1.5e-7, 0.1 + 0.2, -0.0", "1000.0 0.001 0.00000015 0.30000000000000004 -0.0"),
     ("1 / 0.0, 5s, 1.5s, 1min, 50%", "inf 5000 1500 60000 50.0"),
-    ('list("x\\ny", "q\\"", (), 2.0, map())', '["x\\ny", "q\\"", null, 2.0, {}]'),
-    ("list(xs, 4), list(xs), list(list(1), list(2))", "[1, 2, 3, 4] [[1, 2, 3]] [[1], [2]]"),
+    ('["x\\ny", "q\\"", (), 2.0, {}]', '["x\\ny", "q\\"", null, 2.0, {}]'),
+    ("push(xs, 4), [xs], [[1], [2]]", "[1, 2, 3, 4] [[1, 2, 3]] [[1], [2]]"),
     ('1 == 1.0, () == (), () != 1, () < 1, "b" > "a"', "true true true false true"),
     ('try { 1 == "1" }', '{"value": null, "error": "cannot compare Int and String"}'),
     ('try { "a" + 1 }', '{"value": null, "error": "cannot add String and Int: a + 1"}'),
@@ -31,16 +31,16 @@ LINES = [
         '{"value": null, "error": "\'xs\' is not a memory slot (no storage backend)"}',
     ),
     (
-        '"{n} {n+1} {m.a} { m.b.c } {xs} {len(xs)} {xs.len} {zz} {m.b.c}"',
+        '"{n} {n+1} {m.a} { m.b.c } {xs} {len(xs)} {len(xs)} {zz} {m.b.c}"',
         "5 6 1 2 [1, 2, 3] 3 3 {zz} 2",
     ),
     ('"{} {{a:b}} .x {{ color: red; }} {{n"', "{} {a:b} .x { color: red; } {n"),
-    ('"{map(\\"k\\", n)} a\\\\d\\\\{n}"', '{"k": 5} a\\d\\5'),
-    ('m.keys, m.len, m.zz, xs.first, xs.get(9), "héé".len', '["a", "b"] 2 null 1 null 3'),
+    ('"{({ k: n })} a\\\\d\\\\{n}"', '{"k": 5} a\\d\\5'),
+    ('m.keys, len(m), m.zz, xs.first, xs.get(9), len("héé")', '["a", "b"] 2 null 1 null 3'),
     ("xs |> map(x => x * n) |> filter(x => x > 5) |> len", "2"),
     ("xs |> map(x => { let y = x + 1  y * 2 })", "[4, 6, 8]"),
     ('xs |> map(x => { if x > 1 { "a" } else { "b" } })', '["b", "a", "a"]'),
-    ("xs |> reduce(0, p => p.acc + p.val), x => x", "6 <lambda(x)>"),
+    ("xs |> reduce(0, (acc, val) => acc + val), x => x", "6 <lambda(x)>"),
     ("if true { if true { 1 } else { 2 } } else { 3 }", "1"),
     ("() ?? n, 0 ?? n", "5 0"),
     ('match 5 { 1..4 -> "lo" 5..9 -> "hi" _ -> "?" }', "hi"),
@@ -64,7 +64,7 @@ def run(tmp_path: Path, source: str) -> None:
 def test_appendix_a(
     arguments: str, printed: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    start = 'let n = 5 let m = map("a", 1, "b", map("c", 2)) let xs = list(1, 2, 3)'
+    start = "let n = 5 let m = { a: 1, b: { c: 2 } } let xs = [1, 2, 3]"
     run(tmp_path, f"cell Main {{ on run() {{ {start} print({arguments}) }} }}")
     assert capsys.readouterr().out == printed + "\n"
 
@@ -78,7 +78,7 @@ def test_appendix_a(
         ("for i in range(0, 2) { xs = push(xs, i) } print(xs)", "[0, 1]\n"),
         ("let k = 3 let f = y => y * k k = 10 print(f(2))", "6\n"),
         ("let t = 0 let f = x => { t = t + x t } print(f(1), f(2), t)", "1 2 0\n"),
-        ("let a = list(1) let b = a a = push(a, 2) print(a, b)", "[1, 2] [1]\n"),
+        ("let a = [1] let b = a a = push(a, 2) print(a, b)", "[1, 2] [1]\n"),
         ("let x = 7 x /= 2 let y = 7 / 2 print(x, y)", "3.5 3.5\n"),
         (
             "let class = 1 let self = 2 let ops = 3 let __x = 4 print(class, self + ops, __x)",

@@ -60,7 +60,7 @@ def test_the_remainder_of_an_int_that_is_not_negative_is_pythons(body, result):
         "([1] |> map(i => { if i > 0 { return n }\n 1 }) |> map(x => x % 5))[0]",
         "let x = 1\n let xs = [1] |> map(i => { x += n - 1\n x % 5 })\n xs[0]",
         "let x = n\n let xs = [1] |> map(i => { x += 0\n x % 5 })\n xs[0]",
-        "reduce([1], n, p => p.acc % 5)",
+        "reduce([1], n, (acc, val) => acc % 5)",
         "match n { x -> x % 5 }",
     ],
 )

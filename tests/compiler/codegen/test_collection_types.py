@@ -23,7 +23,7 @@ def run(body: str, tmp_path: Path) -> tuple[str, str]:
         return text(app.call("A", "main")), module
 
 
-ROWS = 'let rows = range(0, 6) |> map(i => map("id", i, "tag", "t{i}"))\n'
+ROWS = 'let rows = range(0, 6) |> map(i => { id: i, tag: "t{i}" })\n'
 
 PROVEN = {
     "a filter and a map become one comprehension": (
@@ -37,24 +37,24 @@ PROVEN = {
         'for r in preempt.paced(rows) if r["id"] > 1 or r["tag"] == "t0" if r["id"] < 3',
     ),
     "any, all, count and find": (
-        ROWS + "list(any(rows, r => r.id == 5), all(rows, r => r.id > 0), "
-        "count(rows, r => r.id > 2), find(rows, r => r.id == 2).tag, find(rows, r => r.id > 9))",
+        ROWS + "[any(rows, r => r.id == 5), all(rows, r => r.id > 0), "
+        "count(rows, r => r.id > 2), find(rows, r => r.id == 2)?.tag, find(rows, r => r.id > 9)]",
         '[true, false, 3, "t2", null]',
         'next((r for r in preempt.paced(rows) if r["id"] > 9), None)',
     ),
     "reduce": (
-        ROWS + "reduce(rows |> map(r => r.id), 0, p => p.acc + p.val)",
+        ROWS + "reduce(rows |> map(r => r.id), 0, (acc, val) => acc + val)",
         "15",
-        'p["acc"] + p["val"]',
+        "return acc + val",
     ),
     "a loop that pushes": (
-        'let xs = list()\nfor i in range(0, 3) { xs = push(xs, map("n", i + 1)) }\n'
+        "let xs = []\nfor i in range(0, 3) { xs = push(xs, { n: i + 1 }) }\n"
         "let sum = 0\nfor x in xs { sum += x.n }\nsum",
         "6",
         'sum_ += x["n"]',
     ),
     "fields added by with": (
-        'let m = map("a", 1) |> with("b", 2)\nm.a + m.b',
+        "let m = { ...{ a: 1 }, b: 2 }\nm.a + m.b",
         "3",
         'm["a"] + m["b"]',
     ),
@@ -71,9 +71,9 @@ def test_proven_types_use_python_operators(name: str, tmp_path: Path) -> None:
 
 def test_results_of_handlers_are_known_and_parameters_are_not(tmp_path: Path) -> None:
     body = """
-    on rows(n: Int) { range(0, n) |> map(i => map("id", i)) }
+    on rows(n: Int) { range(0, n) |> map(i => { id: i }) }
     on twice(xs: List) { xs |> map(x => x.id * 2) }
-    on main() { list(rows(3) |> map(r => r.id + 1), twice(rows(3)), twice(list(map("id", 1.5)))) }
+    on main() { [...rows(3) |> map(r => r.id + 1), twice(rows(3)), twice([{ id: 1.5 }])] }
     """
     got, module = run(body, tmp_path)
     assert got == "[1, 2, 3, [0, 2, 4], [3.0]]"
@@ -83,56 +83,56 @@ def test_results_of_handlers_are_known_and_parameters_are_not(tmp_path: Path) ->
 
 UNPROVEN = {
     "another kind of field": (
-        'let xs = list(map("a", 1), map("a", "x"))\nxs |> map(x => try { x.a + 1 }.error)',
+        'let xs = [{ a: 1 }, { a: "x" }]\nxs |> map(x => try { x.a + 1 }.error)',
         '[null, "cannot add String and Int: x + 1"]',
     ),
     "a record without the field": (
-        'let xs = push(list(map("a", 1)), map("b", 2))\nxs |> map(x => x.a ?? 0)',
+        "let xs = push([{ a: 1 }], { b: 2 })\nxs |> map(x => x.a ?? 0)",
         "[1, 0]",
     ),
     "a key that is computed": (
-        'let k = to_string("a")\nlet m = map("a", 1) |> with(k, "x")\n"{m.a}!"',
+        'let k = to_string("a")\nlet m = { ...{ a: 1 }, "{k}": "x" }\n"{m.a}!"',
         "x!",
     ),
     "a map with a key that is computed": (
-        'let k = to_string("a")\nlet m = map("a", 1, k, "x")\nm.a',
+        'let k = to_string("a")\nlet m = { a: 1, "{k}": "x" }\nm.a',
         "x",
     ),
-    "a field that is overwritten": ('let m = map("a", 1) |> with("a", "x")\n"{m.a}"', "x"),
-    "a field that is taken away": ('let m = map("a", 1) |> without("a")\nm.a ?? "gone"', "gone"),
-    "a field named like a property": ('let m = map("len", 7, "a", 1)\nm.len', "7"),
+    "a field that is overwritten": ('let m = { ...{ a: 1 }, a: "x" }\n"{m.a}"', "x"),
+    "a field that is taken away": ('let m = { a: 1 } |> without("a")\nm.a ?? "gone"', "gone"),
+    "a field named like a property": ("let m = { len: 7, a: 1 }\nm.len", "7"),
     "an item of another kind, later": (
-        "let xs = list(1)\nlet seen = list()\nfor i in range(0, 2) {\n"
+        "let xs = [1]\nlet seen = []\nfor i in range(0, 2) {\n"
         "    for x in xs { seen = push(seen, try { x + 1 }.value) }\n"
         '    xs = push(xs, "s")\n}\nseen',
         "[2, 2, null]",
     ),
     "lists of lists without end": (
-        "let xs = list()\nfor i in range(0, 9) { xs = list(list(), xs) }\nlen(to_string(xs)) > 9",
+        "let xs = []\nfor i in range(0, 9) { xs = [[], xs] }\nlen(to_string(xs)) > 9",
         "true",
     ),
     "two lists that are added": (
-        'let xs = list(1) + list("a")\nxs |> map(x => try { x * 2 }.value)',
+        'let xs = [1] + ["a"]\nxs |> map(x => try { x * 2 }.value)',
         "[2, null]",
     ),
     "a branch with another shape": (
-        'let m = map("a", 1)\nif 1 < 2 { m = map("a", list(1, 2)) }\nlen(m.a)',
+        "let m = { a: 1 }\nif 1 < 2 { m = { a: [1, 2] } }\nlen(m.a)",
         "2",
     ),
     "what a fallback brings": (
-        'let m = map("a", 1)\nlet v = m.zz ?? "none"\n"{v}" + "{m.a ?? 5}"',
+        'let m = { a: 1 }\nlet v = m.zz ?? "none"\n"{v}" + "{m.a ?? 5}"',
         "none1",
     ),
     "an item that may be missing": (
-        'let m = nth(list(map("a", 1)), 3) ?? map("b", 2)\nm.a ?? "no"',
+        'let m = [{ a: 1 }].get(3) ?? { b: 2 }\nm.a ?? "no"',
         "no",
     ),
     "a variable that outlives its kind": (
-        'let x = map("a", 1)\nlet y = x\nx = 5\ny.a + x',
+        "let x = { a: 1 }\nlet y = x\nx = 5\ny.a + x",
         "6",
     ),
     "effects keep their order": (
-        'let f = list(1, 2) |> filter(x => print(x) == ()) |> map(x => print("m") == ())\nf',
+        'let f = [1, 2] |> filter(x => print(x) == ()) |> map(x => print("m") == ())\nf',
         "[true, true]",
     ),
 }

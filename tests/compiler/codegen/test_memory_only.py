@@ -14,7 +14,7 @@ BODIES = {
     'delegate("Store", "_plain")': True,
     "emit told(1)": True,
     "sleep(5)": False,
-    'items.set("a", http_get("http://localhost:1/"))': False,
+    'items.set("a", http_request("GET", "http://localhost:1/"))': False,
     "_waits()": False,
     "items.keys() |> map(k => { sleep(1) k })": False,
     'delegate("Store", "_waits")': False,

@@ -20,10 +20,10 @@ def body(statements: str) -> str:
 @pytest.mark.parametrize(
     ("source", "python"),
     [
-        ("require a != () else Missing", "if a is None:"),
-        ("require a == () else There", "if a is not None:"),
-        ("require !s.has(a) else There", "if self.s.has(a):"),
-        ("require a != () && b != () else Missing", "if a is None or b is None:"),
+        ('require a != () else "Missing"', "if a is None:"),
+        ('require a == () else "There"', "if a is not None:"),
+        ('require !s.has(a) else "There"', "if self.s.has(a):"),
+        ('require a != () && b != () else "Missing"', "if a is None or b is None:"),
         ("if !(a == b) { print(1) }", "if ops.ne(a, b):"),
         ("if !(len(s.keys) == 3) { print(1) }", ".run() != 3:"),
         ("let ok = len(s.keys) > 1 if ok == true { print(1) }", "if ok:"),
@@ -53,7 +53,7 @@ def test_a_negated_float_comparison_is_not_inverted() -> None:
 
 
 def test_failures_are_raised() -> None:
-    assert "raise require_failed(" in body("require a > 1 else Low")
+    assert "raise require_failed(" in body('require a > 1 else "Low"')
     assert "ops.fail(" not in body("nowhere(a)")
     assert "ops.fail(" in body("let g = x => nowhere(x) print(g)")  # inside an expression
 

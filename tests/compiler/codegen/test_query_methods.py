@@ -48,7 +48,7 @@ def result_of(spec, argument):
         ("let m = 2  let f = r => r.n == m  rows.values |> count(f)", 1),
         ("[1, 3] |> map(m => rows.values |> count(r => r.n > m))", [3, 1]),
         ("let t = 0  for m in [1, 3] { t += rows.values |> count(r => r.n > m) }  t", 4),
-        ('rows.values |> pluck("n") |> take(rows.values |> count(r => r.n < 2))', [0, 1]),
+        ("rows.values |> map(row => row.n) |> take(rows.values |> count(r => r.n < 2))", [0, 1]),
         ('let t = 0  for r in _above(2) { t += rows.get("k{r.n}")?.n ?? 0 }  t', 7),
         (
             "let m = 0  let q = rows.values |> take(if k == 0 { m = 7  1 } else { 2 })  len(q) + m",
@@ -61,7 +61,7 @@ def test_a_query_shares_variables_and_control_flow_with_its_handler(body, expect
 
 
 def test_an_argument_of_a_stage_can_return_from_the_handler():
-    body = '_above(2) |> pluck("n") |> take(if k == 0 { return "early" } else { 1 })'
+    body = '_above(2) |> map(row => row.n) |> take(if k == 0 { return "early" } else { 1 })'
     spec = load_in_memory(generated(body))
     assert [result_of(spec, k) for k in (0, 1)] == ["early", [3]]
 

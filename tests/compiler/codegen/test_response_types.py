@@ -15,7 +15,7 @@ def told(source, name="f"):
     ("source", "expected"),
     [
         ("on f() -> Order { g() } on g() { random(5) }", ("Order", ())),
-        ("face { signal f() -> List<Int> } on f() { list(1) }", ("List<Int>", ())),
+        ("face { signal f() -> List<Int> } on f() { [1] }", ("List<Int>", ())),
         ("face { signal f() -> Map } on f() { 5 }", ("Map", ())),
         ("on f(a: Int) { a }", ("Int", ())),
         ('on f(a: Int) { if a > 1 { "x" } else { "y" } }', ("String", ())),
@@ -23,7 +23,7 @@ def told(source, name="f"):
         ("on f(s: Int) { response(s, 1) }", ("Map", ("default",))),
         ('on f() { response(200, "a,b", "Content-Type", "text/csv") }', ("Map", ("200 text/csv",))),
         ("on f(h: String) { response(201, 1, h, 2) }", ("Map", ("201 */*",))),
-        ("on f(a: Int) { require a > 1 else no 7 }", ("Int", ("409",))),
+        ('on f(a: Int) { require a > 1 else "no" 7 }', ("Int", ("409",))),
         ('on f(a: Int) { require a > 1 else 422 "no" 7 }', ("Int", ("422",))),
         ('on f() { html(500, "x") }', ("Map", ("500 text/html",))),
         ('on f() { g() } on g() { h() } on h() { redirect("/") }', ("Map", ("302",))),

@@ -19,12 +19,12 @@ HANDLER = """\
     on handler_{n}(name: String, amount: Int) {{
         let total = (book.get(name) ?? 0) + amount
         if total > {n} {{
-            require total < 1000000 else too_much
+            require total < 1000000 else "too_much"
             book.set(name, total)
         }} else {{
             total += handler_{before}("{n}", 1)
         }}
-        map("name", name, "total", total, "text", "number {{total}} of {{name}}")
+        {{ name: name, total: total, text: "number {{total}} of {{name}}" }}
     }}
 """
 

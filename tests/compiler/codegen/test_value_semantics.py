@@ -30,13 +30,13 @@ cell A {
     on _add_visible(xs: List<Int>) [per_user] { push(xs, secrets["a"] ?? 0) }
     on _add_secret(xs: List<Int>, x: Int) [bypass_policies] {
         xs = _add_visible(xs)
-        require x % 4 != 3 else Late
+        require x % 4 != 3 else "Late"
         if x % 4 == 1 { _add_secret(xs, 0) } else { xs }
     }
     on _add_line(cart: Cart, x: Int) -> Cart { { ...cart, lines: push(cart.lines, { qty: x }) } }
-    on _file(g: Any, k: String, x: Int) { let old = g[k] ?? [] with(g, k, push(old, x)) }
+    on _file(g: Any, k: String, x: Int) { let old = g[k] ?? [] { ...g, "{k}": push(old, x) } }
     on _grow(tree: Any, depth: Int) {
-        if depth <= 0 { with(tree, "n", len(tree)) }
+        if depth <= 0 { { ...tree, n: len(tree) } }
         else { { ...tree, k0: _grow(tree.k0 ?? {}, depth - 1) } }
     }
     on _add_sizes(xs: List<Int>, ys: List<Int>) { xs = push(xs, 0) push(xs, len(ys)) }
@@ -48,11 +48,13 @@ cell A {
     on _short(r: Short) -> Int { len(r.items) }
     on _int_groups(g: Map<String, List<Int [le(6)]>>) -> Int { len(g) }
     on _float_groups(g: Map<String, List<Float>>) -> String { to_json(g) }
-    on _widened(g: Any, k: String) -> Map<String, List<Float>> { with(g, k, push(g[k] ?? [], 1)) }
+    on _widened(g: Any, k: String) -> Map<String, List<Float>> {
+        { ...g, "{k}": push(g[k] ?? [], 1) }
+    }
     on _add(xs: List<Int>, x: Int) -> List<Int> { push(xs, x) }
     on _add_new(xs: List<Int>, x: Int) { if contains(xs, x) { return xs } _add(xs, x) }
     on _add_all(xs: List<Int>, ys: List<Int>) { for y in take(ys, 3) { xs = [...xs, y] } xs }
-    on _add_or_fail(xs: List<Int>, x: Int) { xs = push(xs, x) require x % 3 != 2 else Odd xs }
+    on _add_or_fail(xs: List<Int>, x: Int) { xs = push(xs, x) require x % 3 != 2 else "Odd" xs }
     on _add_and_store(xs: List<Int>, x: Int) { rows.set("kept", xs) push(xs, x) }
     on _add_stored(xs: List<Int>, x: Int) { push(xs, if rows.has("kept") { x } else { 0 }) }
     on _add_default(x: Int, xs: List<Int> = [7]) { for j in range(0, 2) { xs = xs + [x] } xs }
@@ -60,7 +62,7 @@ cell A {
         if x <= 0 { xs } else { _count_down(push(xs, x), x - 1) }
     }
     on _collect(acc: Acc, x: Int) -> Acc { Acc { ...acc, items: push(acc.items, x) } }
-    on _put(m: Map<String, Int>, k: String, x: Int) -> Map<String, Int> { with(m, k, x) }
+    on _put(m: Map<String, Int>, k: String, x: Int) -> Map<String, Int> { { ...m, "{k}": x } }
     on _small(m: Map<String, Int [le(5)]>, k: String) -> Int { m[k] ?? 0 }
     on _total(xs: List<Int [le(6)]>) -> Int { len(xs) }
     on _floats(m: Map<String, Float>) -> String { to_json(m) }
@@ -106,7 +108,7 @@ L
 OTHER
 []
 reduce([1, 2], L, (a, x) => push(a, x + len(a)))
-reduce([1, 2], L, p => [...p.acc, p.val])
+reduce([1, 2], L, (acc, val) => [...acc, val])
 reduce([1, 2], L, (a, x) => { rows.set("step", a) push(a, x) })
 reduce([1, 2], { a: L, b: [] }, (p, x) => { a: push(p.a, x), b: p.a }).b
 """
@@ -137,35 +139,35 @@ r = Acc { ...r, more: LIST(r.more) }
 r = { items: r.more, more: r.items }
 r = _collect(r, N)
 g = { ...g, "{k}": LIST(g[k] ?? []) }
-g = with(g, k, LIST(g["k0"] ?? []))
+g = { ...g, "{k}": LIST(g["k0"] ?? []) }
 g = { ...g, "{k}": LIST(g[k] ?? []), k1: LIST(g["k1"] ?? []) }
 m = { ...m, "{k}": N }
-m = with(m, "k{i}", N)
-m = merge(m, { "{k}": N })
+m = { ...m, "k{i}": N }
+m = { ...m, ...{ "{k}": N } }
 m = { ...m, ...given }
 m = without(m, k)
 m = _put(m, k, N)
 m = { ...m, "{k}": _same(if i == 2 { "text" } else { i }) }
 m = reduce([1, 2], m, (a, x) => { ...a, "k{x}": len(a) })
-any = with(any, k, i)
+any = { ...any, "{k}": i }
 any = push(any, i)
 any = any[0]
 any = _grow(any, 2)
-any = with(any, k, with(any[k] ?? {}, "n", N))
+any = { ...any, "{k}": { ...any[k] ?? {}, n: N } }
 xs += _same([N])
 g = _file(g, k, N)
-g = _compared(g[k], with(g, k, LIST(g[k] ?? [])))
-g = with(g, _same(g)[k] ?? [], [N], k, LIST(g[k] ?? []))
+g = _compared(g[k], { ...g, "{k}": LIST(g[k] ?? []) })
+g = { ...g, "{_same(g)[k] ?? []}": [N], "{k}": LIST(g[k] ?? []) }
 g = _same(_widened(g, k))
-g = with(g, lowercase(k), LIST(g[lowercase(k)] ?? []))
-g = match g[k] { () -> with(g, k, [N])  t -> with(g, k, LIST(t)) }
-g = reduce([0, 1], g, (a, x) => { let t = a["k{x}"] ?? [] ; with(a, "k{x}", LIST(t)) })
+g = { ...g, "{lowercase(k)}": LIST(g[lowercase(k)] ?? []) }
+g = match g[k] { () -> { ...g, "{k}": [N] }  t -> { ...g, "{k}": LIST(t) } }
+g = reduce([0, 1], g, (a, x) => { let t = a["k{x}"] ?? [] ; { ...a, "k{x}": LIST(t) } })
 pair = (LIST(pair[0]), LIST(pair[1]))
 pair = (pair[1], pair[0])
 floats = push(floats, N)
 floats = floats + [N, N]
 cart = { ...cart, lines: push(cart.lines, { qty: N }) }
-cart = Cart { ...cart, groups: with(cart.groups, k, push(cart.groups[k] ?? [], { qty: N })) }
+cart = Cart { ...cart, groups: { ...cart.groups, "{k}": push(cart.groups[k] ?? [], { qty: N }) } }
 cart = _add_line(cart, N)
 """
 ALIASES = """
@@ -205,11 +207,11 @@ let t = LIST(r.items) ; BETWEEN r = { ...r, items: LIST(t) }
 let t = LIST(r.items) ; BETWEEN r = { ...r, more: t }
 let { items: t, more } = r ; BETWEEN r = { items: LIST(t), more: LIST(more) }
 let (t, other) = pair ; BETWEEN pair = (LIST(t), other)
-let t = LIST(g[k] ?? []) ; BETWEEN g = with(g, k, LIST(t))
-let t = LIST(g[k] ?? []) ; BETWEEN g = with(g, "k0", t)
-let t = g["k0"] ?? [] ; g = with(g, k, LIST(g[k] ?? [])) ; BETWEEN
-let j = k ; let t = LIST(g[j] ?? []) ; j = "k0" ; g = with(g, j, t)
-for j in ["k0", "k1"] { let t = LIST(g[j] ?? []) ; if j == k { g = with(g, j, t) } BETWEEN }
+let t = LIST(g[k] ?? []) ; BETWEEN g = { ...g, "{k}": LIST(t) }
+let t = LIST(g[k] ?? []) ; BETWEEN g = { ...g, k0: t }
+let t = g["k0"] ?? [] ; g = { ...g, "{k}": LIST(g[k] ?? []) } ; BETWEEN
+let j = k ; let t = LIST(g[j] ?? []) ; j = "k0" ; g = { ...g, "{j}": t }
+for j in ["k0", "k1"] { let t = LIST(g[j] ?? []) ; if j == k { g = { ...g, "{j}": t } } BETWEEN }
 let u = { items: LIST(r.items), more: r.more } ; let t = u.more ; BETWEEN r = u
 let u = Acc { items: r.items, more: LIST(r.more) } ; let t = LIST(r.items) ; BETWEEN r = u
 let u = (LIST(pair[0]), pair[1]) ; let t = pair[0] ; BETWEEN pair = u
@@ -221,18 +223,18 @@ log = push(log, len(t))
 log = push(log, t)
 log = push(log, to_json(VALUE))
 later_value = x => t
-require i != 2 else Second
+require i != 2 else "Second"
 if i == 1 { continue }
 if i == 3 { break }
 if i == 4 { return [xs, t, g, r] }
-let tried = try { if i >= 0 { t = push(t, N) ; require i != 1 else First ; 0 } else { 1 } }
+let tried = try { if i >= 0 { t = push(t, N) ; require i != 1 else "First" ; 0 } else { 1 } }
 UPDATE
 """
 PEEKS = """
 rows.set("peek", t)
 rows.set("peek", len(t))
 rows.set("peek", len(OTHER))
-require i != 2 else Second
+require i != 2 else "Second"
 """
 STEPS = """
 xs = push(xs, d)
@@ -245,46 +247,46 @@ let t = WALK(xs, d - 1) ; xs = push(xs, len(t))
 let t = push(xs, d) ; if len(t) % 3 == 0 { return xs } xs = t
 if len(xs) % 2 == 0 { return WALK(push(xs, d), d - 1) }
 if len(xs) == 3 { rows.set("walked", xs) }
-require len(xs) != 7 else Seven
+require len(xs) != 7 else "Seven"
 xs = (try { WALK(xs, d - 1) }).value ?? xs
 """
 OWNING = """xs = push(xs, i)
     r = { ...r, items: push(r.items, i) }
-    g = with(g, "k0", push(g["k0"] ?? [], i))
-    m = with(m, k, 0)
+    g = { ...g, k0: push(g["k0"] ?? [], i) }
+    m = { ...m, "{k}": 0 }
 """
 HAZARDS = (
     "ys = [] ys = push(ys, i) let t = push(ys, 0)",
-    "let t = push(xs, 0) try { if n > 0 { require i != 1 else First xs = t } else { xs = t } }",
+    'let t = push(xs, 0) try { if n > 0 { require i != 1 else "First" xs = t } else { xs = t } }',
     """let t = xs try { if n > 0 { xs = push(xs, 0) return idiv(1, 0) } else { return 0 } }
     log += [len(t)]""",
     """for j in ["k0", "k1"] {
-        g = with(g, j, [0]) g = with(g, j, push(g[j] ?? [], 1)) log += [to_json(g)]
+        g = { ...g, "{j}": [0] } g = { ...g, "{j}": push(g[j] ?? [], 1) } log += [to_json(g)]
         let t = push(g[j] ?? [], 2)
     }
     g = {}""",
     "r = { items: r.items, more: if n > 0 { let t = push(r.items, 0) start } else { [] } }",
-    'let j = "k0" let t = g[j] ?? [] j = "k{i + 1}" g = with(g, j, t)',
-    'let j = "k0" let t = g t = { "{j}": push(t[j] ?? [], 0) } j = "k1" g = with(g, j, [])',
+    'let j = "k0" let t = g[j] ?? [] j = "k{i + 1}" g = { ...g, "{j}": t }',
+    'let j = "k0" let t = g t = { "{j}": push(t[j] ?? [], 0) } j = "k1" g = { ...g, "{j}": [] }',
     "xs = reduce([1, 2], xs, (a, x) => push(a, len(xs)))",
     "xs = reduce(xs, xs, (a, x) => if len(a) < 20 { push(a, 0) } else { a })",
     "xs = _backtrack(xs, 1)",
-    """let j = -1 any = [push(any[0] ?? [], i)] any = with({}, 0, any[0], j, any[j])
-    any = with(any, 0, push(any[0], 7))""",
+    """let j = -1 any = [push(any[0] ?? [], i)] any = { ...{}, "{0}": any[0], "{j}": any[j] }
+    any = { ...any, "{0}": push(any[0], 7) }""",
     "r = { ...r, items: _compared(r, push(r.items, 0)) }",
-    'g = _compared(g["k0"], with(g, "k0", push(g["k0"] ?? [], 0)))',
-    'g = with(g, g["k0"], [0], "k0", push(g["k0"] ?? [], 0))',
+    'g = _compared(g["k0"], { ...g, k0: push(g["k0"] ?? [], 0) })',
+    'g = { ...g, "{g["k0"]}": [0], k0: push(g["k0"] ?? [], 0) }',
     "pair = (pair[0], push(pair[1], 0)) log = push(log, pair.last)",
     "xs = _add_sizes(xs, xs)",
-    """let t = with(m, k, 1) try { if n > 0 { t = with(t, "z", i * 2) } else { () } }
+    """let t = { ...m, "{k}": 1 } try { if n > 0 { t = { ...t, z: i * 2 } } else { () } }
     m = t _small(m, k)""",
-    'try { if n > 0 { g = with(_same(_widened(g, k)), "z", [idiv(1, 0)]) } else { () } }',
+    "try { if n > 0 { g = { ..._same(_widened(g, k)), z: [idiv(1, 0)] } } else { () } }",
     "_float_groups(g)",
     "log = push(log, sort_by(g.values, x => 0))",
     "log = push(log, try { if n > 0 { require i == 9 else 422 { xs }\n0 } else { 1 } })",
     "let t = try { if n > 0 { require i == 9 else 422 { xs }\n0 } else { 1 } }\nlog += [t]",
     "let t = xs xs = push(xs, 0) require i != 2 else 422 { t }",
-    'g = _same(_widened(with(g, "given", start), k))',
+    "g = _same(_widened({ ...g, given: start }, k))",
 )
 """Statements that would see an update in place after `OWNING`, each in another way."""
 VALUES = "xs\nys\nr\nr.items\ng\ng[k]\nm\nany\nany[0]\npair\npair[0]\nfloats\ncart\ncart.lines"

@@ -274,7 +274,7 @@ def test_fix_checks_a_program_as_often_for_many_files_as_for_two(folder):
     counts = []
     for number in (2, 6):
         modules = {
-            f"p{number}/{folder}m{at}.cell": f"cell M{at} {{ on n(x: List) {{ x.length }} }}"
+            f"p{number}/{folder}m{at}.cell": f"cell M{at} {{ on n(x: String) {{ take(3, [x]) }} }}"
             for at in range(number)
         }
         uses = "".join(f"use {folder.replace('/', '::')}m{at}\n" for at in range(number))

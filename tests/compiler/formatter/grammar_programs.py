@@ -63,7 +63,7 @@ SAMPLES = {
     "OPTIONS_HERE": ["["],
     "BRACE_HERE": ["\b{"],
     "TOUCHING_BRACKET": ["\b["],  # see `derive`
-    "inner_assertion": ["ensure a"],  # `assert` is valid only in a test
+    "inner_assertion": ["break"],  # `assert` is valid only in a test
     "qualified_slot": ["Shop.items"],
     "former_name": ["old", "Old", "Old.Inner"],
     "WAS_AHEAD": [""],

@@ -61,7 +61,7 @@ def test_leading_minus_continues_any_expression_except_a_plain_call() -> None:
 
 
 def test_an_operator_may_follow_a_plain_call_on_the_next_line() -> None:
-    assert body_of("list(1)\n|> len()\n> 2") == (n.ExprStmt(expr_of("list(1) |> len() > 2")),)
+    assert body_of("[1]\n|> len()\n> 2") == (n.ExprStmt(expr_of("[1] |> len() > 2")),)
 
 
 def test_a_parenthesis_after_a_name_is_a_call_on_any_line() -> None:
@@ -150,7 +150,7 @@ def test_elsewhere_later_is_a_name(text: str) -> None:
 
 
 def test_emit_begins_a_statement() -> None:
-    assert body_of("emit a(b) signal c()") == (n.Emit("a", (b,)), n.Emit("c", ()))
+    assert body_of("emit a(b) emit c()") == (n.Emit("a", (b,)), n.Emit("c", ()))
     assert body_errors("emit = 5")
 
 

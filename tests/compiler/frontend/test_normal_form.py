@@ -34,7 +34,7 @@ def loaded(code):
         "(xs |> len()) + 1",
         "(xs |> first()).size",
         "1 + 2 |> A.twice()",
-        '{ a: 1 } |> with("b", 2)',
+        '{ a: 1 } |> without("b")',
         "len(xs |> reverse)",
         "if xs == [] { 1 } else if true { 2 } else { xs |> len }",
     ],

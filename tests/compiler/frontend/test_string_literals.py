@@ -54,7 +54,7 @@ def test_non_interpolations_stay_literal(text: str) -> None:
         ("true", n.Bool(True)),
         ("3", n.Int(3)),
         ("x*1.5", n.Binary("*", n.Name("x"), n.Float(1.5))),
-        ('map("k", n)', n.MapLit((n.Str("k", ("k",)), n.Name("n")))),
+        ("({ k: n })", n.MapLit((n.Str("k", ("k",)), n.Name("n")))),
         ("-x", n.Unary("-", n.Name("x"))),
         ("A", n.Name("A")),
     ],

@@ -4,7 +4,7 @@ import pytest
 
 from tests.compiler.frontend.frontend_snippets import errors_of, parse_text
 
-STATEMENT = "statement (let, return, if, match, signal, require, or expression)"
+STATEMENT = "statement (let, return, if, match, emit, require, or expression)"
 SECTION = "face, memory, interior, on, rule, state, every, or scale"
 
 

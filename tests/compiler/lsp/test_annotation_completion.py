@@ -26,8 +26,8 @@ from somac.lsp.completion import complete_at
         ("setting KEY: String [", "secret", "body"),
         ("cell A {\n  on f(id: Int) { let xs = [", "id", "user"),
         ("cell A {\n  on f() [", "user", "deterministic"),
-        ("cell A {\n  on f() { let xs = [", "http_request", "http_get"),
-        ("cell A {\n  on f() { let xs = [", "filter", "filter_by"),
+        ("cell A {\n  on f() { let xs = [", "http_request", "str_len"),
+        ("cell A {\n  on f() { let xs = [", "filter", "str_at"),
     ],
 )
 def test_annotations_are_offered_where_they_apply(text, offered, absent):

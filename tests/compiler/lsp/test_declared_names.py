@@ -20,7 +20,7 @@ cell Desk {
     on edit(page: Page<Ticket>, change: Patch<Draft>) {
         let f: Draft = from_json("", Draft?) ?? fail(404, "no")
         let { title, status: now } = Draft { ...f }
-        print(title, now, Door.Open, list(1))
+        print(title, now, Door.Open, take(1, [2]))
         page.items |> map(Desk.shown)
     }
 }
@@ -72,7 +72,7 @@ def test_outline_hover_and_quick_fix(document):
     assert names == ["Status", "Door", "Draft", "Ticket", "Page", "Desk"]
     assert "cell type Page<T> { items" in hover(document, TEXT.rindex("Page"))
     assert "title: String" in hover(document, TEXT.index("title, status"))
-    assert [fix.edits[0].text for fix, _ in quick_fixes(document.exact)] == ["[1]"]
+    assert [fix.edits[0].text for fix, _ in quick_fixes(document.exact)] == ["[2]"]
 
 
 def test_settings_are_symbols(tmp_path):

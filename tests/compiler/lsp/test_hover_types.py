@@ -12,7 +12,7 @@ cell A {
     rule "r" for (key, old -> new) in users, row in users where old != () { old != row }
     on f(id: String) {
         let found = users.get(id)
-        require found != () else missing
+        require found != () else "missing"
         for other in users.values { print(other.bio, found) }
         users.values |> map(u => { name: u.name })
     }

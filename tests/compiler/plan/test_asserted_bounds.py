@@ -66,7 +66,7 @@ def test_true_bounds_pass():
 def test_the_length_of_a_list_slot_is_counted():
     text = """cell Log {
         memory { log: List<Int> [persistent] }
-        on add(n: Int) [POST "/add"] { log.push(n) }
+        on add(n: Int) [POST "/add"] { log.append(n) }
         on size() [GET "/size", bounded] { [len(log.list), log.values |> map(n => n) |> len] }
         on large() [GET "/large", scan] { log.values |> count(n => n > 6) }
     }"""

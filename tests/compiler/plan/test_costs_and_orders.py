@@ -53,16 +53,16 @@ def codes(*args):
 
 
 ORDERS = {
-    'sort_by("code") |> pluck("code")': ["00123", "10", "2", "9"],
-    'sort_by("due") |> pluck("due")': [None, -2, 0, 1],
-    'sort_by("due", "desc") |> pluck("due")': [1, 0, -2, None],
-    'sort_by("level", "id", "desc") |> pluck("id")': [3, 1, 2, 0],
-    'sort_by(r => (r.paid, -r.id)) |> pluck("id")': [1, 0, 3, 2],
+    'sort_by("code") |> map(row => row.code)': ["00123", "10", "2", "9"],
+    'sort_by("due") |> map(row => row.due)': [None, -2, 0, 1],
+    'sort_by("due", "desc") |> map(row => row.due)': [1, 0, -2, None],
+    'sort_by("level", "id", "desc") |> map(row => row.id)': [3, 1, 2, 0],
+    "sort_by(r => (r.paid, -r.id)) |> map(row => row.id)": [1, 0, 3, 2],
     'agg("paid", "code:min") |> map(g => [g.paid, g.code_min])': [[False, "10"], [True, "00123"]],
-    'agg("due", "count") |> pluck("due")': [-2, None, 0, 1],
-    'agg("level", "id:sum") |> sort_by("level") |> pluck("id_sum")': [4, 2],
-    'pluck("code") |> sort("desc")': ["9", "2", "10", "00123"],
-    'pluck("level") |> sort() |> map(x => x == Low)': [True, True, False, False],
+    'agg("due", "count") |> map(row => row.due)': [-2, None, 0, 1],
+    'agg("level", "id:sum") |> sort_by("level") |> map(row => row.id_sum)': [4, 2],
+    'map(r => r.code) |> sort("desc")': ["9", "2", "10", "00123"],
+    "map(r => r.level) |> sort() |> map(x => x == Low)": [True, True, False, False],
 }
 
 
@@ -72,8 +72,8 @@ def test_declared_types_give_the_order():
 
 
 def test_rows_of_inferred_types_are_ordered_by_them():
-    rows = 'split("10 9", " ") |> map(n => map("n", n))'
-    assert result(f'{rows} |> sort_by("n") |> pluck("n")') == ["10", "9"]
+    rows = 'split("10 9", " ") |> map(n => { n: n })'
+    assert result(f'{rows} |> sort_by("n") |> map(row => row.n)') == ["10", "9"]
     assert result('[{ n: 1 }] |> agg("n", "count")') == [{"n": 1, "count": 1}]
 
 
@@ -293,7 +293,7 @@ def test_hidden_work_fails_the_check(handler, properties, tmp_path):
         ("let new = { ...page, limit: n }\n s.values |> take(X.limit)", "page", "new"),
         ("let new = { ...row, limit: n }\n s.values |> take(min(X.limit, 5))", "row", "new"),
         ("_list({ ...page, X })", "path: []", "limit: n"),
-        ("_list(merge(page, { X }))", "path: []", "limit: n"),
+        ("_list({ ...page, ...{ X } })", "path: []", "limit: n"),
     ],
 )
 def test_a_bound_rests_only_on_what_was_validated(body, valid, invalid):
@@ -324,7 +324,7 @@ def test_filters_and_orders_add_up_unless_a_bound_needs_their_combinations(annot
     handler = f"""on f(level: Level?, paid: Bool?, by: String, way: String) {annotation} {{
         require contains(["id", "code"], by) else 422 "unknown column"
         s.values |> filter(r => (level == () || r.level == level) && (paid == () || r.paid == paid))
-            |> sort_by(by, way) |> take(2) |> pluck("id")
+            |> sort_by(by, way) |> take(2) |> map(row => row.id)
     }}"""
     assert f"writes {entries} index entries per row" in plans_text(program(handler))
     assert not annotation or not codes(handler)
@@ -337,11 +337,14 @@ def test_filters_and_orders_add_up_unless_a_bound_needs_their_combinations(annot
 def test_a_sort_column_may_be_a_field_of_a_record(tested, scans):
     handler = f"""on f(by: Place, other: Place) {{
         require contains(["id", "code"], {tested}.zip) else 422 "unknown column"
-        s.values |> sort_by(by.zip) |> take(2) |> pluck("id")
+        s.values |> sort_by(by.zip) |> take(2) |> map(row => row.id)
     }}"""
     assert bool(codes(handler)) == scans
     with started(handler) as app:
         assert app.call("A", "f", ({"zip": "code"}, {"zip": "id"})) == [2, 1]
+
+
+LAST_ROWS = "reverse() |> take(n) |> reverse()"
 
 
 @pytest.mark.parametrize("order", ['"paid", way', '"code", way', '"level", way, "code", way'])
@@ -349,8 +352,8 @@ def test_an_index_serves_both_directions_with_ties_in_key_order(order):
     handlers = """memory { m: Map<Int, Row> [persistent, local] }
     on copy() { for r in s.values { m.set(r.id, r) } }"""
     for name, rows in ("f", "{}.values"), ("naive", "({}.values + [])"):
-        ends = [(slot, end) for slot in "sm" for end in ("take", "bottom")]
-        pages = (f"{rows.format(slot)} |> sort_by({order}) |> {end}(n)" for slot, end in ends)
+        ends = [(slot, end) for slot in "sm" for end in ("take(n)", LAST_ROWS)]
+        pages = (f"{rows.format(slot)} |> sort_by({order}) |> {end}" for slot, end in ends)
         handlers += f"on {name}(way: String, n: Int) {{ return [{', '.join(pages)}] }}"
     with started(handlers) as app:
         for number in range(4, 24):
@@ -363,7 +366,7 @@ def test_an_index_serves_both_directions_with_ties_in_key_order(order):
 @pytest.mark.parametrize(
     ("condition", "uses", "rows"),
     [
-        ("r.id >= 0", "nth(xs, idiv(len(xs), 2))", 4),
+        ("r.id >= 0", "xs.get(idiv(len(xs), 2))", 4),
         ("r.id % n == 0", "(len(xs), take(xs, 2))", 4),
         ("r.id >= 0", '(len(xs), sum_by(xs, "id"), avg_by(xs, "due"))', 3),
     ],
@@ -378,7 +381,7 @@ def test_a_query_that_is_used_twice_reads_its_rows_once(condition, uses, rows):
 def test_a_fixed_plan_builds_no_query(monkeypatch):
     monkeypatch.setattr(std, "slot_query", None)
     body = """return [(s.values |> find(r => r.code == "10"))?.id, s.values |> count(r => r.paid),
-        s.values |> filter(r => r.id < 3) |> sort_by("id", "desc") |> take(2) |> pluck("id")]"""
+        s.values |> filter(r => r.id < 3) |> sort_by("id", "desc") |> take(2) |> map(r => r.id)]"""
     assert result(body) == [1, 2, [2, 1]]
 
 

@@ -32,13 +32,15 @@ FOUND = {
         "customer",
         "total",
     ),
-    "on f(m: Map) { orders.values |> any(o => o.due <= now() - m.days * 1d) }": ("due",),
+    "on f(m: Map) { orders.values |> any(o => o.due <= idiv(now_ms(), 1000) - m.days * 1d) }": (
+        "due",
+    ),
     'on f() { orders.values |> find(o => get_status(o.id) == "queued") }': ("get_status(id)",),
     'on f() { for o in orders.values { if get_status(o.id) == "queued" { return o } } }': (
         "get_status(id)",
     ),
-    'on f(n: Int) { orders.values |> sort_by("due", "desc") |> top(n) }': ("due desc",),
-    'on f() { orders.values |> filter(o => o.a == 1) |> sort_by("due") |> top(3) }': ("a", "due"),
+    'on f(n: Int) { orders.values |> sort_by("due", "desc") |> take(n) }': ("due desc",),
+    'on f() { orders.values |> filter(o => o.a == 1) |> sort_by("due") |> take(3) }': ("a", "due"),
 }
 FOUND['on f() { orders.values |> agg("kind", "kind:count") }'] = ("kind",)
 FOUND["on f(c: String) { orders.values |> filter(o => o.customer == c || o.total > 1) }"] = (
@@ -49,13 +51,13 @@ FOUND["on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c
     "customer",
     "total",
 )
-FOUND['on f() { orders.values |> filter(o => fits(o)) |> sort_by("due") |> top(3) }'] = ("due",)
+FOUND['on f() { orders.values |> filter(o => fits(o)) |> sort_by("due") |> take(3) }'] = ("due",)
 NOT_FOUND = [
     'on f() { orders.values |> agg("kind", "price:sum") }',
     "on f() { orders.values |> filter(o => o.customer == o.payer) }",
     "on f() { orders.values |> filter(o => o.total == random()) }",  # differs for each row
     "on f() { orders.values |> filter(o => o.total == next_id()) }",
-    "on f() { orders.values |> filter(o => o.len == 2) }",  # the size of the Map
+    "on f() { orders.values |> filter(o => len(o) == 2) }",  # the size of the Map
     "on f() { orders.values |> filter(o => o.customer != 1) }",
     "on f(o: Map) { for x in orders.values { if x.a == 1 { orders.delete(x.id) } } }",  # a result
     "on f(orders: Map) { orders.values |> filter(o => o.a == 1) }",  # a variable

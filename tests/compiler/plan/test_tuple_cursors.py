@@ -35,7 +35,7 @@ def test_a_cursor_with_optional_fields_selects_the_rows_beyond_it(declared, op):
         on page(a: {declared}?, b: {declared}?, id: Int?) {{
             let cursor = (a, b, id)
             [rows.values |> filter(r => {test})
-                |> sort_by("a", "{way}", "b", "{way}", "id", "{way}") |> take(4) |> pluck("id"),
+                |> sort_by("a", "{way}", "b", "{way}", "id", "{way}") |> take(4) |> map(r => r.id),
              rows.values |> filter(r => (r.a, r.b, r.id) {op} cursor) |> len(),
              rows.values |> map(r => {test})]
         }}

@@ -92,7 +92,7 @@ class _Writer:
             + " }",
             *(f'rule "rule {at}" {self._rule()}' for at in range(3)),
             "on _amount(key: String, more: Int = 1) { if p.has(key) { return p.get(key) } more }",
-            'on _checked(n: Int) { if n < 0 { map("error", "no") } else { map("value", n) } }',
+            'on _checked(n: Int) { if n < 0 { { error: "no" } } else { { value: n } } }',
             "on _price() { decimal(1) }",
             self._rarely("scale { replicas: 2  consistency: eventual }", *[""] * 3),
         ]
@@ -124,7 +124,7 @@ class _Writer:
         head, names = "(id: String, n: Int", ("id", "n")
         parts = [
             f"on _job_failed{head}, error: Map) {self._body(names)}",
-            f'on send{head}) [outside] {{ require n != 2 else no  map("n", n) }}',
+            f'on send{head}) [outside] {{ require n != 2 else "no"  {{ n: n }} }}',
             f"on send_done{head}, x: Any) {self._body((*names, 'x'))}",
             f"on send_failed{head}, error: Map) {self._body(names)}",
         ]
@@ -143,7 +143,9 @@ class _Writer:
 
     def _body(self, names: Sequence[str]) -> str:
         self._names = set(names)
-        guards = [f"require ({self._condition()}) else no" for _ in range(self._rng.randint(0, 1))]
+        guards = [
+            f'require ({self._condition()}) else "no"' for _ in range(self._rng.randint(0, 1))
+        ]
         statements = [self._statement() for _ in range(self._rng.randint(1, 2))]
         if "loops" in self._features and names and self._rng.random() < 0.1:
             self._eventful = True
@@ -189,7 +191,7 @@ class _Writer:
                 self._write,
                 lambda: f"if {self._condition()} {{ {self._statement()} }}",
                 lambda: f"if {self._condition()} {{ {self._write()} }} else {{ {self._write()} }}",
-                lambda: f"require ({self._condition()}) else no",
+                lambda: f'require ({self._condition()}) else "no"',
             ],
             control=[
                 lambda: f"if {self._condition()} {{ return () }}",
@@ -239,7 +241,7 @@ class _Writer:
             ],
             records=[
                 lambda: f"r.set({key}, {{ n: {self._number()}, s: {self._key()} }})",
-                lambda: f'r.set({key}, r.get({self._key()}) |> with("n", {self._number()}))',
+                lambda: f"r.set({key}, {{ ...r.get({self._key()}), n: {self._number()} }})",
                 lambda: f"r.set({key}, {{ ...r.get({key}), s: {self._key()} }})",
                 lambda: f"w.set({key}, {self._key()})",
                 lambda: f"{self._pick('r', 'w')}.delete({key})",

@@ -40,11 +40,11 @@ PAIRS = {
     "try rolls back": (
         f"{SLOTS} {POSITIVE} on f(id: String) {{ try {{ _g(id) }} }}"
         "on _g(id: String) { n.set(id, 0 - 1)  ? }",
-        "require false else no",
+        'require false else "no"',
         "()",
     ),
     "an Int key is its String": (
-        f'{SLOTS} rule "r" !n.has("7") on f(id: Int) {{ require id > ? else no  n.set(id, 1) }}',
+        f'{SLOTS} rule "r" !n.has("7") on f(id: Int) {{ require id > ? else "no"  n.set(id, 1) }}',
         "7",
         "6",
     ),
@@ -60,7 +60,7 @@ PAIRS = {
     ),
     "decimals": (
         'memory { d: Map<String, Decimal> } rule "r" (d.get(_id) ?? 0) >= 0 on f(id: String, '
-        "x: Decimal) { require x > decimal(?) else no  d.set(id, x - decimal(0.5)) }",
+        'x: Decimal) { require x > decimal(?) else "no"  d.set(id, x - decimal(0.5)) }',
         "0.5",
         "0.49",
     ),
@@ -121,20 +121,22 @@ PAIRS = {
     ),
     "the clock advances": (
         f'{SLOTS} rule "r" !n.has(_id) || n.get(_id) > ? '
-        "on f(id: String, at: Int) { require at > 0 && at > now() else no  n.set(id, at) }",
+        'on f(id: String, at: Int) { require at > 0 && at > now_ms() else "no"  n.set(id, at) }',
         "0",
-        "now()",
+        "idiv(now_ms(), 1000)",
     ),
     "a job keeps its arguments": (
-        f"{SLOTS} {POSITIVE} on f(id: String, x: Int) {{ require x >= ? else no  later _g(id, x) }}"
+        f"{SLOTS} {POSITIVE}"
+        f' on f(id: String, x: Int) {{ require x >= ? else "no"  later _g(id, x) }}'
         "on _g(id: String, x: Int) { n.set(id, x) }",
         "0",
         "-1",
     ),
     "a job with each may run again": (
         f'{SLOTS} rule "r" (n.get(_id) ?? 0) <= 1 '
-        "on f(id: String) { require !m.has(id) else no  m.set(id, 1)  later _g(id) }"
-        "on _g(id: String) { n.set(id, (n.get(id) ?? 0) + 1)  ? x in [1] { ensure x == 1 } }",
+        'on f(id: String) { require !m.has(id) else "no"  m.set(id, 1)  later _g(id) }'
+        "on _g(id: String) { n.set(id, (n.get(id) ?? 0) + 1)"
+        '  ? x in [1] { require x == 1 else "no" } }',
         "for",
         "each 1",
     ),
@@ -146,7 +148,7 @@ PAIRS = {
     ),
     "a field of a response is the same twice": (
         f"{SLOTS} {POSITIVE} on f(id: String) {{ later g(id) }} on g(id: String) [outside] {{ 1 }}"
-        "on g_done(id: String, r: Map) { require r.data.a > 0 else no  n.set(id, r.data.?) }",
+        'on g_done(id: String, r: Map) { require r.data.a > 0 else "no"  n.set(id, r.data.?) }',
         "a",
         "b",
     ),
@@ -158,7 +160,8 @@ PAIRS = {
     ),
     "a loop over an argument": (
         f"{SLOTS} {POSITIVE} on add(id: String) {{ n.set(id, 5) }} on f(ids: List<String>) {{ "
-        "for id in ids { require (n.get(id) ?? 0) > ? else no  n.set(id, (n.get(id) ?? 0) - 1) } }",
+        'for id in ids { require (n.get(id) ?? 0) > ? else "no"'
+        "  n.set(id, (n.get(id) ?? 0) - 1) } }",
         "0",
         "-1",
     ),
@@ -193,7 +196,7 @@ PAIRS = {
     ),
     "a loop that adds": (
         f"{SLOTS} {POSITIVE} on f(id: String, xs: List<Int>) {{ let sum = 0 "
-        "for x in xs { require x >= ? else no  sum += x }  n.set(id, sum) }",
+        'for x in xs { require x >= ? else "no"  sum += x }  n.set(id, sum) }',
         "0",
         "-1",
     ),
@@ -218,7 +221,7 @@ PAIRS = {
     ),
     "a subscription can call only public handlers": (
         f'{SLOTS} {POSITIVE} on init() {{ subscribe("ws://127.0.0.1:9") }} '
-        "on tick(x: Int) { require x > 0 else no  ?(x) } on ?(x: Int) { n.set(1, x) }",
+        'on tick(x: Int) { require x > 0 else "no"  ?(x) } on ?(x: Int) { n.set(1, x) }',
         "_keep",
         "keep",
     ),
@@ -228,7 +231,7 @@ PAIRS = {
         "-1",
     ),
     "a rule that holds at any time": (
-        f'{SLOTS} rule "r" _covered(_id, now()) '
+        f'{SLOTS} rule "r" _covered(_id, idiv(now_ms(), 1000)) '
         "on _covered(id: String, at: Int) { (n.get(id) ?? 0) < at || (m.get(id) ?? 0) + 5 >= at } "
         "on f(id: String, at: Int) { n.set(id, at + ?)  m.set(id, at) }",
         "5",
@@ -237,7 +240,7 @@ PAIRS = {
     "concurrent decrements": (
         f"{SLOTS} {POSITIVE} scale {{ replicas: 2  consistency: eventual }} "
         "on add(id: String) { n.set(id, (n.get(id) ?? 0) + 2) }"
-        "on f(id: String) { require (n.get(id) ?? 0) > 0 else no "
+        'on f(id: String) { require (n.get(id) ?? 0) > 0 else "no" '
         "n.set(id, (n.get(id) ?? 0) ? 1) }",
         "+",
         "-",
@@ -263,7 +266,7 @@ def test_only_the_correct_program_is_proved(name):
 
 def test_a_default_fills_a_missing_field():
     body = 'memory { u: Map<String, U> } rule "r" !u.has(_id) || u.get(_id).n == () '
-    body += 'on f(id: String) { u.set(id, map("a", 1)) }'
+    body += "on f(id: String) { u.set(id, { a: 1 }) }"
     assert proof_of(body, before="cell type U { a: Int, n: Int? }").proved
     assert not proof_of(body, before="cell type U { a: Int, n: Int = 1 }").proved
 
@@ -275,7 +278,7 @@ def test_checked_writes_are_a_guarantee():
 
 def test_a_proof_names_its_lemmas_and_assumptions():
     body = f"{SLOTS} {POSITIVE} on f(id: String) {{ n.set(id, m.get(id) ?? 0) }}"
-    body += "on g(id: String, x: Int) { require x >= 0 else no  m.set(id, x) }"
+    body += 'on g(id: String, x: Int) { require x >= 0 else "no"  m.set(id, x) }'
     proof = proof_of(body)
     assert proof.lemmas == ("!m.has(_id) || m.get(_id) >= 0",)
     assert proof.assumptions == (assumptions.OWN_WRITES,)
@@ -291,7 +294,7 @@ def test_an_enforced_rule_with_an_arbitrary_value_is_not_a_lemma():
     body = f'{SLOTS} rule "r" !n.has("a") || n.get("a") == 1 rule "twin" [enforced] '
     body += '!n.has("a") || n.get("a") == len(m.values |> distinct()) '
     body += 'on f() { m.set("a", 1)  n.set("a", 1) } '
-    body += 'on g() { require n.has("a") else no  m.set("b", 2)  n.set("a", 2) }'
+    body += 'on g() { require n.has("a") else "no"  m.set("b", 2)  n.set("a", 2) }'
     assert not proof_of(body).proved
 
 
@@ -309,7 +312,7 @@ def test_a_hint_shows_one_value_for_a_row_of_any_type():
 
 
 def test_a_failed_induction_shows_the_step_and_its_state():
-    body = f'{SLOTS} rule "r" n.get("a") != 8 on f(x: Int) {{ require x == 3 else no '
+    body = f'{SLOTS} rule "r" n.get("a") != 8 on f(x: Int) {{ require x == 3 else "no" '
     obstacle = proof_of(body + 'n.set("a", (n.get("a") ?? 2) + x) }').obstacle
     assert (obstacle.kind, obstacle.step) == ("induction", "f(3)")
     assert 'n.get("a") = 5' in obstacle.state
@@ -351,7 +354,7 @@ def test_weaker_sufficient_consistency_is_reported(change, confluent):
 
 def test_the_symbolic_search_finds_an_exact_amount():
     program = program_of(
-        f"{SLOTS} {POSITIVE} on put(x: Int) {{ require x > 0 else no  m.set(1, x * 3 + 1) }}"
+        f'{SLOTS} {POSITIVE} on put(x: Int) {{ require x > 0 else "no"  m.set(1, x * 3 + 1) }}'
         "on take(id: String) { if m.get(1) == 21742 { n.set(id, -1) } }"
     )
     ((name, calls),) = ProgramProofs(program, Manifest(), None).candidates({"r"})

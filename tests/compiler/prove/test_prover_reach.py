@@ -33,7 +33,7 @@ CHANGE = 'rule "r" for old -> new in orders where old != () && new != () '
 STAY = 'memory { s: Map<Int, %s> [persistent] } rule "r" for x in s { %s } '
 TRANSFER = (
     'memory { m: Map<%s, Int> [persistent] } rule "r" sum(m.values) == 0 on f(a: §, b: §) {'
-    ' require "{a}" != "{b}" else no  let x = m[b] ?? 0'
+    ' require "{a}" != "{b}" else "no"  let x = m[b] ?? 0'
     "  m.set(a, (m[a] ?? 0) - 1)  m.set(b, x + 1) }"
 )
 TIMEOUT = (
@@ -47,11 +47,11 @@ ITEMS = (
     " on f(id: Int, x: %s) { let xs = m[id] ?? []  %s }"
 )
 DIFFERENT = "len(distinct(xs)) == len(xs)"
-PUSH = "require § else no  m.set(id, push(xs, x))"
+PUSH = 'require § else "no"  m.set(id, push(xs, x))'
 PERIOD = (
     "memory { m: Map<Int, Stay> [persistent] }"
     ' rule "r" for x in m { x.start <= x.end } on f(start: Date, stays: List<Stay>) {'
-    ' require any(stays, s => s.end >= start) else no  let end = (%s ?? fail(404, "no")).end'
+    ' require any(stays, s => s.end >= start) else "no"  let end = (%s ?? fail(404, "no")).end'
     "  m.set(1, { start, end }) }"
 )
 
@@ -161,7 +161,7 @@ PAIRS = {
         "memory { m: Map<Int, Int> [persistent] }"
         ' rule "r" [scan] for x in m { x == sum(orders.values |> map(o => sum_by(o.lines, "n"))) }'
         ' rule "one counter" for (k, x) in m { k == 1 }'
-        " on open() { require orders.len == 0 else no  m.set(1, 0) } "
+        ' on open() { require orders.len == 0 else "no"  m.set(1, 0) } '
         + BUY
         % 'let total = 0  for l in lines { m.set(1, (m[1] ?? fail(404, "no")) + §) }',
         "l.n",
@@ -190,7 +190,7 @@ PAIRS = {
     "an optional date": (
         STAY
         % ("Stay", "x.back == () || x.back >= x.start")
-        + "on f(start: Date, back: Date?) { require back == () || back + § > start else no"
+        + 'on f(start: Date, back: Date?) { require back == () || back + § > start else "no"'
         "  s.set(1, { start, end: start, back }) }",
         "1d",
         "2d",
@@ -239,7 +239,7 @@ PAIRS = {
     ),
     "removing an item repeats none": (
         ITEMS % ("Int", DIFFERENT, "Int", "m.set(id, xs |> §)")
-        + "on g(xs: List<Int>) { require len(distinct(xs)) == len(xs) else no  m.set(1, xs) }",
+        + 'on g(xs: List<Int>) { require len(distinct(xs)) == len(xs) else "no"  m.set(1, xs) }',
         "filter(y => y != x)",
         "map(y => max(x, y))",
     ),
@@ -256,7 +256,7 @@ PAIRS = {
     "different fields of line items": (
         'rule "r" for o in orders { len(distinct(o.lines, "n")) == len(o.lines) }'
         " on f(id: Int, line: Line) { let o = _order(id)"
-        "  require !any(o.lines, l => §) else no"
+        '  require !any(o.lines, l => §) else "no"'
         "  orders.set(id, { ...o, lines: push(o.lines, line) }) }",
         "l.n == line.n",
         "l.price == line.price",
@@ -264,7 +264,7 @@ PAIRS = {
     "different pairs in a slot": (
         'memory { m: Map<Int, Order> [persistent] } rule "r" [scan]'
         " len(m.values |> map(o => (o.id, o.n)) |> distinct()) == m.len"
-        " on f(key: Int, id: Int, n: Int) { require !any(m.values, o => §) else no"
+        ' on f(key: Int, id: Int, n: Int) { require !any(m.values, o => §) else "no"'
         "  m.set(key, { id, n }) }",
         "o.id == id && o.n == n",
         "o.id == id && o.n < n",
@@ -284,7 +284,7 @@ PAIRS = {
         "memory { sold: Map<String, Int> [persistent]  seen: Map<Int, Int> [§] }"
         ' rule "r" [unchecked] sold.len == (seen[1] ?? 0) && sold.len <= 1'
         " on init() { seen.set(1, sold.len) }"
-        " on f(id: String) { require (seen[1] ?? 0) == 0 else no"
+        ' on f(id: String) { require (seen[1] ?? 0) == 0 else "no"'
         "  sold.set(id, 1)  seen.set(1, 1) }",
         "persistent",
         "ephemeral",

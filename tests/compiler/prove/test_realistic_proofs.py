@@ -24,14 +24,14 @@ pytestmark = pytest.mark.slow
 PROGRAM = """cell type Row { id: String, n: Int, status: String }
 cell Random {
     memory { r: Map<String, Row> [persistent]  n: Map<String, Int> [persistent] }
-    on add(id: String) { require !r.has(id) else no  r.set(id, { id, n: 1, status: "open" }) }
+    on add(id: String) { require !r.has(id) else "no"  r.set(id, { id, n: 1, status: "open" }) }
     %s
 }"""
 POSITIVE = 'rule "r" for x in n { x >= 0 } '
 CLOSE = 'on close(id: String) { r.set(id, { ...r[id], status: "cancelled" }) } '
 COPY = "on copy(id: String) { n.set(id, m[id] ?? 0) } "
 TUPLES = "memory { t: Map<(String, Int), Bool> [persistent%s] } "
-LIKE = "on like(id: String, k: Int) { require r.has(id) else no  t.set((id, k), true) } "
+LIKE = 'on like(id: String, k: Int) { require r.has(id) else "no"  t.set((id, k), true) } '
 
 
 def program_of(body):
@@ -51,7 +51,7 @@ PAIRS = {
     ),
     "a slot that handlers only update": (
         POSITIVE + COPY + "memory { m: Map<String, Int> [persistent] }"
-        "on f(id: String) { require §m.has(id) else no  m.set(id, 1) }",
+        'on f(id: String) { require §m.has(id) else "no"  m.set(id, 1) }',
         "!",
         "",
     ),
@@ -70,7 +70,7 @@ PAIRS = {
     "UUIDs are new": (
         'rule "r" for x in n { x == 1 } on f() { let k = "a{§}"  n.set(k, (n[k] ?? 0) + 1) }',
         "uuid()",
-        "now()",
+        "idiv(now_ms(), 1000)",
     ),
     "reformatted UUIDs are new": (
         'rule "r" for x in n { x == 1 } on f() { let u = uuid()'
@@ -88,7 +88,7 @@ PAIRS = {
         'rule "r" for old -> new in n { old == () } on f() { n.set(§, 1) }'
         "on g(id: String) { if !n.has(id) { n.set(id, 2) } }",
         "next_id()",
-        "now()",
+        "idiv(now_ms(), 1000)",
     ),
     "a range of tuple keys": (
         TUPLES % "" + LIKE + 'rule "r" t.keys |> all(k => r.has(k[0])) on f(id: String) { '
@@ -111,7 +111,7 @@ PAIRS = {
     ),
     "a rounded share": (
         'memory { d: Map<String, Decimal> } rule "r" for x in d { x >= 0 } on f(x: Decimal) {'
-        " require x > 0 else no  let net = §  d.set(1, net - decimal(net * 90 / 100, 2)) }",
+        ' require x > 0 else "no"  let net = §  d.set(1, net - decimal(net * 90 / 100, 2)) }',
         "decimal(x, 2)",
         "x",
     ),
@@ -125,7 +125,7 @@ PAIRS = {
         " new != () && new.n == old.n && new.status == old.status }"
         "on f(ids: List<String>) { for id in ids { § "
         ' r.set(r[id].id, { ...r[id], n: r[id].n + 1, status: "done" }) } }',
-        'require r[id].status == "open" else no',
+        'require r[id].status == "open" else "no"',
         "",
     ),
     "changes add up within a batch": (
@@ -202,7 +202,7 @@ def test_an_enforced_rule_does_not_cost_a_proof_that_relies_on_the_start_hook(ad
 def test_a_hint_has_the_write_its_rows_and_a_rule_that_completes_the_proof():
     body = f"""{POSITIVE} on put(id: String, x: Int) {{ r.set(id, {{ ...r[id], n: x }}) }}
         on copy(id: String) {{
-            require r.has("other") else no
+            require r.has("other") else "no"
             n.set(id, r[id].n)
         }} """
     hint = proof_of(body).obstacle

@@ -63,13 +63,13 @@ _THEMES = {
         f"""(id: String) {{ let i = next_id()  r.set(i, {{ id: «i¦i¦1», n: 1, s: id }}) }}
         (k: Int, id: String) {{ {_OLD}  refs.set(id, «o.id¦k¦o.n»)
             r.set(o.id, {{ ...o, «n: o.n + 1¦n: o.n¦s: id» }}) }}
-        (k: Int) {{ «require !r.has(k) else no¦»  r.set(k, {{ id: k, n: «1¦0», s: "a" }}) }}
-        (k: Int) {{ «require !(refs.values |> any(e => e == k)) else no¦»  r.delete(k) }}
+        (k: Int) {{ «require !r.has(k) else "no"¦»  r.set(k, {{ id: k, n: «1¦0», s: "a" }}) }}
+        (k: Int) {{ «require !(refs.values |> any(e => e == k)) else "no"¦»  r.delete(k) }}
         (k: Int, ids: List<String>) {{ for i in ids {{ {_OLD}
             r.set(k, {{ ...o, n: o.n «+¦-» 1 }}) }} }}
         (n: Int) {{ for k in r.keys {{ {_OLD}
             if k >= n {{ r.set(k, {{ ...o, n: «2¦o.n» }}) }} }} }}
-        (k: Int) {{ let o = r[k]  require o != () else no
+        (k: Int) {{ let o = r[k]  require o != () else "no"
             r.set(k, {{ n: «0¦1», s: "a", ...without(o, "«n¦s»") }}) }}
         (k: Int, x: Any) {{ {_OLD}  r.set(k, {{ ...o, n: x }}) }}""",
         """for (k, o) in r { o.id == k }
@@ -86,7 +86,7 @@ _THEMES = {
         " [persistent«¦¦, references(_key[0] -> a, cascade)¦, references(_key[0] -> a)»]"
         "  ck: Map<String, Int> [persistent]",
         """(k: Int) { a.set(k, «0¦a[k] ?? 0») }
-        (k: Int, id: String) { require «a.has(k) && !tk.has((k, id))¦k > 0» else no
+        (k: Int, id: String) { require «a.has(k) && !tk.has((k, id))¦k > 0» else "no"
             tk.set((k, id), «1¦k»)  a.set(k, (a[k] ?? 0) + 1) }
         (k: Int) { for e in tk.keys |> filter(e => e[0] «==¦>¦<=» k) {
             tk.delete(«e¦(e[0], e[1])¦(e[0], "a")») }  a.delete(k) }
@@ -102,9 +102,9 @@ _THEMES = {
     ),
     "rounding": _Theme(
         "d: Map<String, Decimal> [persistent]  part: Map<String, Decimal> [persistent]",
-        f"""(id: String, fee: Decimal) {{ «require fee > 0 else no¦»
+        f"""(id: String, fee: Decimal) {{ «require fee > 0 else "no"¦»
             d.set(id, «fee¦decimal(fee, 2, {_MODE})¦round(fee, «1¦2»)»)  part.delete(id) }}
-        (id: String, n: Int) {{ require n >= 0 && n <= «2¦5» else no
+        (id: String, n: Int) {{ require n >= 0 && n <= «2¦5» else "no"
             part.set(id, decimal((d[id] ?? decimal("0.0")) * n / «2¦3¦(n + 1)», «2¦2¦0»,
             {_MODE})) }}
         (id: String, fee: Decimal) {{ d.set(id, «round¦floor¦ceil»(fee) + (to_int(fee) ?? 0)) }}
@@ -132,7 +132,7 @@ _THEMES = {
         "w: Map<String, String> [persistent]  spans: Map<String, Span> [persistent]",
         """(id: String, name: String) {
             w.set(id, «lowercase¦uppercase¦trim»(«name¦trim(name)¦w[id] ?? "B"»)) }
-        (id: String, at: DateTime, n: Int) { «require n > 0 else no¦»
+        (id: String, at: DateTime, n: Int) { «require n > 0 else "no"¦»
             let start = «at¦utc_now()¦datetime(n)»
             spans.set(id, {
             start, end: «start + n¦start - n¦add_days(start, n)¦add_months(start, n)» }) }
@@ -152,7 +152,7 @@ _THEMES = {
         (id: String) { p.set(id, «g[id]¦ds[id]?.n» ?? len(ds[id]?.s ?? "a") - 1) }
         (id: String, patch: Patch<Draft>) { ds.set(id, {
             ...(ds[id] ?? fail(404, "no")), ...patch }) }
-        (id: String) { require g.has(id) else no  g.set(id, 1)  p.set(id, «1¦-1») }""",
+        (id: String) { require g.has(id) else "no"  g.set(id, 1)  p.set(id, «1¦-1») }""",
         """for e in «p¦p¦g» { e «>= 0¦<= 3» }
         for e in ds { «e.s != ()¦e.n > 0¦e.n < 3» }
         !g.has(_id) || p.has(_id)""",
@@ -184,7 +184,8 @@ SEPARATE_THEMES = {
         (id: String) { let x = 0  while x «<¦<¦<=» 4 { x += 1 }  due.set(id, 4 - x)
             paid.set(id, x) }
         (id: String, drafts: List<Draft>) { let y = 0  for e in drafts { y += e.n
-            require y <= «4¦5» else no  paid.set(id, y) }  «paid.set(id, y)¦»  due.set(id, 4 - y) }
+            require y <= «4¦5» else "no"  paid.set(id, y) }  «paid.set(id, y)¦»
+            due.set(id, 4 - y) }
         (id: String, drafts: List<Draft>) { let y = 0  for e in drafts { for f in drafts {
             y = «max(y, f.n)¦y + e.n» } }  paid.set(id, y)  due.set(id, 4 - y) }""",
         """for e in due { e >= 0 }
@@ -224,11 +225,11 @@ SEPARATE_THEMES = {
     ),
     "dates": _Theme(
         "stays: Map<String, Stay> [persistent]",
-        f"""(id: String, day: Date, n: Int) {{ require n «>¦>¦>=» 0 && n < 2 else no
+        f"""(id: String, day: Date, n: Int) {{ require n «>¦>¦>=» 0 && n < 2 else "no"
             stays.set(id, {{ start: day,
             end: «day + n * 1d¦add_days(day, n)¦add_months(day, n)» }}) }}
-        (id: String, day: Date) {{ {_STAY}  require o.start «<¦<=» day else no
-            require day - o.start <= «29d¦30d» else no  stays.set(id, {{ ...o, end: day }}) }}
+        (id: String, day: Date) {{ {_STAY}  require o.start «<¦<=» day else "no"
+            require day - o.start <= «29d¦30d» else "no"  stays.set(id, {{ ...o, end: day }}) }}
         (id: String) {{ stays.set(id, {{ start: today(), end: today() «+¦+¦-» 1d }}) }}
         (id: String, at: DateTime) {{
             stays.set(id, {{ start: date(at), end: date(at + «1d¦12h») }}) }}""",
@@ -238,7 +239,7 @@ SEPARATE_THEMES = {
     ),
     "respelled keys": _Theme(
         "c: Map<«UUID¦UUID¦String», Int> [persistent]",
-        """(spelled: Any, second: Any) { require "{spelled}" != "{second}" else no
+        """(spelled: Any, second: Any) { require "{spelled}" != "{second}" else "no"
             let x = c[second] ?? 0  c.set(spelled, (c[spelled] ?? 0) - 1)
             c.set(second, «x¦(c[second] ?? 0)» + 1) }
         (spelled: Any) { if !c.has(spelled) { c.set(spelled, 0) } }

@@ -30,7 +30,7 @@ def analysed(text):
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("xs |> map(x => [_read(x), now()])", True),
+        ("xs |> map(x => [_read(x), idiv(now_ms(), 1000)])", True),
         ("let f = k => _read(k)\n xs |> map(x => f(x))", True),
         ("let f = k => _write(k)\n xs |> map(x => { row: _read(x) })", True),
         ("let f = k => _write(k)\n xs |> map(x => f(x))", False),
@@ -81,7 +81,7 @@ def test_keys_of_a_loop_are_fetched_early_if_they_are_cheap_and_known(text, expe
         ("_root(x)", False),
         ("_write(_read(x))\n sleep(1)", False),
         ("write_file(x, _read(_read(x)))", False),
-        ("http_post(x, _read(_read(x)))", False),
+        ('http_request("POST", x, { json: _read(_read(x)) })', False),
         ("let f = k => write_file(k, k)\n f(_read(x))", False),
     ],
 )

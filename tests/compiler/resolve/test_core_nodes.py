@@ -20,9 +20,9 @@ def loaded(code):
 @pytest.mark.parametrize(
     ("kind", "code"),
     [
-        *((n.MapLit, code) for code in ("{ a }", "{}", 'map("a", a)', "map()", "map(1, a)")),
-        *((n.Update, code) for code in ("{ ...m, a }", 'with(m, "a", a)', 'm |> with("a", a)')),
-        *((n.Merge, code) for code in ("{ a, ...m }", "merge(m, m)", "m |> merge(m)")),
+        *((n.MapLit, code) for code in ("{ a }", "{}", "{ a: a }", '{ "{a}": 1 }')),
+        *((n.Update, code) for code in ("{ ...m, a }", "{ ...m, a: a }")),
+        *((n.Merge, code) for code in ("{ a, ...m }", "{ ...m, ...m }")),
         *((n.Fail, code) for code in ('fail(400, "no")', 'require false else 400 "no"')),
     ],
 )
@@ -41,4 +41,4 @@ def test_the_last_field_of_a_record_is_not_called(value):
 def test_no_pass_recognizes_a_record_by_a_name():
     by_name = re.compile(r'Call\("with"|Call\("map", (?!\(_, n\.Lambda)|\.name == "with"')
     files = [path for path in (ROOT / "somac").rglob("*.py") if by_name.search(path.read_text())]
-    assert [path.name for path in files] == ["builtins.py"]  # which names the runtime's function
+    assert files == []

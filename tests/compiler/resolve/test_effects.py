@@ -35,12 +35,12 @@ cell type Note { text: String }"""
 # The expectations name the builtins, so that they are independent of the catalogue's flags.
 STATE = "transition forget"
 STATE_READS = "get_status valid_transitions"
-IRREVOCABLE = "http_post http_request ws_send subscribe write_file write_csv"
+IRREVOCABLE = "http_request ws_send subscribe write_file write_csv"
 WRITES = f"{STATE} next_id publish progress hand_over reset_rate_limit {IRREVOCABLE}"
-CHANGES = f"{WRITES} sign_in sign_out http_get link ws_connect"
-VARYING = "now now_ms utc_now today random shuffle uuid job_status hidden_fields"
+CHANGES = f"{WRITES} sign_in sign_out link ws_connect"
+VARYING = "now_ms utc_now today random shuffle uuid job_status hidden_fields"
 EXTERNAL = f"""{CHANGES} env call_key issue_token hash_password sleep delegate read_file read_csv
-    read_files par_read_files load_template load include stream_csv stream_jsonl send_file"""
+    read_files load_template stream_csv stream_jsonl send_file"""
 HARMLESS = "print check_password sse_progress join_files"
 PASSWORDS = {"hash_password", "check_password"}
 EXPECTED = {
@@ -111,7 +111,7 @@ def test_a_piped_call_has_the_same_effects(name):
     assert consumers_affected_by(call) == expected(name)
 
 
-@pytest.mark.parametrize("like", ["forget", "get_status", "http_post", "now", "publish"])
+@pytest.mark.parametrize("like", ["forget", "get_status", "write_file", "now_ms", "publish"])
 def test_a_new_builtin_is_declared_only_in_the_catalogue(like, monkeypatch):
     monkeypatch.setitem(BUILTINS, "novel", replace(BUILTINS[like], name="novel"))
     assert consumers_affected_by("novel(k)") == expected(like)

@@ -30,7 +30,7 @@ def test_a_name_assigned_in_an_inner_block_is_known_outside() -> None:
 def test_a_slot_is_a_value_in_guards_only() -> None:
     cell = "cell A {{ memory {{ s: Map }} state m {{ initial: a a -> b {{ {0} }} }} {1} }}"
     move = 'on f() { transition("x", "b").to }'
-    guard = cell.format('guard { "{s}" == "{map()}" }', move)
+    guard = cell.format('guard { "{s}" == "{({})}" }', move)
     assert (errors(guard), run(guard, "f")) == ([], "b")
     effect = cell.format("effect { print(s) }", move)
     assert errors(effect) == ["E201 undefined variable: s"]
@@ -79,7 +79,7 @@ def test_literal_braces_have_no_effects() -> None:
 def test_a_higher_order_builtin_runs_a_transitioning_lambda() -> None:
     text = f"""cell A {{ {LIFE} on pay(id: String) {{
         let check = x => transition(id, "checked")
-        if get_status(id) == "open" {{ map(list(1), check)  transition(id, "paid").to }} }} }}"""
+        if get_status(id) == "open" {{ map([1], check)  transition(id, "paid").to }} }} }}"""
     assert run(text, "pay", "x") == "paid"
     assert refinement_doubts(text) == []
 
@@ -112,16 +112,16 @@ def test_an_interior_is_reached_from_its_own_parent_only() -> None:
 def test_a_list_argument_may_escape_through_a_handler() -> None:
     """A list is appended to in place only if it has no other reference."""
     text = """cell A { on count(xs: List) { xs }
-        on f() { let xs = list(1)  let kept = count(xs)  xs = push(xs, 2)  [kept, xs] }
-        on g() { let xs = list(1)  let m = "k" |> map(xs)  xs = push(xs, 2)  [m, xs] } }"""
+        on f() { let xs = [1]  let kept = count(xs)  xs = push(xs, 2)  [kept, xs] }
+        on g() { let xs = [1]  let m = { k: xs }  xs = push(xs, 2)  [m, xs] } }"""
     assert run(text, "f") == [[1], [1, 2]]
     assert run(text, "g") == [{"k": [1]}, [1, 2]]
 
 
 def test_a_handler_named_append_takes_precedence() -> None:
     text = """cell A { on append(xs: List, v: Int) { "{v}" }
-        on f() { let x = list(1)  x = append(x, 22)  x.len }
-        on g() { let x = list(1)  x = append(x)  x } }"""
+        on f() { let x = [1]  x = append(x, 22)  len(x) }
+        on g() { let x = [1]  x = append(x)  x } }"""
     assert run(text, "f") == 2
     assert errors(text) == ["E203 append() expected 2 arguments, got 1"]
     assert run(text, "g") == "error: append() expected 2 arguments, got 1"

@@ -26,7 +26,7 @@ def value(cell):
         ("let last = [1, 2] |> last() [last, [3, 4] |> last()]", [2, 4]),
         ("let drop = 1 drop([1, 2], drop)", [2]),
         ('let uuid = uuid() uuid == uuid() || sha256("") == ""', False),
-        ("let total = 0 for first in [[1], [2]] { total += first.len } total", 2),
+        ("let total = 0 for first in [[1], [2]] { total += len(first) } total", 2),
     ],
 )
 def test_a_plain_variable_does_not_shadow_a_builtin(body, result):
@@ -39,7 +39,7 @@ def test_a_plain_variable_does_not_shadow_a_builtin(body, result):
         ("on run() { let last = x => x * 2 last(4) }", 8),
         ("on run() { let take = 1 take = x => x * 2 take(4) }", 8),
         ("on f(take: Any) { take(4) } on run() { f(x => x * 2) }", 8),
-        ('on f(m: Map) { let first = m.f first(4) } on run() { f(map("f", x => x * 2)) }', 8),
+        ("on f(m: Map) { let first = m.f first(4) } on run() { f({ f: x => x * 2 }) }", 8),
         ("on run() { let n = 0 for last in [x => x * 2] { n = last(4) } n }", 8),
         ("on last(x: Int) { x * 2 } on run() { let last = 1 last(4) }", 8),
     ],

@@ -189,7 +189,7 @@ def program(handlers=(), tests=()):
         "state order { initial: Open  Open -> Paid  Paid -> Paid }",
         'on login(email: String) [rate_limit(5, "1h", email)] { 1 }',
         "on echo(value: Any?) { 1 }",
-        'on fetch() [outside] { http_get("http://host.invalid") }',
+        'on fetch() [outside] { http_request("GET", "http://host.invalid") }',
         *samples,
         *handlers,
         "}",

@@ -20,7 +20,6 @@ def offline_folder(tmp_path, monkeypatch):
         return fail
 
     no_request = failing(HTTPFailure(Cause.CONNECT, "offline"))
-    monkeypatch.setattr("somart.http_client.get_post.send", no_request)
     monkeypatch.setattr("somart.http_client.request.send", no_request)
     no_socket, no_link = failing(ConnectionFailed("offline")), failing(LinkError("offline"))
     monkeypatch.setattr("somart.core.std.web.connections.WebSocket.connect", no_socket)

@@ -96,7 +96,7 @@ _FORMS = {
         filter(<Items>, x => x.name != <String>); map(<Items>, x => { ...x, count: <Int> });
         sort_by(<Items>, "count"); take(<Items>, <Int>); <Page>.rows""",
     "Prices": "{ ...<Prices>, a: <Int> }",
-    "Names": "with(<Names>, <Int>, <String>)",
+    "Names": '{ ...<Names>, "{<Int>}": <String> }',
     "Patch": "{ ...change, count: <Int> }",
     "Page": "paged(<Items>)",
     "Int?": """counts.get(<Int>); to_int(<String>); <Int>; <Item?>?.count; <Patch>.count;

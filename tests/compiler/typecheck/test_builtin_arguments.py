@@ -40,7 +40,6 @@ DEPEND_ON_THE_VALUE = {
     *("to_csv.record", "to_csv.file"),
     *("format_number.file", "from_csv.file", "read_csv.file", "http_request.file"),
     *("send_request.record", "send_request.file"),
-    *("word_count.records", "par_word_count.records"),  # records with a `content` work
     "join_files.records",  # so do those with the fields of a File
     *("reset_rate_limit.map", "reset_rate_limit.record", "reset_rate_limit.file"),  # other keys
     *("redirect_after.map", "redirect_after.record", "redirect_after.file"),  # a response is a Map
@@ -125,9 +124,7 @@ def test_no_builtin_silently_turns_a_lambda_into_text():
     passing_on = {
         "display",
         "redirect_after",
-        "list",
         "push",
-        "with",
         "delegate",
         "stub",
         "from_json",

@@ -58,7 +58,7 @@ def test_a_block_or_a_pattern_after_a_name_is_no_record(body):
     assert running(PAYMENT % body).call("A", "run", ["1234"]) == "1234"
 
 
-@pytest.mark.parametrize("name", ["load", "include", "render", "subscribe", "word_count"])
+@pytest.mark.parametrize("name", ["load_template", "render", "subscribe"])
 @pytest.mark.parametrize("call", ['%s("a")', '"a" |> %s()', '%s(id: "a")'])
 def test_a_handler_may_have_the_name_of_a_rare_builtin(name, call):
     text = f'cell A {{ on {name}(id: String) {{ "row {{id}}" }} on run() {{ {call % name} }} }}'
@@ -73,9 +73,12 @@ def test_a_test_may_call_a_handler_named_subscribe():
 @pytest.mark.parametrize(
     "text",
     [
-        'cell A { on load(id: String) { id } on run(path: String) { load(path, "key", 1) } }',
-        "cell A { on load(path: String) { load(path) } on run(path: String) { A.load(path) } }",
-        "cell B { on load(id: String) { id } } cell A { on run(path: String) { load(path) } }",
+        "cell A { on load_template(id: String) { id }"
+        ' on run(path: String) { load_template(path, "key", 1) } }',
+        "cell A { on load_template(path: String) { load_template(path) }"
+        " on run(path: String) { A.load_template(path) } }",
+        "cell B { on load_template(id: String) { id } }"
+        " cell A { on run(path: String) { load_template(path) } }",
     ],
 )
 def test_a_program_that_uses_the_builtin_keeps_it(text, tmp_path, monkeypatch):
@@ -86,7 +89,7 @@ def test_a_program_that_uses_the_builtin_keeps_it(text, tmp_path, monkeypatch):
 
 
 def test_a_constant_keeps_the_builtin():
-    text = """const WORDS = word_count("a a")
-    cell B { on word_count(text: String) { 0 } }
+    text = """const WORDS = render("a a")
+    cell B { on render(text: String) { 0 } }
     cell A { on run() { WORDS } }"""
-    assert running(text).call("A", "run", []) == {"a": 2}
+    assert running(text).call("A", "run", []) == "a a"

@@ -120,7 +120,7 @@ def test_an_exhaustive_match_fails_for_a_variant_of_a_newer_version():
     [
         ('!flags.get("a")', "A440"),
         ("while n { break }", "A440"),
-        ("require rows[0] else no", "A440"),
+        ('require rows[0] else "no"', "A440"),
         ("0 } on g(n: Int) -> Int { match n { 1 -> 2 }", "A445"),
         ("rows |> filter(r => r.due)", "A440"),
         ("match n { x if x -> 1\n _ -> 2 }", "A440"),
@@ -129,10 +129,9 @@ def test_an_exhaustive_match_fails_for_a_variant_of_a_newer_version():
         ("0 } on g(m: Map) -> Int { m?", "A444"),
         ("match (n > 0, s) { [true, _] -> 1\n [false, ()] -> 2 }", "A445"),
         ("match rows[0].level { Low if n > 0 -> 1\n High -> 2 }", "A445"),
-        ('is_type(rows[0], "Note")', "A447"),
+        ('rows[0]._type == "Note"', "A447"),
         ("let x: List<Money> = []\nx", "A449"),
         ("Money { cents: 1 }", "A449"),
-        ('notes.set("a", { title: "", due: now_ms() })\nformat_date(rows[0].due ?? 0)', "A450"),
     ],
 )
 def test_a_trap_is_an_error(body, code):
@@ -204,7 +203,8 @@ def test_spreading_an_input_record_suggests_a_patch():
 
 
 @pytest.mark.parametrize(
-    "body", ['!flags["a"]', "require 5 else no", "0 } state m { initial: a  a -> b { guard { 5 } }"]
+    "body",
+    ['!flags["a"]', 'require 5 else "no"', "0 } state m { initial: a  a -> b { guard { 5 } }"],
 )
 def test_a_condition_that_always_fails_has_no_automatic_fix(body):
     assert [(one.code, one.edits) for one in findings(body)] == [("A440", ())]
@@ -283,8 +283,8 @@ def test_a_spread_adds_an_int_key(key):
 A_UUID = "0f8fad5b-d9cb-469f-a165-70867728950e"
 WAYS_TO_ADD_A_KEY = (
     'm = { ...m, "{key}": 1 }',
-    "m = with(m, key, 1)",
-    "m = merge(m, other)",
+    'm = { ...m, "{key}": 1 }',
+    "m = { ...m, ...other }",
     "m = other",
     "m = if len(m) > 0 { m } else { other }",
     'for n in [1] { m = { ...m, "{key}": n } }',
@@ -316,7 +316,7 @@ def test_the_keys_of_a_map_have_their_declared_type(update, kind, given, kept):
 def test_a_key_of_the_declared_type_needs_no_check(kind):
     declared = f"Map<{kind}, Int>"
     head = f"(m: {declared}, key: {kind}) -> {declared}"
-    text = PROGRAM % (head, 'merge(m, with({ ...m, "{key}": 1 }, key, 2))')
+    text = PROGRAM % (head, '{ ...{ ...m, "{key}": 1 }, ...{ ...m, "{key}": 2 } }')
     loaded = load_program(text)
     ((_, handler),) = loaded.handlers["f"]
     assert not any(map(infer(loaded).conversion, walk(handler.body)))

@@ -8,17 +8,17 @@ from tests.compiler.typecheck.typed_programs import LIBRARY, rejections
 from tests.support.programs import load_program
 
 MISTAKES = {
-    "required field left out": (', "email", lowercase(email)', ""),
+    "required field left out": (", email: lowercase(email)", ""),
     "argument missing": ("_label(book.title, book.pages)", "_label(book.title)"),
     "misspelled handler": ("_date(book.added)", "_dtae(book.added)"),
     "misspelled field of a parameter": ("book.owner ==", "book.onwer =="),
     "misspelled field of get": ("books.get(id).pages", "books.get(id).page"),
     "misspelled field of a result": ("_member(name).id", "_member(name).di"),
-    "result of with dropped": ("book = book |> with", "book |> with"),
-    "field under another name": ('"owner", _member', '"owner_id", _member'),
-    "String in an Int field": ('"added", now_ms()', '"added", _date(now_ms())'),
+    "result of a spread dropped": ("book = { ...book", "{ ...book"),
+    "field under another name": ("owner: _member", "owner_id: _member"),
+    "String in an Int field": ("added: now_ms()", "added: _date(now_ms())"),
     "arguments swapped": ("_owns(viewer, book)", "_owns(book, viewer)"),
-    "record for an Int": ('"member", member.id', '"member", member'),
+    "record for an Int": ("member: member.id", "member: member"),
     "null not checked": ('require book != () else 404 "no such book"\n        book', "book"),
     "wrong result type": (
         "_date(ms: Int) -> String { format_time(ms)",
@@ -27,7 +27,7 @@ MISTAKES = {
     "Int compared with String": ("l.member == member.id", "l.member == member.name"),
     "misspelled field in a lambda": ("m.name == name", "m.nmae == name"),
     "misspelled field in sort_by": ('sort_by("added"', 'sort_by("adedd"'),
-    "misspelled field in with": ('with("title"', 'with("titel"'),
+    "misspelled field after a spread": ("...book, title:", "...book, titel:"),
     "optional for a record": ("viewer != () && _owns", "_owns"),
     "wrong record in a slot": ("loans.set(id, loan)", "loans.set(id, member)"),
     "String for an Int": ('shelf("", 20)', 'shelf("", "20")'),

@@ -4,6 +4,7 @@ Where Python has the construct, it computes the intended value.
 """
 
 import json
+import math
 import time
 from base64 import b64encode
 from urllib.parse import quote
@@ -19,7 +20,7 @@ XS = [3, 1, 2, 1]
 USER = {"name": "Bo", "age": 20, "city": "Bern"}
 OLD_ROW = {"name": "Cy", "age": 30, "city": "Rome"}
 PROGRAM = f"""cell A {{
-    memory {{ users: Map<String, Map> }}
+    memory {{ users: Map<String, Map>  counts: Map<String, Int>  log: List<String> }}
     on follow(id: String, n: Int, name: String, xs: List<Int>, user: Map) {{
         %s
     }}
@@ -126,6 +127,21 @@ VALUES = {
     "slot-has": True,
     "slot-length": 1,
     "query": [x * 2 for x in XS if x > 1],
+    "with": USER | {"age": 37, NAME: 1},
+    "merge": USER | {"age": 37},
+    "list": [*XS, 4],
+    "top": XS[:2],
+    "bottom": XS[-N:],
+    "nth": XS[1],
+    "filter-by": [OLD_ROW],
+    "count-by": 0,
+    "pluck": [OLD_ROW["age"]],
+    "reduce-pair": sum(XS),
+    "format-date": time.strftime("%Y-%m-%d", time.gmtime(86400)),
+    "logarithm": math.log(1),
+    "word-count": [{"word": "tea", "count": 2}, {"word": "for", "count": 1}],
+    "is-type": isinstance(N, int),
+    "slot-list": [OLD_ROW],
 }
 """The value of each example that is an expression."""
 EFFECTS = {
@@ -133,6 +149,9 @@ EFFECTS = {
     "sql-update": ("users[id]", USER | {"age": 37}),
     "sql-delete": ("users.len", 0),
     **dict.fromkeys(("sql-transaction", "throw", "assert", "loop"), ("n", N)),
+    **dict.fromkeys(("removed-ensure", "removed-bare-reason"), ("n", N)),
+    "element-update": ("counts[name]", 1),
+    "slot-append": ("log.list", [NAME]),
     "duration": ("delay", 5 * 60 * 1000),
     "catch": ("result.value", 1 // N),
     "conditional": ("size", "big"),
@@ -168,6 +187,9 @@ PRINTED = {
 DECLARATIONS = ("//", "use ", "cell ", "test ", "on ", "memory ", "state ", "every ", "const ")
 NO_FIXED_VALUE = {"delay", "retry", "await", "http", "response", "time", "uuid"}
 NO_FIXED_VALUE |= {"detached-audience", "status-result", "date-part"}
+NO_FIXED_VALUE |= {"now", "load-template", "read-files", "http-get", "http-post"}
+NO_FIXED_VALUE |= {"removed-signal-statement"}
+"""`test_removed_forms.py` runs those of the last two lines, in the surroundings that they need."""
 
 
 def value_of(body: str) -> object:
@@ -206,6 +228,8 @@ def test_a_statement_prints_the_intended_lines(name, capsys):
     [
         ("user.set(name, 1)", "map-set"),
         ("user[name] = 1", "element-assignment"),
+        ("counts[name] += 1", "element-update"),
+        ("foreach x in xs { print(x) }", "for-each"),
         ("set(xs)", "distinct"),
         ("xs.pop()", "pop"),
         ("xs.shift()", "pop-first"),

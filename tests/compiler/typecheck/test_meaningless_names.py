@@ -56,8 +56,9 @@ def test_the_size_of_a_streamed_file_needs_no_chunk():
     assert own_field({**FILE, "content": content}, "size") == 5_000_000
 
 
-def test_other_maps_keep_their_size():
-    assert own_field({"name": "a", "content_type": "b", "content": "text"}, "size") == 3
+def test_only_a_file_or_an_entry_has_a_size():
+    with pytest.raises(SomaError, match="no field 'size'"):
+        own_field({"name": "a", "content_type": "b", "content": "text"}, "size")
     assert own_field({**FILE, "size": 1}, "size") == 1
     assert own_field({"name": "a", "type": "b", "bytes": 9, "text": "123456789"}, "size") == 9
 
@@ -79,11 +80,9 @@ def test_a_rule_and_a_query_read_the_size_of_a_file():
 @pytest.mark.parametrize(
     ("size", "instead"),
     [
-        *((size, "file.size") for size in ("len(file)", "file.length", "file.len")),
-        *((size, "card.keys()") for size in ("len(card)", "card.size", "card |> len")),
+        ("len(file)", "file.size"),
+        *((size, "card.keys()") for size in ("len(card)", "card |> len")),
         ("len({ ...card, more: 1 })", ".keys()"),
-        ("req.size", "req.keys()"),
-        ("response(200, 1).length", ".keys()"),
         ('len(http_request("GET", "http://host.invalid"))', ".keys()"),
     ],
 )
@@ -110,10 +109,7 @@ USES = {
     "max_by(name)": CARDS[0],
     "sum_by(name)": 60,
     "avg_by(name)": 20,
-    "pluck(name)": [30, 10, 20],
     "distinct(name)": [30, 10, 20],
-    "filter_by(name, 10)": [CARDS[1]],
-    "count_by(name, 10)": 1,
     "select(name) |> first()": {"due_day": 30},
     'agg(name, "count") |> first()': {"due_day": 30, "count": 1},
     'agg(c => 0, "{name}:sum")': [{"key": 0, "count": 3, "due_day_sum": 60}],

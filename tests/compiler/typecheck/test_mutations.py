@@ -81,14 +81,14 @@ class Mutations:
         if slot and OPERATIONS[node.name].name == "set" and self.wrong(slot[1].type.args[-1]):
             value = node.args[1]
             yield "slot value", edit(value, self.wrong(slot[1].type.args[-1]))
-            written = isinstance(value, n.Call) and value.name == "map" and "map(" in source(value)
+            written = isinstance(value, n.MapLit) and len(value.args) > 2
             if written and slot[1].type.args[-1].name in self.program.records:
                 yield "missing field", (value.args[0].span.start, value.args[2].span.start, "")
 
     def field_names(self, node):
         if isinstance(node, n.Field) and node.name in self.fields and "." in source(node):
             yield "field", edit(node, source(node) + node.name[-1])
-        if isinstance(node, n.Call) and node.name in ("sort_by", "pluck", "sum_by", "with"):
+        if isinstance(node, n.Call) and node.name in ("sort_by", "sum_by"):
             for name in node.args[:1]:
                 if isinstance(name, n.Str) and name.value in self.fields:
                     yield "field", edit(name, f'"{name.value[:-2]}{name.value[:-3:-1]}"')

@@ -23,19 +23,19 @@ FORMS = {
     "Int": """n; 3; <Int> + <Int>; <Int> * <Int>; -<Int>; len(<String>); len(<Items>); <Item>.count;
         <Int?> ?? <Int>; twice(<Int>); max(<Int>, <Int>); sum_by(<Items>, "count");
         count(<Items>, x => x.count > <Int>); if opt != () { opt + 1 } else { <Int> };
-        reduce(<Items>, 0, p => p.acc + p.val.count); match <Int?> { () -> 0 v -> v + 1 }""",
+        reduce(<Items>, 0, (acc, val) => acc + val.count); match <Int?> { () -> 0 v -> v + 1 }""",
     "String": """s; "a"; <String> + <String>; <Item>.name; label(<Item>); to_string(<Int?>);
         <Item>.note ?? <String>; uppercase(<String>); join(<Item>.tags, <String>);
         if <Bool> { <String> } else { <String> }""",
     "Bool": """b; <Int> < <Int>; <String> == <String>; !<Bool>; <Bool> && <Bool>; <Item?> == ();
         maybe != () && maybe.count > <Int>; maybe == () || maybe.name == <String>;
         items.has(<String>); contains(<Item>.tags, <String>)""",
-    "Item": """item; <Item?> ?? <Item>; with(<Item>, "count", <Int>);
-        with(<Item>, "note", <String>);
-        map("name", <String>, "count", <Int>, "tags", [<String>]);
+    "Item": """item; <Item?> ?? <Item>; { ...<Item>, count: <Int> };
+        { ...<Item>, note: <String> };
+        { name: <String>, count: <Int>, tags: [<String>] };
         if items.has(s) { items.get(s) } else { item }""",
     "Items": """all_; items.values; [<Item>]; push(<Items>, <Item>); <Items> + <Items>;
-        filter(<Items>, x => x.name != <String>); map(<Items>, x => with(x, "count", <Int>));
+        filter(<Items>, x => x.name != <String>); map(<Items>, x => { ...x, count: <Int> });
         sort_by(<Items>, "count"); take(<Items>, <Int>)""",
     "Int?": "opt; counts.get(<String>); to_int(s + <String>); <Int>",
     "Item?": """maybe; lookup(<String>); first(<Items>); <Item>;

@@ -81,7 +81,7 @@ def test_it_means_what_it_does_elsewhere(body, expected):
         ('search(limit: 1, "a")', "", "without a name follows"),
         ("len(of: xs)", "", "not a handler"),
         ("[...len(xs)]", "", "Int"),
-        ("1", "on f(xs: List<Int> = [now()]) { xs }", "not a pure builtin"),
+        ("1", "on f(xs: List<Int> = [idiv(now_ms(), 1000)]) { xs }", "not a pure builtin"),
         ('single(User { name: "a" }).items[0].nmae', "", "no field 'nmae'"),
         ("page(xs).top + 1", "", "may be `()`"),
         ("let p: Page<User> = page(xs)  p", "", "expected List<User>, got List<Int>"),

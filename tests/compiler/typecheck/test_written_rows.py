@@ -2,11 +2,11 @@
 
 PROGRAM = """cell Jobs {
     memory { jobs: Map<String, Map> }
-    on submit(id: String) { jobs.set(id, { id, submitted: now(), due: utc_now() }) }
-    on take(id: String) { jobs.set(id, _row(id) |> with("worker", "w")) }
-    on report(id: String) { jobs.set(id, _row(id) |> with("progress", 1)) }
-    on retry(id: String) { jobs.set(id, _row(id) |> with("tries", _row(id).tries + 1)) }
-    on _row(id: String) -> Map { jobs.get(id) ?? map() }
+    on submit(id: String) { jobs.set(id, { id, submitted: idiv(now_ms(), 1000), due: utc_now() }) }
+    on take(id: String) { jobs.set(id, { ..._row(id), worker: "w" }) }
+    on report(id: String) { jobs.set(id, { ..._row(id), progress: 1 }) }
+    on retry(id: String) { jobs.set(id, { ..._row(id), tries: _row(id).tries + 1 }) }
+    on _row(id: String) -> Map { jobs.get(id) ?? {} }
 }"""
 
 

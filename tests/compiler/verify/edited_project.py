@@ -52,7 +52,7 @@ cell Shop {
     on _close(id: String) { transition(id, "done") }
     on note(id: String) [POST "/notes", public] { notes.set(id, 1) }
     on keep(word: String) [POST "/words", public] { words.set(1, _cut(word + word + "xyz")) }
-    on _cut(word: String) -> String { substring(word, 0, 2) }
+    on _cut(word: String) -> String { slice(word, 0, 2) }
     on visit(id: String) [POST "/visits", public] { visits.set(id, _one()) }
     on _one() -> Int { 3 - 2 }
     on add_plan(name: String) [POST "/plans", public] { plans.set(trim(lowercase(name)), 1) }
@@ -95,7 +95,7 @@ class Edit(NamedTuple):
     breaks: str = ""
 
 
-IN_PYTHON = Edit("{ substring(word, 0, 2) }", '[python("cutting:cut"), pure]')
+IN_PYTHON = Edit("{ slice(word, 0, 2) }", '[python("cutting:cut"), pure]')
 EDITS = {
     "query": Edit('"/version", public] { 1 }', '"/version", public] { [1] }'),
     "comment": Edit("use seats\n", "// A shop.\n\nuse seats\n"),

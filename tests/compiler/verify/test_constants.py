@@ -68,7 +68,7 @@ def test_a_counterexample_names_the_handler() -> None:
         ('let t = "gone" if b { t = "sent" } _go(id, t)', "gone paid sent"),
         ('_go(id, match b { true -> "gone" _ -> "sent" })', "gone paid sent"),
         ('try { _go(id, "gone") }', "gone paid"),
-        ('list(id) |> map(id => _go(id, "gone"))', "gone paid"),
+        ('[id] |> map(id => _go(id, "gone"))', "gone paid"),
         ("_go(id, Gone)", "Gone paid"),
         ('_f(id, "gone") } on _f(id: String, t: String) { _go(id, t)', "gone paid"),
         ("1 } on _f(id: String, t: String) { _f(id, t) _go(id, t)", "paid"),
@@ -113,7 +113,7 @@ def test_an_uncalled_handler_has_unknown_arguments() -> None:
 
 @pytest.mark.parametrize(
     "body",
-    ['to = "gone" transition(id, to)', "let to = id transition(id, to)", "map(list(1), to => to)"],
+    ['to = "gone" transition(id, to)', "let to = id transition(id, to)", "map([1], to => to)"],
 )
 def test_a_rebound_parameter_is_not_constant(body: str) -> None:
     go = f"on _go(id: String, to: String) {{ {body} }}"

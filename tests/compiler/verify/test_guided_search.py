@@ -22,28 +22,28 @@ CLINIC = """cell Clinic {
     rule "within the fee" !bills.has(_id) || bills.get(_id).credit <= bills.get(_id).fee
     on hire(doctor: String, fee: Int) {
         require fee > 0 && !doctors.has(doctor) else 409 "no"
-        doctors.set(doctor, map("fee", fee, "hours", 0))
+        doctors.set(doctor, { fee: fee, hours: 0 })
     }
     on schedule(doctor: String, hours: Int) {
         require doctors.has(doctor) && hours >= 0 else 404 "no"
-        doctors.set(doctor, doctors.get(doctor) |> with("hours", hours))
+        doctors.set(doctor, { ...doctors.get(doctor), hours: hours })
     }
-    on admit(patient: String) { patients.set(patient, map("insured", false)) }
+    on admit(patient: String) { patients.set(patient, { insured: false }) }
     on insure(patient: String, insured: Bool) {
         require patients.has(patient) else 404 "no"
-        patients.set(patient, map("insured", insured))
+        patients.set(patient, { insured: insured })
     }
     on book(patient: String, doctor: String) {
         require patients.get(patient).insured == true else 409 "no"
         require (doctors.get(doctor).hours ?? 0) > 0 else 409 "no"
         let id = "v{next_id()}"
         transition(id, "booked")
-        visits.set(id, map("fee", doctors.get(doctor).fee))
+        visits.set(id, { fee: doctors.get(doctor).fee })
     }
     on see(id: String) { transition(id, "seen") }
     on bill(id: String) {
         transition(id, "billed")
-        bills.set(id, map("fee", visits.get(id).fee, "credit", 0))
+        bills.set(id, { fee: visits.get(id).fee, credit: 0 })
     }
     on pay(id: String, amount: Int) {
         require amount == bills.get(id).fee else 402 "no"
@@ -53,12 +53,12 @@ CLINIC = """cell Clinic {
         let bill = bills.get(id)
         require get_status(id) == "paid" else 409 "no"
         require amount > 0 && bill.credit + amount <= bill.fee else 409 "no"
-        bills.set(id, bill |> with("credit", bill.credit + amount))
+        bills.set(id, { ...bill, credit: bill.credit + amount })
     }
     on dispute(id: String) {
         transition(id, "disputed")
         let bill = bills.get(id)
-        bills.set(id, bill |> with("credit", bill.credit + bill.fee))
+        bills.set(id, { ...bill, credit: bill.credit + bill.fee })
     }
     on annotate(id: String, note: String) { notes.set(id, note) }
 }"""
@@ -114,7 +114,7 @@ def test_two_handlers_are_each_repeated_beyond_a_limit():
 
 @pytest.mark.parametrize(
     ("condition", "argument"),
-    [("len(word) == 11", "x" * 11), ("word.len > 40", "x" * 41), ("lowercase(word) != word", "X")],
+    [("len(word) == 11", "x" * 11), ("len(word) > 40", "x" * 41), ("lowercase(word) != word", "X")],
 )
 def test_strings_have_the_lengths_and_spellings_that_matter(condition, argument):
     found = first_finding(f"""cell Words {{
@@ -130,7 +130,7 @@ SAFE = """cell Safe {
     memory { coins: Map<String, Int> [persistent] }
     rule "no debt" (coins.get(_id) ?? 0) >= 0
     on open(id: String, word: String) {
-        require substring(sha256(word), 0, 8) == "2cf24dba" else 403 "wrong"
+        require slice(sha256(word), 0, 8) == "2cf24dba" else 403 "wrong"
         coins.set(id, 1)
         id
     }
@@ -248,7 +248,7 @@ VAULT = """cell Vault {
     on login() [POST "/login"] { sign_in("ann") }
     on add() [POST "/safes"] { let id = next_id()  coins.set(id, 0)  return { id } }
     on take(req: Request, id: Int, word: String) [POST "/safes/{id}", user] {
-        require substring(sha256(word), 0, 8) == "2cf24dba" && coins.has(id) else 403 "wrong"
+        require slice(sha256(word), 0, 8) == "2cf24dba" && coins.has(id) else 403 "wrong"
         coins.set(id, -1)
     }
 }

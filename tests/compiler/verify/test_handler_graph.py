@@ -178,13 +178,13 @@ PROGRAMS: dict[str, tuple[str, str, str]] = {
     "a retry in a transaction of its own": (
         TRIES,
         f'{RUN} {DONE} on fail(id: String) {{ transition(id, "failed")'
-        ' each 1 x in list(id) { transition(x, "new") } }',
+        ' each 1 x in [id] { transition(x, "new") } }',
         "",
     ),
     "a retry that ends two transactions": (
         TRIES,
         f"{RUN} {DONE} on fail(id: String) {{"
-        ' each 10 x in list(id) { transition(x, "failed") } transition(id, "new") }',
+        ' each 10 x in [id] { transition(x, "failed") } transition(id, "new") }',
         "",
     ),
     "match on the status": (

@@ -162,7 +162,11 @@ EVENTUALLY = DEMANDS.replace("deadlock_free = true", "")
         ((PAY.replace("e(id)", 'e(id) [unique "x"]'), DONE, FAILED), "inconclusive", "`unique`"),
         ((PAY, DONE.replace("Map", "Int"), FAILED), "violated", "`charge_done` may fail"),
         ((ENTER, TIMEOUT.replace("{", "{ if !paid.has(_id) { return } ")), "violated", "may not"),
-        ((ENTER, TIMEOUT.replace("{", '{ require now() < 5 else "x"')), "inconclusive", "may fail"),
+        (
+            (ENTER, TIMEOUT.replace("{", '{ require now_ms() < 5 else "x"')),
+            "inconclusive",
+            "may fail",
+        ),
         (
             (ENTER, TIMEOUT.replace("{", "{ paid.set(_id, 0)"),
              'rule "positive" [enforced] for n in paid { n > 0 }'),
@@ -189,7 +193,7 @@ def test_a_proof_names_the_route_that_a_client_must_call() -> None:
     [
         ("paid[id] == n && len(note) > 3 && note != id && next_id() > 0", "proved"),
         ("paid[id] == n && n > 0", "inconclusive"),
-        ("now() < (paid[id] ?? 0)", "inconclusive"),
+        ("idiv(now_ms(), 1000) < (paid[id] ?? 0)", "inconclusive"),
     ],
 )
 def test_a_route_must_be_able_to_succeed_for_all_data(condition: str, verdict: str) -> None:

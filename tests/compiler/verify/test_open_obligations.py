@@ -25,6 +25,7 @@ cell Office [user] {
 }"""
 IS_FREE = 'require !(bookings.values |> any(b => b.desk == desk)) else 409 "taken"'
 QUOTA = 'require bookings.len < 3 else 409 "too many"'
+DESK_IS_FREE = 'require b.desk != desk else "taken"'
 IS_ADMIN = 'contains(req.roles, "admin")'
 FIRST_LINE = 6
 ALSO_VERIFIED = {"W129", "W134"}
@@ -94,7 +95,7 @@ def test_each_open_query_has_its_own_warning(no_search):
         office("_limit()", more=f"on _limit() [per_user] {{ {QUOTA} }}"),
         office("_limit()", ", per_user", f"on _limit() {{ {QUOTA} }}"),
         office(IS_FREE, ", role(admin)"),
-        office(f"for b in bookings.values |> filter(b => {IS_ADMIN}) {{ ensure b.desk != desk }}"),
+        office(f"for b in bookings.values |> filter(b => {IS_ADMIN}) {{ {DESK_IS_FREE} }}"),
     ],
     ids=["handler", "helper", "caller of a helper", "sees all rows", "loop"],
 )

@@ -161,7 +161,7 @@ def test_a_suggested_rule_survives_the_search_and_gives_the_proof(condition, is_
 )
 def test_the_search_relates_times_to_each_other(time, condition):
     body = (
-        f'on f(days: Int, a: {time}, b: {time}) {{ require {condition} else no  n.set("a", -1) }}'
+        f'on f(days: Int, a: {time}, b: {time}) {{ require {condition} else "no"  n.set("a", -1) }}'
     )
     assert explore(program_of(body), Manifest(), SearchBudget(600, states=400)).findings[0].trace
 

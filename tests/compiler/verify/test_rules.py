@@ -130,7 +130,7 @@ def test_exploration_suppresses_output_and_requests(
         rule "quiet" said.get(_id) == ()
         on say(id: String) {
             print("hello")
-            let answer = http_get("http://127.0.0.1:9/never")
+            let answer = http_request("GET", "http://127.0.0.1:9/never")
             if answer.error != () { said.set(id, true) }
         }
     }"""

@@ -32,7 +32,7 @@ VIOLATIONS = {
         on pay(id: String) {{
             if !lock.has(id) && !n.has(id) {{ lock.set(id, true)  later send(id) }}
         }}
-        on send(id: String) [outside] {{ http_post({URL}, id) }}
+        on send(id: String) [outside] {{ http_request("POST", {URL}, {{ json: id }}) }}
         on send_done(id: String, answer: Any) {{ {ADD} }}""",
         "# 5 s pass",
     ),
@@ -49,7 +49,7 @@ VIOLATIONS = {
     "a number has two spellings": (
         f"""{AT_MOST_ONE}
         on put(seat: String) {{
-            require !s.has(seat) else taken
+            require !s.has(seat) else "taken"
             s.set(seat, "")
             let id = to_int(seat)
             {ADD}
@@ -89,9 +89,10 @@ VIOLATIONS = {
     "the second request alone fails": (
         f"""{AT_MOST_ONE}
         on go(id: String) {{
-            if http_get({URL}).error == () && http_get({URL}).error != () {{ n.set(id, 2) }}
+            if http_request("GET", {URL}).error == ()
+                && http_request("GET", {URL}).error != () {{ n.set(id, 2) }}
         }}""",
-        "responds with {} and the request to http://127.0.0.1:9/ fails",
+        '"body": {}} and the request to http://127.0.0.1:9/ fails',
     ),
     "two random numbers differ": (
         f"{AT_MOST_ONE}  on go(id: String) {{ n.set(id, random(4) - random(4)) }}",
@@ -103,8 +104,10 @@ VIOLATIONS = {
     ),
     "a response differs from the request": (
         f"""{AT_MOST_ONE}
-        on go(id: String) {{ n.set(id, http_post({URL}, map("sum", 1)).sum ?? 0) }}""",
-        'responds with {"sum": 2}',
+        on go(id: String) {{
+            n.set(id, http_request("POST", {URL}, {{ json: {{ sum: 1 }} }}).body?.sum ?? 0)
+        }}""",
+        'responds with {"status": 200, "body": {"sum": 2}}',
     ),
     "a nested field is missing": (
         f"""{AT_MOST_ONE}
@@ -191,7 +194,7 @@ CORRECT = {
     "each job has its own key": (
         f"on go() {{ later _book() }}  on _book() {{ let id = to_string(call_key())  {ADD} }}"
     ),
-    "parts of UUIDs differ": f"on go() {{ let id = substring(uuid(), 0, 4)  {ADD} }}",
+    "parts of UUIDs differ": f"on go() {{ let id = slice(uuid(), 0, 4)  {ADD} }}",
     "a UUID has its length": 'on go() { n.set("k", 37 - len(uuid())) }',
     "a late run delays the next one": """memory { last: Map<String, Int> [persistent] }
         every 1h {
@@ -224,7 +227,7 @@ def test_each_resumes_after_concurrent_calls(head, check, status, search, tmp_pa
 
 FAILING_EACH = """
     s.set("busy", "yes")
-    each 1 id in ["a", "b"] { require id == "a" || n.has(id) else Missing }
+    each 1 id in ["a", "b"] { require id == "a" || n.has(id) else "Missing" }
     s.delete("busy")"""
 
 
@@ -335,7 +338,7 @@ def test_only_an_overwritten_read_modify_write_is_a_lost_update(statement, is_lo
 
 SECRET = f"""{AT_MOST_ONE}
     on go(id: String, code: Int) {{ if code * code == 769129 {{ later finish(id) [in 1h] }} }}
-    on finish(id: String) [outside] {{ http_get({URL}) }}
+    on finish(id: String) [outside] {{ http_request("GET", {URL}) }}
     on finish_failed(id: String, error: Map) {{ n.set(id, 2) }}"""
 
 

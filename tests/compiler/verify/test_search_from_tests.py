@@ -23,7 +23,7 @@ cell Shop {
     on invite() [POST "/links", public] { later mail() }
     on mail() -> String [outside] {
         let token = sha256(uuid())
-        if MAIL_URL != "" { http_post(MAIL_URL, { token }) }
+        if MAIL_URL != "" { http_request("POST", MAIL_URL, { json: { token } }) }
         sha256(token)
     }
     on mail_done(hash: String) { links.set(hash, true) }
@@ -69,7 +69,7 @@ def verified(tmp_path, monkeypatch, capsys):
 def test_a_counterexample_from_a_fixture_says_so_and_replays(verified):
     tests = f"""cell Given {{ on price() {{ {PRICE % 1} }} }}
         test "t" {{ Given.price()  as_user("ann", [], {{ plan: "hello" }})  sell("tea") }}"""
-    amount = 'if substring(sha256(req.claims.plan), 0, 8) == "2cf24dba" { 0 } else { 1 }'
+    amount = 'if slice(sha256(req.claims.plan), 0, 8) == "2cf24dba" { 0 } else { 1 }'
     rule = verified(amount, tests)
     assert rule["verdict"] == "violated"
     assert rule["message"].endswith("after one step from the data of a test")

@@ -58,8 +58,8 @@ def endless(text: str) -> Iterator[str]:
         grown = [*(f"{param} + 1" for param in params[:1]), *params[1:]]
         for defect in (
             "while true { print(1) }",
-            f"if now() > 0 {{ {found[1]}({', '.join(params)}) }}",
-            f"if now() > 0 {{ {found[1]}({', '.join(grown)}) }}",
+            f"if idiv(now_ms(), 1000) > 0 {{ {found[1]}({', '.join(params)}) }}",
+            f"if idiv(now_ms(), 1000) > 0 {{ {found[1]}({', '.join(grown)}) }}",
         ):
             yield f"{text[: found.end()]} {defect}\n{text[found.end() :]}"
 

@@ -336,7 +336,7 @@ cell Documents {
     "body",
     [
         "history.set(id, { file })",
-        "inbox.push(file)",
+        "inbox.append(file)",
         "print([file])",
         'notes.set(id, "got {file}")',
     ],

@@ -38,7 +38,7 @@ def test_the_page_is_up_to_date() -> None:
 
 def test_each_builtin_has_a_heading_and_the_hidden_ones_come_last() -> None:
     headings = re.findall(r"^### `(\w+)`", page(), re.MULTILINE)
-    assert set(headings) == {name for name, entry in entries().items() if not entry.is_deprecated}
+    assert set(headings) == set(entries())
     assert headings[0] == "filter"
     assert headings == sorted(headings, key=lambda name: entries()[name].is_hidden)
 
@@ -77,18 +77,16 @@ def test_explain_shows_an_entry(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("deprecated", [False, True])
-def test_examples_produce_the_documented_results(deprecated: bool, tmp_path: Path) -> None:
-    examples = [entry for entry in entries().values() if entry.is_deprecated == deprecated]
+def test_examples_produce_the_documented_results(tmp_path: Path) -> None:
+    examples = list(entries().values())
     shell = Shell(tmp_path)
     (tmp_path / "served.cell").write_text(SERVED, "utf-8")
     (tmp_path / "secret").write_text("s" * 32, "utf-8")
-    manifest = "" if deprecated else MANIFEST + '[auth.jwt]\nsecret = "file:secret"\n'
+    manifest = MANIFEST + '[auth.jwt]\nsecret = "file:secret"\n'
     (tmp_path / "soma.toml").write_text(manifest, "utf-8")
     (tmp_path / "page.cell").write_text(shell.ported(builtins_program(examples)), "utf-8")
     try:
-        if not deprecated:
-            shell.run("soma serve served.cell -p 8080 --data served &")
+        shell.run("soma serve served.cell -p 8080 --data served &")
         done = run_soma("run", "page.cell", cwd=tmp_path, stdin="tea")
     finally:
         shell.stop()

@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from somac.check.passes import check
-from somac.check.traps.deprecations import DEPRECATED
 from somac.frontend.base import limits as compiler
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
@@ -77,22 +76,22 @@ def problems_under(settings: str, text: str, folder: Path) -> list[str]:
     loaded = load_text(text, str(folder / "page.cell"))
     manifest, _ = parse_manifest(settings, folder / "soma.toml", "page")
     found = (*loaded.diagnostics, *(check(loaded.program, manifest) if loaded.program else ()))
-    return [d.message for d in found if d.severity is Severity.ERROR or d.code == DEPRECATED]
+    return [d.message for d in found if d.severity is Severity.ERROR]
 
 
 def problems(text: str, folder: Path) -> list[str]:
-    """Return the errors and deprecations of a program, apart from missing settings of logins."""
+    """Return the errors of a program, apart from missing settings of logins."""
     found = problems_under("", text, folder)
     remaining = problems_under(LOGIN_SETTINGS, text, folder) if found else []
     return [message for message in found if message in remaining]
 
 
-def test_an_older_form_is_a_problem(tmp_path: Path) -> None:
-    assert problems("cell A { on f() { list(1) } }", tmp_path) == ["`list(…)` is deprecated"]
+def test_an_error_is_a_problem(tmp_path: Path) -> None:
+    assert problems("cell A { on f() { list(1) } }", tmp_path) == ["undefined function: list"]
 
 
 @pytest.mark.slow
-def test_programs_have_no_errors_or_deprecated_spellings(tmp_path: Path) -> None:
+def test_programs_have_no_errors(tmp_path: Path) -> None:
     programs = {
         f"{page.name}:{block.line}": complete_program(block.body)
         for page in (ROOT / "README.md", *DOCS.rglob("*.md"))
@@ -115,8 +114,7 @@ def test_programs_have_no_errors_or_deprecated_spellings(tmp_path: Path) -> None
             is_module = block.title.startswith("lib/") or block.title[: -len(".cell")] in imported
             if (block.kind == "soma" and is_module) or block.title.endswith(".py"):
                 (tmp_path / block.title).write_text(block.body, "utf-8")
-    current = [entry for entry in entries().values() if not entry.is_deprecated]
-    programs["builtins.txt"] = builtins_program(current)
+    programs["builtins.txt"] = builtins_program(list(entries().values()))
     found = [f"{at}: {one}" for at, text in programs.items() for one in problems(text, tmp_path)]
     assert not found, "\n".join(found)
 

@@ -23,7 +23,7 @@ cell Shop {
     on register(name: String, password: String) { users.set(name, hash_password(password)) }
     on login(name: String, password: String) {
         if !check_password(password, users.get(name)) { return response(401, "wrong") }
-        sign_in(name, list("customer"))
+        sign_in(name, ["customer"])
         "welcome"
     }
     on logout() { sign_out() }
@@ -36,7 +36,7 @@ cell Shop {
     on refund_all() { for item in orders.keys { refund(item) } }
     on failed(name: String) { sign_in(name)  let x = 1 / 0 }
     on tried(name: String) { try { failed(name) }.error }
-    on who(req: Request) { map("user", req.user, "roles", req.roles) }
+    on who(req: Request) { { user: req.user, roles: req.roles } }
 }
 """
 ENVIRONMENT = {"SESSIONS": "s" * 32, "STRIPE": "whsec_test", "GITHUB": "octo"}
@@ -263,7 +263,7 @@ def test_the_dashboard_shows_access_rules(shop: Served) -> None:
 def test_handlers_of_other_cells_require_authentication_too() -> None:
     both = Served(
         "cell A { on hello() { 1 } }"
-        " cell B { on mine(x: Int, req: Request) [user] { list(x, req.user) } on open() { 2 }"
+        " cell B { on mine(x: Int, req: Request) [user] { [x, req.user] } on open() { 2 }"
         " on look(req: Request) { req.path } }",
         MANIFEST,
         {**ENVIRONMENT, "KEYS": KEYS},

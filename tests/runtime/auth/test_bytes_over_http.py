@@ -14,7 +14,7 @@ cell Pictures {
     on get(id: String) -> Bytes { kept.get(id) }
     on page(id: String) { response(200, kept.get(id), "Content-Type", "image/png") }
     on plain(id: String) { response(201, kept.get(id)) }
-    on whole(picture: Bytes, req: Request) { list(len(picture), req.method) }
+    on whole(picture: Bytes, req: Request) { [len(picture), req.method] }
 }
 """
 

@@ -35,10 +35,10 @@ cell Api {
     on newest(tag: List<String>?, most: Int = 10) [GET "/items/new"] { [tag, most] }
     on ticket(name: String) [POST "/tickets", status(201)] { [name, next_id()] }
     on wrapped(item: Item) [PATCH "/wrapped", embed] { item.name }
-    on moved() [POST "/moved", status(201)] { response(202, map()) }
+    on moved() [POST "/moved", status(201)] { response(202, {}) }
     on echo(word: String) [GET "/{word}"] { word }
     on mine(req: Request) [GET "/my/orders", user] { req.user }
-    on broken() [GET "/my/broken"] { nth(1, 2) + map() }
+    on broken() [GET "/my/broken"] { 1.get(2) + {} }
     on helper() { 1 }
 }
 """
@@ -48,9 +48,9 @@ SHAPED = (
 cell Errors {
     on shape(error: Map) [error_handler] {
         if error.path == "/items/8" { return () }
-        if error.path == "/items/9" { return response(410, map("gone", true)) }
+        if error.path == "/items/9" { return response(410, { gone: true }) }
         require error.path != "/items/10" else 500 "broken"
-        map("kind", error.kind, "fields", error.fields |> pluck("field"))
+        { kind: error.kind, fields: error.fields |> map(row => row.field) }
     }
 }
 """
@@ -243,7 +243,7 @@ def test_long_route_annotations_get_their_own_line():
     head = "on comment(slug: String, comment: String, req: Request) -> Map"
     notes = '[POST "/api/articles/{slug}/comments", status(201), user]'
     short = '    on a() [GET "/a", user] { 1 }\n'
-    wanted = f"cell A {{\n{short}    {head}\n        {notes}\n    {{\n        map()\n    }}\n}}\n"
-    given = f'cell A {{\non a() [GET   "/a" user] {{1}}\n{head} {notes} {{ map() }} }}'
+    wanted = f"cell A {{\n{short}    {head}\n        {notes}\n    {{\n        {{}}\n    }}\n}}\n"
+    given = f'cell A {{\non a() [GET   "/a" user] {{1}}\n{head} {notes} {{ {{}} }} }}'
     assert format_text(given).text == wanted
     assert format_text(wanted).text == wanted

@@ -29,12 +29,12 @@ cell Pages {
         ('response(200, read_csv("missing.csv"), "Content-Type", "text/csv")', 500),
         ("response(200, bytes(to_string(content)))", 500),
         ("send_file(content)", 500),
-        ('send_file(map("name", "a", "content_type", "text/html", "content", content))', 500),
-        ('html(http_get("no-scheme"))', 500),
+        ('send_file({ name: "a", content_type: "text/html", content: content })', 500),
+        ('html(http_request("GET", "no-scheme"))', 500),
         ('html(try { load_template("missing.html") })', 500),
         ("html(404, content)", 404),
         ('markup("<p>{content.error}</p>")', 200),
-        ('response(200, map("error", "data"))', 200),
+        ('response(200, { error: "data" })', 200),
     ],
 )
 def test_an_unhandled_error_fails_the_call(result, status):

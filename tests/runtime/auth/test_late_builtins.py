@@ -61,16 +61,16 @@ def test_password_builtins() -> None:
         on run() {
             let kept = hash_password("tea")
             let same = kept == hash_password("tea")
-            let wrong = list("Tea", "") |> map(p => check_password(p, kept))
-            list(check_password("tea", kept), same, wrong, check_password("tea", ()),
-                try { check_password("tea", "tea") }.error == ())
+            let wrong = ["Tea", ""] |> map(p => check_password(p, kept))
+            [check_password("tea", kept), same, wrong, check_password("tea", ()),
+                try { check_password("tea", "tea") }.error == ()]
         }
     }
     """
     assert result(text) == [True, False, [False, False], False, False]
 
 
-@pytest.mark.parametrize("call", ["hash_password(1)", "sign_in(())", 'sign_in("a", list(1))'])
+@pytest.mark.parametrize("call", ["hash_password(1)", "sign_in(())", 'sign_in("a", [1])'])
 def test_wrong_types_are_rejected(call: str) -> None:
     with pytest.raises(SomaError, match="takes the"):
         result(f"cell A {{ on run() {{ {call} }} }}")

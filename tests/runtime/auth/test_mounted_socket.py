@@ -13,7 +13,7 @@ from tests.runtime.auth.served_programs import Served
 
 HALL = """
 cell Hall {
-    on ws(text: String, req: Request) [role(guest)] { list(text, req.user, req.ip) }
+    on ws(text: String, req: Request) [role(guest)] { [text, req.user, req.ip] }
 }
 """
 

@@ -17,10 +17,10 @@ cell Shop {
     memory { seen: List<String> }
     on look(req: Request) { req }
     on buy(item: String, req: Request, count: Int) {
-        map("item", item, "count", count, "ip", req.ip)
+        { item: item, count: count, ip: req.ip }
     }
-    on load(req: Request, title: String) { map("title", title, "files", req.files) }
-    on again() { look(map("ip", "made here")) }
+    on load(req: Request, title: String) { { title: title, files: req.files } }
+    on again() { look({ ip: "made here" }) }
     on plain(req: Map) { req }
 }
 """

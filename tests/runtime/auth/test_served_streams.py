@@ -30,7 +30,7 @@ cell Hall {
     on say(text: String, req: Request) [user] { said.append(text)  emit said_by(req.user, text) }
     on listen() [user] { sse("said_by") }
     on ws(text: String, req: Request, times: Int = 2) [user] {
-        map("user", req.user, "via", req.via, "text", text, "times", times)
+        { user: req.user, via: req.via, text: text, times: times }
     }
 }
 """

@@ -14,15 +14,15 @@ SHOP = """
 cell type Order { id: String  amount: Int  note: String? }
 cell Shop {
     memory { orders: Map<String, Order> [persistent] }
-    on find(word: String?, req: Request, first: Int = 20) { list(word, first, req.method) }
-    on last(first: Int = 20, req: Request) { list(first, req.body) }
-    on keep(order: Order?, req: Request) { list(order, req.body) }
+    on find(word: String?, req: Request, first: Int = 20) { [word, first, req.method] }
+    on last(first: Int = 20, req: Request) { [first, req.body] }
+    on keep(order: Order?, req: Request) { [order, req.body] }
     on put(order: Order) [role(admin)] { orders.set(order.id, order) order }
     on paid(event: Map) [signed(github)] { event }
 }
 cell Audit {
-    on put(req: Request, order: Order, times: Int = 2) [role(admin)] { list(order, times) }
-    on mine(req: Request, first: Int = 20) [user] { list(req.user, first) }
+    on put(req: Request, order: Order, times: Int = 2) [role(admin)] { [order, times] }
+    on mine(req: Request, first: Int = 20) [user] { [req.user, first] }
 }
 """
 ADMIN, ADMINS_ENTRY = new_key("till", ("admin",))

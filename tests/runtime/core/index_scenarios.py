@@ -31,20 +31,20 @@ cell Shop {
     on has(c: Any) { orders.values |> any(o => c == o.customer) }
     on other(data: Any) { orders.values |> filter(o => o.customer == data.customer) }
     on oldest(c: Any, n: Any) {
-        orders.values |> filter(o => o.customer == c) |> sort_by("due") |> top(n)
+        orders.values |> filter(o => o.customer == c) |> sort_by("due") |> take(n)
     }
     on newest(c: Any, n: Any) {
-        orders.values |> filter(o => o.customer == c) |> sort_by("due", "desc") |> top(n)
+        orders.values |> filter(o => o.customer == c) |> sort_by("due", "desc") |> take(n)
     }
     on late(n: Any, most: Any) {
-        orders.values |> filter(o => o.due < n) |> sort_by("due") |> top(most)
+        orders.values |> filter(o => o.due < n) |> sort_by("due") |> take(most)
     }
     on soonest(c: Any) {
         orders.values |> filter(o => o.customer == c) |> sort_by("due") |> first()
     }
     on leader() { orders.values |> sort_by("total", "desc") |> first() }
-    on ranking(most: Any) { orders.values |> sort_by("total", "desc") |> top(most) }
-    on some(c: Any, n: Any) { orders.values |> filter(o => o.customer == c) |> top(n) }
+    on ranking(most: Any) { orders.values |> sort_by("total", "desc") |> take(most) }
+    on some(c: Any, n: Any) { orders.values |> filter(o => o.customer == c) |> take(n) }
     on next() {
         for o in orders.values {
             if get_status(o.id) == "queued" && o.total != 3 { return o }
@@ -61,21 +61,26 @@ cell Shop {
     }
     on put(id: String, row: Any) { orders.set(id, row) notes.append(row) }
 
-    on keys_after(k: Any, n: Any) { orders.keys |> filter(x => x > k) |> top(n) }
+    on keys_after(k: Any, n: Any) { orders.keys |> filter(x => x > k) |> take(n) }
     on plain_keys_after(k: Any, n: Any) {
         let all = orders.keys + []
-        all |> filter(x => x > k) |> top(n)
+        all |> filter(x => x > k) |> take(n)
     }
-    on last_rows(n: Any) { list(orders.values |> bottom(n), orders.keys |> reverse() |> top(n)) }
+    on last_rows(n: Any) {
+        [orders.values |> reverse() |> take(n) |> reverse(), orders.keys |> reverse() |> take(n)]
+    }
     on plain_last_rows(n: Any) {
         let all = orders.values + []
         let ids = orders.keys + []
-        list(all |> bottom(n), ids |> reverse() |> top(n))
+        [all |> reverse() |> take(n) |> reverse(), ids |> reverse() |> take(n)]
     }
-    on notes_of(n: Any) { [notes.list |> bottom(n), notes.list |> last(), notes.list |> nth(0)] }
+    on notes_of(n: Any) {
+        let latest = notes.list |> reverse() |> take(n) |> reverse()
+        return [latest, notes.list |> last(), notes.list |> first()]
+    }
     on plain_notes_of(n: Any) {
         let all = notes.list + []
-        [all |> bottom(n), all.last, all |> nth(0)]
+        [all |> reverse() |> take(n) |> reverse(), all.last, all |> first()]
     }
     on drop(id: String) { orders.delete(id) }
     on move(id: String, to: String) { transition(id, to) }

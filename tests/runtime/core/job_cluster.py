@@ -38,7 +38,7 @@ NODE: ContextVar[JobNode] = ContextVar("node")
 program = cache(compile_text)
 
 
-def source(options="tries 20", body='http_post("", id)'):
+def source(options="tries 20", body='http_request("POST", "", { json: id })'):
     return PROGRAM.replace("OPTIONS", options).replace("BODY", body)
 
 
@@ -83,7 +83,8 @@ class Cluster:
             self.nodes[name] = JobNode(self, name, text or self.text)
             self.nursery.start_soon(self.nodes[name].run)
 
-    async def post(self, _url, id):
+    async def post(self, _method, _url, options):
+        id = options["json"]
         self.requests.append(Request(id, NODE.get().name, trio.current_time()))
         self.open[id] += 1
         self.most = max(self.most, self.open.total())
@@ -129,7 +130,7 @@ def run(monkeypatch):
         async def main():
             async with trio.open_nursery() as nursery:
                 cluster = Cluster(nursery, text or source())
-                monkeypatch.setattr(std, "http_post", cluster.post)
+                monkeypatch.setattr(std, "http_request", cluster.post)
                 cluster.start(*nodes)
                 await trio.sleep(1)
                 await body(cluster)

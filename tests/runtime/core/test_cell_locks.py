@@ -36,7 +36,7 @@ class Shop(Cell):
         """A GET can be repeated, a POST cannot."""
         self.asked += 1
         if final:
-            check_final("http_post")
+            check_final("http_request")
         async with current_app().waiting():
             await trio.sleep(1)
 

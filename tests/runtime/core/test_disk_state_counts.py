@@ -20,7 +20,7 @@ SPEC = compile_text("""
 cell Lamps {
     memory { lamps: Map<String, Map> [persistent] }
     state lamp { initial: dark  dark -> lit  lit -> dark  lit -> broken }
-    on buy(id: String) { lamps.set(id, map("id", id)) }
+    on buy(id: String) { lamps.set(id, { id: id }) }
     on turn(id: String, to: String) { transition(id, to) }
 }
 """)

@@ -11,7 +11,7 @@ from tests.support.programs import compile_text
 BILLS = """
 cell Bills {
     memory { sent: Log<Int> [persistent] }
-    every 1d { sent.append(now()) }
+    every 1d { sent.append(idiv(now_ms(), 1000)) }
     on all() { sent.list }
 }
 """
@@ -106,7 +106,7 @@ def test_timer_schedules_survive_a_program_change(machine: Machine) -> None:
 NIGHTLY = """
 cell Reports {
     memory { made: Log<Int> [persistent] }
-    every day at 02:30 in "Europe/Berlin" { made.append(now()) }
+    every day at 02:30 in "Europe/Berlin" { made.append(idiv(now_ms(), 1000)) }
     on all() { made.list }
 }
 """
@@ -154,7 +154,7 @@ def test_a_new_daily_timer_waits_for_its_first_occurrence(machine: Machine) -> N
 def test_a_calendar_timer_runs_again_after_a_clock_that_was_ahead(machine: Machine) -> None:
     spec = compile_text("""cell A {
         memory { runs: List<Int> [persistent] }
-        every day at 09:30 { runs.append(now()) }
+        every day at 09:30 { runs.append(idiv(now_ms(), 1000)) }
         on count() { runs.len }
     }""")
     correct = machine.now

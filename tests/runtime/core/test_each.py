@@ -35,32 +35,32 @@ cell Shop {
         let factor = 2
         each 3 id in ids {
             if id == 5 { continue }
-            require id != 7 else Seven
+            require id != 7 else "Seven"
             stock.set(id, id * factor)
         }
         log.append("done")
         stock.len
     }
     on sums(texts: String) {
-        let seen = list("first")
+        let seen = ["first"]
         let last = "none"
         each 2 line in texts { log.append(line) }
         for line in texts { seen = push(seen, "{last} {line}")  last = line }
         fresh = len(seen)
         each 1 x in seen { log.append("{fresh} {x}") }
-        list(last, fresh, log.len)
+        [last, fresh, log.len]
     }
     on either(n: Int) {
         if n > 2 { each 2 i in range(0, n) { stock.set(i, i) } } else { "few" }
     }
-    on only(ids: List) { each 3 id in ids { require id != 7 else Seven  stock.set(id, id) } }
+    on only(ids: List) { each 3 id in ids { require id != 7 else "Seven"  stock.set(id, id) } }
     on entries(m: Map) { each 1 e in m { stock.set(e.key, e.value) } stock.keys }
     on fill(n: Int) { each 10 i in range(0, n) { stock.set("k{i}", i) } }
     on count() { stock.len }
     on late(limit: Int) {
-        each 1 id in list(1, 2, 3) { stock.set(id, id) }
-        each 1 other in list(8, 9) { require other < limit else Late }
-        require false else Later
+        each 1 id in [1, 2, 3] { stock.set(id, id) }
+        each 1 other in [8, 9] { require other < limit else "Late" }
+        require false else "Later"
     }
 }
 cell Slow {

@@ -17,12 +17,12 @@ PROGRAM = """
 cell A {{
     memory {{ rows: Map<String, Map> [persistent]  other: Map<String, Int> [persistent] }}
     on fill(n: Int) {{
-        for i in range(0, n) {{ rows.set("r{{i}}", map("id", "r{{i}}", "n", i, "open", true)) }}
+        for i in range(0, n) {{ rows.set("r{{i}}", {{ id: "r{{i}}", n: i, open: true }}) }}
     }}
-    on change(id: String, f: String, v: Any) {{ rows.set(id, rows.get(id) |> with(f, v)) }}
+    on change(id: String, f: String, v: Any) {{ rows.set(id, {{ ...rows.get(id), "{{f}}": v }}) }}
     on remove(id: String) {{ rows.delete(id) }}
     on all() {{ rows.values }}
-    on visit(row: Map) {{ sleep(100)  rows.set(row.id, row |> with("seen", true)) }}
+    on visit(row: Map) {{ sleep(100)  rows.set(row.id, {{ ...row, seen: true }}) }}
     on work() {{ {work} }}
 }}
 """
@@ -58,12 +58,12 @@ def seen(rows):
     "work",
     [
         "each 1 row in rows.values { visit(row) }",
-        "each 2 row in rows.entries { visit(row) }",
+        "each 2 row in rows.list { visit(row) }",
         "each 1 key in rows.keys { visit(rows.get(key)) }",
         f"each 1 row in rows.values |> {OPEN} {{ visit(row) }}",
         'each 1 row in rows.values |> sort_by("n") |> take(9) { visit(row) }',
         "let all = rows.values  let some = take(all, 9)  each 1 row in some { visit(row) }",
-        "each 9 i in list(1) { other.set(i, i) }  each 1 row in rows.values { visit(row) }",
+        "each 9 i in [1] { other.set(i, i) }  each 1 row in rows.values { visit(row) }",
     ],
 )
 def test_a_step_keeps_edits_and_deletions(work):
@@ -76,8 +76,8 @@ def test_a_step_keeps_edits_and_deletions(work):
     "items",
     [
         f"rows.values |> {OPEN}",
-        f'rows.values |> {OPEN} |> sort_by("n") |> top(6)',
-        'rows.values |> filter_by("open", "==", true)',
+        f'rows.values |> {OPEN} |> sort_by("n") |> take(6)',
+        "rows.values |> filter(row => row.open == true)",
         "rows.values |> filter(is_open)",
         "rows.values |> filter(r => rows.get(r.id).open)",
     ],
@@ -89,9 +89,8 @@ def test_a_row_that_no_longer_passes_the_filter_is_skipped(items):
 
 @pytest.mark.slow
 def test_rows_found_by_an_index_on_disk_are_read_again(tmp_path):
-    work = (
-        'each 1 row in rows.values |> filter(r => r.n < 9) |> sort_by("n") |> top(3) { visit(row) }'
-    )
+    work = 'each 1 row in rows.values |> filter(r => r.n < 9) |> sort_by("n") |> take(3)'
+    work += " { visit(row) }"
     engine = StandaloneEngine(tmp_path, cache=1)
     rows = rows_after(work, ("change", "r1", "n", 50), ("remove", "r2"), engine=engine, count=600)
     assert seen(rows) == ["r0"]
@@ -120,7 +119,7 @@ def test_writes_by_the_loop_itself_skip_no_item(work):
 @pytest.mark.parametrize(
     ("work", "warns"),
     [
-        ('each 1 row in rows.values |> map(r => with(r, "n", 0)) { visit(row) }', True),
+        ("each 1 row in rows.values |> map(r => { ...r, n: 0 }) { visit(row) }", True),
         ("each 1 row in all() { rows.set(row.id, row) }", True),
         (
             "let xs = []  for r in rows.values { xs = push(xs, r) }  each 1 x in xs { visit(x) }",
@@ -159,7 +158,7 @@ def test_a_query_in_a_let_keeps_its_plan(work):
     [
         "each 1 row in rows.values { if len(before) == 6 { visit(row) } }",
         "each 1 row in rows.values |> filter(r => any(before, b => b.n == r.n + 1)) { visit(row) }",
-        'each 1 row in rows.values |> filter_by("n", "<", len(before) - 1) { visit(row) }',
+        "each 1 row in rows.values |> filter(row => row.n < len(before) - 1) { visit(row) }",
     ],
 )
 def test_a_query_in_a_let_is_not_run_again_by_later_steps(loop):

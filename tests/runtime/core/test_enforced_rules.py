@@ -26,7 +26,7 @@ SHOP = """cell Shop {
     on book(id: String, d: Int, c: Int) { debit.set(id, d)  credit.set(id, c) }
     on slowly(id: String, d: Int, c: Int) { sleep(0)  book(id, d, c) }
     on drop(id: String) { debit.delete(id) }
-    on order(id: String, account: String) { orders.set(id, map("account", account)) }
+    on order(id: String, account: String) { orders.set(id, { account: account }) }
     on pay(id: String) { transition(id, "paid") }
     on bulk() { each 1 k in ["a", "bb", "c"] { book(k, 1, len(k)) } }
     on booked() { debit.keys }
@@ -151,7 +151,7 @@ def test_an_existing_violation_blocks_only_writes_that_leave_it_unfixed(soma_on)
 @pytest.mark.parametrize(
     ("old", "new", "code"),
     [
-        ("_debit(_id) ==", "_debit(_id) + now() ==", "E114"),
+        ("_debit(_id) ==", "_debit(_id) + idiv(now_ms(), 1000) ==", "E114"),
         ("{ debit.get(key) ?? 0 }", "{ debit.set(key, 0)  0 }", "E114"),
         ("_debit(_id)", '_debit("{_id}!")', "E115"),
         ("{ debit.get(key) ?? 0 }", '{ key = "a"  debit.get(key) ?? 0 }', "E115"),
@@ -181,7 +181,7 @@ def test_an_unenforceable_rule_is_rejected(soma_on, old, new, code):
         ("[proved][0]", ()),
         ("[proved] - 1", ()),
         ("[proved, enforced] |> all(x => x)", ()),
-        ("[proved].len == 1", ()),
+        ("len([proved]) == 1", ()),
     ],
 )
 def test_a_list_literal_stays_an_expression(written, annotations):

@@ -8,7 +8,6 @@ from somart.cell_tests.runner import run_tests
 from tests.support.programs import compile_text
 
 SEND = 'http_request("POST", "https://pay.example/", { headers: { "Key": call_key() } })'
-POST = 'http_post("https://pay.example/", call_key())'
 DOWN, REFUSED = "{ status: 500, json: { status: 500 } }", 'failure("refused")'
 
 IGNORING = [
@@ -21,7 +20,6 @@ IGNORING = [
     (DOWN, "if _send().error != () { 1 } else { 2 }"),
     (DOWN, "_send().body.status"),
     (DOWN, "let first = _send()  print(first)  _send().status"),
-    (DOWN, f"let _ = {POST}  1"),
     (DOWN, "let outcome = try { _send() }  outcome.error == ()"),
     (REFUSED, "let _ = _send()  1"),
 ]
@@ -33,9 +31,7 @@ TESTING = [
     (DOWN, "match _send() { { status: 200 } -> 1  _ -> 2 }"),
     (DOWN, "_is_ok({ ..._send(), note: 1 })"),
     (DOWN, "[1, 2] |> map(n => _send()) |> filter(reply => reply?.status == 200) |> len"),
-    (DOWN, '[_send()] |> pluck("status")'),
-    (DOWN, f"{POST}.error != ()"),
-    (DOWN, f'contains({POST}, "error")'),
+    (DOWN, "[_send()] |> map(row => row.status)"),
     (REFUSED, "_send().error != ()"),
     (REFUSED, "_send().status"),
 ]

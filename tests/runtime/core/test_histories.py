@@ -24,7 +24,7 @@ SOURCE = """
 cell Lamps {
     memory { lamps: Map<String, Map<String, String>> [persistent] }
     state lamp { initial: dark  dark -> lit  lit -> dark  lit -> broken }
-    on buy(id: String) { lamps.set(id, map("id", id))  id }
+    on buy(id: String) { lamps.set(id, { id: id })  id }
     on turn(id: String, to: String) { transition(id, to)  get_status(id) }
     on turn_all(first: Int, count: Int, to: String) {
         for id in range(first, first + count) { transition(id, to) }

@@ -173,12 +173,12 @@ def test_a_hung_handler_does_not_starve_others(run, monkeypatch):
 
 def test_a_thread_that_outlives_its_attempt_keeps_the_slot(run):
     async def body(cluster):
-        async def post(_url, id):
+        async def post(*_):
             ends.append(ATTEMPT.get().hold())
             await trio.sleep_forever()
 
         ends = []
-        somart.core.std.http_post = post
+        somart.core.std.http_request = post
         await cluster.submit(2)
         await trio.sleep(30)
         assert (len(ends), cluster.ends) == (1, {"0": ["no answer within 1 s"]})
@@ -381,7 +381,7 @@ def test_a_failing_callback_of_a_cancelled_job_becomes_a_dead_letter(run):
         (job,) = (await list_jobs(cluster.nodes["a"].app))["calls"]
         assert (job["state"], job["tried"], len(cluster.log)) == ("stopped", 3, 1)
 
-    run(body, source("tries 3").replace("_end(id, error.error)", "require false else Broken"))
+    run(body, source("tries 3").replace("_end(id, error.error)", 'require false else "Broken"'))
 
 
 # --- Failure and data -----------------------------------------------------------------------------
@@ -395,10 +395,10 @@ def test_a_failing_callback_of_a_cancelled_job_becomes_a_dead_letter(run):
         ("let r = R  r", "declined", 1, "done"),
         ("let r = R?  R", False, 2, "done"),
         ("let r = R?  R", "declined", 2, "declined"),
-        ('map("error", R.error)', "declined", 2, "declined"),
-        ('map("error", R.error)', "", 2, ""),
-        ('map("error", R.error, "total", 3)', False, 1, "done"),
-        ('map("error", R.error)?  R', False, 2, False),
+        ("{ error: R.error }", "declined", 2, "declined"),
+        ("{ error: R.error }", "", 2, ""),
+        ("{ error: R.error, total: 3 }", False, 1, "done"),
+        ("{ error: R.error }?  R", False, 2, False),
     ],
 )
 def test_a_successful_response_is_passed_as_the_result(run, code, error, requests, end):
@@ -412,7 +412,7 @@ def test_a_successful_response_is_passed_as_the_result(run, code, error, request
         await cluster.drained()
         assert (cluster.ends, len(cluster.requests)) == ({"0": [end]}, requests)
 
-    text = source("tries 2", code.replace("R", 'http_post("", id)'))
+    text = source("tries 2", code.replace("R", 'http_request("POST", "", { json: id })'))
     run(body, text.replace("how: String", "how: Any"), nodes="a")
 
 
@@ -441,24 +441,24 @@ OLD = """
 cell A {
     memory { ends: Map<String, List> [persistent] }
     on submit(ids: List, key: String) { later work(first(ids), 7) [in 5s] }
-    on work(id: String, n: Int) [outside] { list(id, n) }
-    on work_done(id: String, n: Int, result: List) { ends.set(id, list(n, result)) }
+    on work(id: String, n: Int) [outside] { [id, n] }
+    on work_done(id: String, n: Int, result: List) { ends.set(id, [n, result]) }
 }
 """
 
 
-def changed(params, result="list(id, n)"):
-    return OLD.replace("id: String, n: Int", params).replace("{ list(id, n) }", f"{{ {result} }}")
+def changed(params, result="[id, n]"):
+    return OLD.replace("id: String, n: Int", params).replace("{ [id, n] }", f"{{ {result} }}")
 
 
 @pytest.mark.parametrize(
     ("new", "end"),
     [
-        (changed("id: String, n: Int, to: String = 'x'", "list(id, n, to)"), [7, ["0", 7, "x"]]),
-        (changed("id: String, to: String?, n: Int", "list(id, n, to)"), [7, ["0", 7, None]]),
+        (changed("id: String, n: Int, to: String = 'x'", "[id, n, to]"), [7, ["0", 7, "x"]]),
+        (changed("id: String, to: String?, n: Int", "[id, n, to]"), [7, ["0", 7, None]]),
         (changed("n: Int, id: String"), [7, ["0", 7]]),
         (
-            OLD.replace("n: Int", "m: Int").replace(" n)", " m)").replace("(n,", "(m,"),
+            OLD.replace("n: Int", "m: Int").replace(" n]", " m]").replace("[n,", "[m,"),
             [7, ["0", 7]],
         ),
     ],

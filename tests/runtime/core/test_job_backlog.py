@@ -36,11 +36,11 @@ cell A {
     on urgent() { later note("urgent") [priority 9] }
     on other() { later second("other") }
     on doomed(n: Int) { for i in range(0, n) { later fail(i) [tries 1] } }
-    on mapped() { later second(map("a", 1, "b", list(map("c", 2, "d", 3)))) [in 1s] }
-    on unmap() { cancel second(map("b", list(map("d", 3, "c", 2)), "a", 1)) }
+    on mapped() { later second({ a: 1, b: [{ c: 2, d: 3 }] }) [in 1s] }
+    on unmap() { cancel second({ b: [{ d: 3, c: 2 }], a: 1 }) }
     on note(text: String) { log.append(text) }
     on second(text: Any) { log.append("{text}") }
-    on fail(i: Int) { require log.len > 0 else Empty }
+    on fail(i: Int) { require log.len > 0 else "Empty" }
     on lines() { log.list }
     on stuck(n: Int) { for i in range(0, n) { later hang(i) [timeout 1d] } }
     on hang(i: Int) [outside] { sleep(1h) }

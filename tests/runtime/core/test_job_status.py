@@ -16,8 +16,8 @@ cell A {
     memory { ends: Map<String, Int> [persistent] }
     scale { replicas: 3, consistency: strong }
     on submit(id: Any) { later work(id) [unique id, in 2s, tries 2, pause 4s] }
-    on work(id: String) [outside] { http_post("", id) }
-    on work_failed(id: String, error: Map) { require id != "dead" else Unhandled }
+    on work(id: String) [outside] { http_request("POST", "", { json: id }) }
+    on work_failed(id: String, error: Map) { require id != "dead" else "Unhandled" }
     on stop(id: String) { cancel work(id) }
     on restart(id: String) { stop(id) submit(id) }
     on count(size: Int) { later sum(size) [unique "sum"] }

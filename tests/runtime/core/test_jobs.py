@@ -34,19 +34,19 @@ cell Shop {
     on pay(id: String) {
         transition(id, "paying")
         later charge(id) [tries 3, pause 2s..2s, timeout 10s]
-        require id != "bad" else Refused
+        require id != "bad" else "Refused"
     }
     on charge(id: String) [outside] {
-        http_post("http://pay.example/", map("id", id, "key", call_key()))
+        http_request("POST", "http://pay.example/", { json: { id: id, key: call_key() } })
     }
     on charge_done(id: String, answer: Map) {
-        require id != "odd" || log.len > 0 else Odd
+        require id != "odd" || log.len > 0 else "Odd"
         transition(id, "paid")
         paid.set(id, answer)
     }
     on charge_failed(id: String, error: Map) { transition(id, "unpaid") paid.set(id, error) }
     on send(id: String) { transition(id, "sent") }
-    on mail(id: String) [outside] { http_post("http://mail.example/", map("id", id)) }
+    on mail(id: String) [outside] { http_request("POST", "http://mail.example/", { json: { id } }) }
     on remind(id: String, due: Int) {
         later note("{id} reminded") [in 3d]
         later note("at") [at due]
@@ -55,7 +55,7 @@ cell Shop {
     on once(n: Int) { later flaky(n) [tries 5, pause 1s..1s] }
     on flaky(n: Int) {
         log.append("{n}")
-        require random() < 0 else Never
+        require random() < 0 else "Never"
     }
     on bill(id: String) { later sneaky(id) [tries 1] }
     on sneaky(id: String) [outside] { delegate("Shop", "no" + "te", id) }
@@ -69,10 +69,10 @@ cell Shop {
     on keep(token: String, n: Int) { n }
     on send_only(id: String) { later deliver(id) [tries 3, pause 1s..1s] }
     on deliver(id: String) [outside] {
-        http_post("http://d.example/", map("id", id, "key", call_key()))
+        http_request("POST", "http://d.example/", { json: { id: id, key: call_key() } })
     }
     on inquire(id: String) { later ask(id) [pause 1s..1s, tries 3] }
-    on ask(id: String) [outside] { http_post("http://ask.example/", map("id", id)) }
+    on ask(id: String) [outside] { http_request("POST", "http://ask.example/", { json: { id } }) }
     on ask_failed(id: String, error: Map) { log.append("{id}: {error.error}") }
     on forget(id: String) { cancel ask(id) cancel note(id) }
     on remind_later(id: String) { later note(id) [in 1h] }
@@ -105,7 +105,8 @@ class Provider:
         self.seconds = 1.0
         self.at_once = self.most = 0
 
-    async def __call__(self, url: str, body: Any) -> Any:
+    async def __call__(self, method: str, url: str, options: Any) -> Any:
+        body = options["json"]
         self.asked.append(body)
         self.at_once += 1
         self.most = max(self.most, self.at_once)
@@ -124,7 +125,7 @@ def program() -> ProgramSpec:
 @pytest.fixture
 def provider(monkeypatch: pytest.MonkeyPatch) -> Provider:
     found = Provider()
-    monkeypatch.setattr(std, "http_post", found)
+    monkeypatch.setattr(std, "http_request", found)
     return found
 
 

@@ -45,7 +45,7 @@ CONDITIONS = [
     *(f'k[0] == -1 && k[1] {op} "a"' for op in ("==", "<", "<=", ">", ">=")),
     *(f'k {op} (9, "a")' for op in ("==", "<", "<=", ">", ">=")),
     'k >= (9, "a", 2) && k <= (10, "", 2)',
-    'nth(k, 0) == 10 && starts_with(k[1], "a")',
+    'k.get(0) == 10 && starts_with(k[1], "a")',
     'k[1] == "a" && k[0] == 9 && k[2] > 1',
     "k[2] == 2",
     "k[0] > 9.5",
@@ -116,9 +116,9 @@ def test_an_offset_reads_only_its_rows_and_gives_the_result_of_a_scan(output_of)
             == try {{ all |> drop(at.skip) |> take(most) }})\n""".replace("ROWS", "t")
         for rows in PAGES
     )
-    body = f"""for i in range(0, 300) {{ t.set(i, map("n", i, "odd", i % 2)) }}
+    body = f"""for i in range(0, 300) {{ t.set(i, {{ n: i, odd: i % 2 }}) }}
         for skip in from_json("[-1, 7, 400, 99999999999999999999, null]") {{
-            let at = map("skip", skip)
+            let at = {{ skip: skip }}
             for most in from_json("[0, 3, -1, null]") {{ {compare} }} }}"""
     more = "t: Map<String, Map>"
     assert output_of(body, more=more).split() == ["true"] * 20 * len(PAGES) + ["null"]

@@ -26,17 +26,17 @@ cell Shop {{
     on fill(n: Int) {{
         for i in range(0, n) {{
             let id = "k{{1000 + i}}"
-            rows.set(id, map("id", id, "customer", "c{{i % 40}}", "due", i))
+            rows.set(id, {{ id: id, customer: "c{{i % 40}}", due: i }})
             if i < n - 5 {{ transition(id, "old") }}
         }}
     }}
     on note(n: Int) {{ for i in range(0, n) {{ notes.append(i) }} }}
-    on put(id: String) {{ rows.set(id, map("id", id, "customer", "c1", "due", 0)) }}
+    on put(id: String) {{ rows.set(id, {{ id: id, customer: "c1", due: 0 }}) }}
     on drop(id: String) {{ rows.delete(id) }}
     on size() {{ rows.len }}
     on ids() {{ rows.keys |> filter(k => k > "k1100") |> take(2) }}
-    on dues() {{ rows.values |> take(2) |> pluck("due") }}
-    on news() {{ notes.list |> bottom(2) }}
+    on dues() {{ rows.values |> take(2) |> map(row => row.due) }}
+    on news() {{ notes.list |> slice(-2) }}
     on found() {{ (rows.values |> find(r => r.customer == "c39")).id }}
     on counted() {{ rows.values |> count(r => r.customer == "c39") }}
     on some() {{ rows.values |> any(r => r.customer == "nobody") }}
@@ -44,7 +44,7 @@ cell Shop {{
     on waiting() {{ (rows.values |> find(r => get_status(r.id) == "new")).id }}
     on newest() {{
         rows.values |> filter(r => r.customer == "c0") |> sort_by("due", "desc") |> take(2)
-            |> pluck("due")
+            |> map(row => row.due)
     }}
 }}
 """

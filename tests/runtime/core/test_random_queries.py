@@ -21,7 +21,7 @@ PROGRAM = """
 cell Shop {{
     memory {{ rows: Map<String, Map> [persistent] }}
     state life {{ initial: new  new -> old  old -> new }}
-    on put(id: String, row: Map) {{ rows.set(id, with(row, "id", id)) }}
+    on put(id: String, row: Map) {{ rows.set(id, {{ ...row, id: id }}) }}
     on drop(id: String) {{ rows.delete(id) }}
     on move(id: String, to: String) {{ transition(id, to) }}
     {handlers}
@@ -53,7 +53,7 @@ comparisons = st.one_of(
 )
 tests = st.lists(comparisons | st.just("r.a != r.b"), min_size=1, max_size=3).map(" && ".join)
 sorts = joined('sort_by("', ["a", "b", "c"], ['")', '", "desc")'])
-ends = ["take(1)", "take(3)", "top(n)", "first()"]
+ends = ["take(1)", "take(3)", "take(n)", "first()"]
 pipelines = st.one_of(
     joined(["filter", "find", "any", "count"], "(r => ", tests, ")"),
     joined("filter(r => ", tests, ") |> ", ends),

@@ -69,14 +69,14 @@ class CrashingTimers:
     [
         (SIMPLE, "0 1 2 3 4"),
         (
-            'after 1h in open { each 2 i in list(1, 2, 3) { note("{_id}{i}") } note("end") }',
+            'after 1h in open { each 2 i in [1, 2, 3] { note("{_id}{i}") } note("end") }',
             "e1 e2 e3 end",
         ),
         (
             "every 1h { let least = 1  let twice = n => 2 * n + least  let sum = 0"
             "  each 1 n in rows.values |> filter(n => n >= least) { note(twice(n)) }"
             '  sum += 7  note("then")'
-            '  each 1 c in list("a", "b") { note("{c}{sum}") }  note(sum) }',
+            '  each 1 c in ["a", "b"] { note("{c}{sum}") }  note(sum) }',
             "3 5 7 then a7 b7 7",
         ),
     ],
@@ -93,7 +93,7 @@ def test_items_are_stored_in_parts_and_deleted_in_batches(tmp_path, monkeypatch)
     monkeypatch.setattr(limits, "RUN_PART_CHARS", 8)
     monkeypatch.setattr(limits, "RUN_PARTS_DELETED", 3)
     node = CrashingTimers(
-        tmp_path, 'every 1h { each 1 x in list("a", "ü", 1.5, true, 7, 8) { note(x) } }'
+        tmp_path, 'every 1h { each 1 x in ["a", "ü", 1.5, true, 7, 8] { note(x) } }'
     )
     node.crash_after(1)
     assert node.stored > 6
@@ -118,7 +118,7 @@ def test_a_run_whose_block_was_removed_is_reported(tmp_path):
 
 def test_a_failed_batch_ends_the_run_permanently(tmp_path):
     node = CrashingTimers(
-        tmp_path, "every 1h { each 1 i in range(0, 5) { require i != 2 else Two note(i) } }"
+        tmp_path, 'every 1h { each 1 i in range(0, 5) { require i != 2 else "Two" note(i) } }'
     )
     node.run_until(lambda: node.said)
     assert "2 of 5 items are stored, item 3 failed" in node.said[0]
@@ -126,13 +126,13 @@ def test_a_failed_batch_ends_the_run_permanently(tmp_path):
 
 
 def test_a_run_that_cannot_be_persisted_continues_and_is_logged(tmp_path):
-    node = CrashingTimers(tmp_path, "every 1h { each 1 f in list(n => n + 1) { note(f(1)) } }")
+    node = CrashingTimers(tmp_path, "every 1h { each 1 f in [n => n + 1] { note(f(1)) } }")
     assert node.finish() == ["2"]
     assert "will not resume after a crash" in node.said[0]
 
 
 def test_a_variable_that_may_be_unassigned_is_not_read_early(tmp_path):
-    body = "each 1 i in list(1) { note(if i > 1 { x } else { i }) }"
+    body = "each 1 i in [1] { note(if i > 1 { x } else { i }) }"
     assert CrashingTimers(
         tmp_path, f"every 1h {{ if rows.len > 9 {{ x = 1 }}  {body} }}"
     ).finish() == ["1"]

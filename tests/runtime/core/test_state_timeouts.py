@@ -99,7 +99,7 @@ def test_a_failed_timeout_is_retried_and_blocks_no_other(machine: Machine) -> No
             memory { open: Map<String, Bool> [persistent]  tries: Map<String, Int> }
             state order { initial: new  new -> waiting -> done }
             after 1min in waiting {
-                require open.get(_id) else closed
+                require open.get(_id) else "closed"
                 transition(_id, "done")
             }
             on place(id: String, ready: Bool) { open.set(id, ready) transition(id, "waiting") }

@@ -36,7 +36,7 @@ cell A {
     }
     on fold() {
         let xs = range(0, 100000)
-        reduce(xs, 0, p => p.acc + reduce(xs, 0, q => q.acc + q.val))
+        reduce(xs, 0, (acc, val) => acc + reduce(xs, 0, (acc, val) => acc + val))
     }
     on stubborn() { while true { try { spin() } } }
     on delegated() { delegate("A", "spin") }

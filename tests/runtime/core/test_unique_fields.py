@@ -6,7 +6,7 @@ import pytest
 def users(properties, more=""):
     return f"""cell A {{
         memory {{ users: Map<String, Map> [{properties}] }}
-        on put(id: String, email: String) {{ users.set(id, map("email", email))  users.len }}
+        on put(id: String, email: String) {{ users.set(id, {{ email: email }})  users.len }}
         {more}
     }}"""
 

@@ -11,7 +11,7 @@ cell Orders {
 
     on place(id: String, amount: Int) {
         require amount > 0 else "an order needs an amount"
-        orders.set(id, map("id", id, "amount", amount))
+        orders.set(id, { id: id, amount: amount })
         orders.get(id)
     }
     on keep(id: String, order: Map) { orders.set(id, order) }

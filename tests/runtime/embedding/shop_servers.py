@@ -17,8 +17,8 @@ cell Shop {
     on put(item: String, level: Int) {
         require level >= 0 else "nothing can be less than nothing"
         stock.set(item, level)
-        emit stocked(map("item", item, "level", level))
-        map("item", item, "level", level)
+        emit stocked({ item: item, level: level })
+        { item: item, level: level }
     }
     on level(item: String) { stock.get(item) ?? 0 }
     on echo(value: Map) { value }
@@ -27,7 +27,7 @@ cell Shop {
     on page() { html("<b>5 €</b>") }
     on nothing() { response(204, "") }
     on fails() { 1 / 0 }
-    on ws(message: String) [events(stocked)] { map("got", message) }
+    on ws(message: String) [events(stocked)] { { got: message } }
     on slowly(item: String, ms: Int) { sleep(ms) stock.set(item, ms) ms }
     on _secret() { 1 }
 }

@@ -26,7 +26,7 @@ cell Offers {
     on offer(item: String, price: Int) { offers.set(item, price) }
     on price(item: String) { offers.get(item) }
     on lines() { log.list }
-    on time() { list(now(), now_ms(), today()) }
+    on time() { [idiv(now_ms(), 1000), now_ms(), today()] }
     on soon(item: String) { sleep(1ms) log.append(item) }
 
     every 20min { log.append("a {now_ms()}") }
@@ -52,7 +52,7 @@ cell Invoices {
         later remind(id) [in 14d]
     }
     on ask(id: String) [outside] {
-        if id == "bad" { map("error", "no", "retry", false) } else { "{id} is open" }
+        if id == "bad" { { error: "no", retry: false } } else { "{id} is open" }
     }
     on ask_done(id: String, answer: String) { log.append(answer) }
     on remind(id: String) { log.append("{id} at {now_ms()}") }

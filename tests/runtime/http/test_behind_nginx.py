@@ -59,7 +59,7 @@ def test_a_node_behind_nginx(tmp_path: Path) -> None:
 CLUB = """
 cell Club {
     on page() [public] { html("<!doctype html><title>Club</title>") }
-    on login(name: String) [public] { sign_in(name, list("member")) }
+    on login(name: String) [public] { sign_in(name, ["member"]) }
     on logout() [public] { sign_out() }
     on me(req: Request) [user] { req.user }
     on ws(message: String) [user] { "heard {message}" }

@@ -29,7 +29,7 @@ SHOP = """cell Shop {
         'rows.set(1, 1)  response("{n}", "no")',
         "_store(1)  _send(n)",
         'rows.set(1, 1)  html(n, "no")',
-        'rows.set(1, 1)  map("_status", n, "_body", "no")',
+        'rows.set(1, 1)  { _status: n, _body: "no" }',
         "each 1 i in [1] { print(i) }  rows.set(1, 1)  _send(n)",
     ],
 )

@@ -11,7 +11,7 @@ SAME = [
     "response(200, f)",
     "Attached(f)",
     'match f { { content } -> md5(content), _ -> "no" }',
-    'pluck([f], "content")',
+    "map([f], x => x.content)",
     'select([f], "content")',
     "map(f.values, v => type_of(v))",
     "to_json(f)",
@@ -19,8 +19,8 @@ SAME = [
     "stream_jsonl([f])",
     "stream_csv([f])",
     '[f == g, f != g, f == other, f == { ...f, content: bytes("tea") }]',
-    '[contains(pluck([f], "content"), bytes("tea")), contains([g], f), contains([other], f)]',
-    'len(filter(pluck([f, g, other], "content"), c => c == bytes("tea")))',
+    '[contains(map([f], x => x.content), bytes("tea")), contains([g], f), contains([other], f)]',
+    'len(filter(map([f, g, other], row => row.content), c => c == bytes("tea")))',
 ]
 FAILING = [
     '"{f}"',

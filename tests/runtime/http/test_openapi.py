@@ -18,12 +18,12 @@ cell Shop {
     memory { orders: Map<String, Order> [persistent] }
     on put(order: Order) { orders.set(order.id, order) order }
     on find(id: String, first: Int = 20, tags: List<String>?) {
-        orders.get(id) ?? response(404, map("error", "no order {id}"))
+        orders.get(id) ?? response(404, { error: "no order {id}" })
     }
     on count(x: Int?) -> Int { orders.len + (x ?? 0) }
     on page(title: String) { html("<h1>{title}</h1>") }
     on echo(v: Any) { v }
-    on pair(a: Int, b: Map<String, Int>?, c: Int = 3) { list(a, b, c) }
+    on pair(a: Int, b: Map<String, Int>?, c: Int = 3) { [a, b, c] }
     on feed() { sse("x") }
     on _own() { 1 }
 }

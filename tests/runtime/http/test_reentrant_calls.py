@@ -16,7 +16,6 @@ from somart import (
     StandaloneEngine,
     Value,
     handler,
-    ops,
     std,
 )
 from somart.core.http.messages.limits import ServeLimits
@@ -54,24 +53,24 @@ class Caller(Cell):
         """Read, let the server change what was read, and read again."""
         type(self).runs += 1
         before = [self.numbers.get(key) or 0, self.numbers.len(), self.numbers.values()]
-        got = await std.http_post(f"{self.url}/{name}/{key}", {})
-        return [before[0], ops.field(got, "result"), self.numbers.get(key)]
+        got = await std.http_request("POST", f"{self.url}/{name}/{key}")
+        return [before[0], got["body"]["result"], self.numbers.get(key)]
 
     @handler("request", "name", "key")
     async def request(self, name: Value, key: Value) -> Value:
-        """Like `through`, but with `http_request` and its pooled connections."""
+        """Like `through`, but with a PUT and a single read."""
         before = self.numbers.get(key) or 0
         got = await std.http_request("PUT", f"{self.url}/{name}/{key}")
         return [before, got["body"]["result"], self.numbers.get(key)]
 
     @handler("twice", "key")
     async def twice(self, key: Value) -> Value:
-        return await std.http_post(f"{self.url}/through/slow_bump/{key}", {})
+        return (await std.http_request("POST", f"{self.url}/through/slow_bump/{key}"))["body"]
 
     @handler("forever", "depth")
     async def forever(self, depth: Value) -> Value:
-        got = await std.http_post(f"{self.url}/forever/{depth + 1}", {})
-        return depth if type(got) is dict and "error" in got else ops.field(got, "result")
+        got = await std.http_request("POST", f"{self.url}/forever/{depth + 1}")
+        return depth if got["status"] != 200 else got["body"]["result"]
 
 
 class Outside(Cell):
@@ -81,7 +80,7 @@ class Outside(Cell):
 
     @handler("ask", "url")
     async def ask(self, url: Value) -> Value:
-        return ops.field(await std.http_post(f"{url}/slow_bump/k", {}), "result")
+        return (await std.http_request("POST", f"{url}/slow_bump/k"))["body"]["result"]
 
 
 Body = Callable[[App, str], Awaitable[None]]
@@ -152,7 +151,7 @@ def test_concurrent_updates_are_not_lost() -> None:
             for _ in range(5):
                 nursery.start_soon(app.invoke, "Caller", "through", ["slow_bump", "k"])
                 nursery.start_soon(app.invoke, "Outside", "ask", [url])
-                nursery.start_soon(std.http_post, f"{url}/slow_bump/k", {})
+                nursery.start_soon(std.http_request, "POST", f"{url}/slow_bump/k")
         with app.transaction():
             total = app.top_level[0].numbers.get("k")  # type: ignore[attr-defined]
         assert total >= 15

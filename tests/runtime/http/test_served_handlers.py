@@ -13,7 +13,7 @@ cell Bank {{
     memory {{ rows: Map<String, Int> [persistent] }}
     on pay(n: Int) {{ grant(n) }}
     on total() {{ rows["a"] ?? 0 }}
-    on rate() {{ http_get("no-scheme").error != () }}
+    on rate() {{ http_request("GET", "no-scheme").error != () }}
     on guarded(req: Request) {{ grant(1) }}
     on grant(n: Int) {{ rows.set("a", n) }}
     on opened() [public] {{ grant(1) }}
@@ -30,8 +30,8 @@ SITE = """cell Site {
     on request(method: String, path: String, body: Any) {
         if path == "/write" { rows.set("a", 1) }
         if path == "/emit" { emit seen(1) }
-        if path == "/send" { let _ = http_post("no-scheme", 1) }
-        if path == "/caught" { let _ = try { http_post("no-scheme", 1) } }
+        if path == "/send" { let _ = http_request("POST", "no-scheme", { json: 1 }) }
+        if path == "/caught" { let _ = try { http_request("POST", "no-scheme", { json: 1 }) } }
         if starts_with(path, "/request") { rows.set(method, 1) }
         rows.len
     }

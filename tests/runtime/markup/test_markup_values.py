@@ -33,7 +33,7 @@ cell Guests {
     }
     on gone(id: String) { html(410, markup("<p>{id}</p>")) }
     on told(id: String) { response(418, markup("<p>{id}</p>"), "X-Id", id) }
-    on json() { to_json(map("part", parts.get("rows"))) }
+    on json() { to_json({ part: parts.get("rows") }) }
 }
 """
 ROWS = "<li>&lt;script&gt;alert(1)&lt;/script&gt;</li><li>Ann &amp; Bob</li>"
@@ -86,16 +86,16 @@ def test_pages_with_a_status() -> None:
     ("value", "written"),
     [
         ("()", ""),
-        ("list()", ""),
-        ('list("<", 1, list("a"))', "&lt;1a"),
-        ('map("a", "<")', "{&quot;a&quot;: &quot;&lt;&quot;}"),
+        ("[]", ""),
+        ('["<", 1, ["a"]]', "&lt;1a"),
+        ('{ a: "<" }', "{&quot;a&quot;: &quot;&lt;&quot;}"),
         ('html("<b>")', "<b>"),
         ('markup("<b>")', "<b>"),
         ('markup("<b>") |> to_string', "&lt;b&gt;"),
         ('markup("<b>") + "<" + markup("<i>")', "<b>&lt;<i>"),
         ('"<" + markup("<b>")', "&lt;<b>"),
-        ('list(markup("<b>"), "<", 1) |> join("&")', "<b>&amp;&lt;&amp;1"),
-        ('list("<b>", "<i>") |> join("")', "&lt;b&gt;&lt;i&gt;"),
+        ('[markup("<b>"), "<", 1] |> join("&")', "<b>&amp;&lt;&amp;1"),
+        ('["<b>", "<i>"] |> join("")', "&lt;b&gt;&lt;i&gt;"),
         ("2.50", "2.5"),
         ("true", "true"),
     ],
@@ -113,7 +113,7 @@ def test_adding_markup_and_a_number_is_an_error() -> None:
 def test_tests_can_inspect_markup() -> None:
     program = """cell A { on page(name: String) { markup("<p>{name}</p>") } on f() { [
         page("<") == "<p>&lt;</p>", "<p>" == page("<"), page("a") == page("a"), page("a") != "",
-        contains(page("a"), "<p>a"), contains(list("<p>a</p>"), page("a"))
+        contains(page("a"), "<p>a"), contains(["<p>a</p>"], page("a"))
     ] } }"""
     assert app_of(program).call("A", "f", []) == [True, False, True, True, True, True]
 

@@ -72,7 +72,9 @@ def tokens(project, spec=None):
 def test_later_ids_follow_those_of_a_backfill(project, code, ids):
     with project.started() as call:
         call("note", 1)
-    helper = 'on welcome(id: Int, org: Int) { notes.set(id, { org, title: "{now()}" })'
+    helper = (
+        'on welcome(id: Int, org: Int) { notes.set(id, { org, title: "{idiv(now_ms(), 1000)}" })'
+    )
     backfill(project, {}, "orgs,notes", f"{code} }}\n{helper}")
     with project.started() as call:
         call.finish()

@@ -111,7 +111,7 @@ def test_the_suggested_annotation_accepts_one_edit(project):
 
 @pytest.mark.slow
 def test_soma_fix_keeps_a_migration_that_it_rewrites(project, capsys):
-    source = TAXED.replace("amount * VAT", "amount * len(list(1, 2))")
+    source = TAXED.replace("amount * VAT", "amount * len([1, 2])")
     migrate(source, project)
     Path("app.cell").write_text(source)
     assert run_command(["fix", "app.cell"]) == 0

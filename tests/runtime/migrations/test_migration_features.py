@@ -88,7 +88,7 @@ def test_an_invariant_of_the_whole_slot_is_checked(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("backend", one_quick("postgres", "raft"))
 def test_constraints_are_checked_on_shared_data(backend, tmp_path, request):
-    slots = f"{UNIQUE}\n invariant (rows.get(_key) ?? map()).age != 3"
+    slots = f"{UNIQUE}\n invariant (rows.get(_key) ?? {{}}).age != 3"
 
     def store_old_rows(app):
         app.migrations.unwrap(CURRENT.get())

@@ -48,7 +48,7 @@ def test_a_conversion_is_checked_against_both_types(body, message):
         ("{ ...r, c: pure(r.a) }", ("a", "b")),
         ("{ ...r, a: r.b }", ("b",)),
         ("New { a: r.a, b: 0 }", ("a",)),
-        ('r |> without("b") |> with("b", 1)', ("a",)),
+        ('{ ...without(r, "b"), b: 1 }', ("a",)),
         ("r = { ...r, a: 0 } r", ()),
         ("if r.a > 0 { return { ...r, a: 0 } } r", ()),
     ],

@@ -101,7 +101,7 @@ def test_previous_values_without_an_author_are_shown_and_converted(tmp_path):
 
 def test_untyped_fields_keep_their_types_and_ephemeral_edits_stay_off_the_disk(tmp_path):
     slots = "rows: Map<String, Any> [ephemeral]\n other: Map<String, Int> [persistent]"
-    put = 'on put() { rows.set("k", map("n", 1, "zip", "01", "tags", list(1))) }'
+    put = 'on put() { rows.set("k", { n: 1, zip: "01", tags: [1] }) }'
     with opened(shop(slots, put), tmp_path) as app:
         call(app, "put")
         save(app, "k", n="2", zip="02", tags='[1, "fleeting"]')

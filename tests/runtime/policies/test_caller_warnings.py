@@ -148,7 +148,10 @@ def test_a_loop_over_hidden_rows_is_reported(case):
         (OWN, "for h in hooks.values |> filter(h => h.active) { send(h) }"),
         (OWN, "for h in of_org(org) { hooks.delete(h.id) }"),
         (f"{ADMIN} || {OWN}", "later of_user(req.user) [caller]"),
-        (f"{ADMIN} || {OWN}", 'for h in of_org(org) |> filter_by("owner", req.user) { send(h) }'),
+        (
+            f"{ADMIN} || {OWN}",
+            "for h in of_org(org) |> filter(row => row.owner == req.user) { send(h) }",
+        ),
         (f"{ADMIN} || {OWN}", "for h in of_org(org) { if h.owner == req.user { send(h) } }"),
         (f"h.active || {ADMIN}", "for h in hooks.values |> filter(h => h.active) { send(h) }"),
         (ROLE, LOOP, ", role(admin)"),

@@ -29,7 +29,7 @@ COUNTRY = "country: customers[o.customer]?.country"
 BEST = 'agg("customer", "units:avg", "total:sum") |> sort_by("total_sum", "desc") |> take(n)'
 RANKINGS = {
     "best": BEST,
-    "smallest": 'agg("customer", "units:sum") |> sort_by(g => g.units_sum, "customer") |> top(n)',
+    "smallest": 'agg("customer", "units:sum") |> sort_by(g => g.units_sum, "customer") |> take(n)',
     "busiest": """filter(o => o.day >= date(2028, 2, 1))
         |> agg("customer", "count") |> sort_by("count", "desc") |> first()""",
 }

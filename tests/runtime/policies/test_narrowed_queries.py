@@ -119,7 +119,7 @@ SCANS = (
 )
 WRITES = (
     """for t in drop(tags, 1) { labels.set((n, t), true) }
-    let ids = posts.values |> filter(p => tags |> all(t => labels.has((p.id, t)))) |> pluck("id")
+    let ids = posts.values |> filter(p => tags |> all(t => labels.has((p.id, t)))) |> map(p => p.id)
     fail(409, "{ids}")""",
     f"""posts.set(n, {{ ...(posts[n] ?? fail(404, "none")), title: q, tags }})
     let ids = posts.values |> filter(p => {ALL_TAGS}) |> text_search(q, "title", "body") {IDS}

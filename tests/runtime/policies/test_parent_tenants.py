@@ -39,7 +39,9 @@ ORDERS = [
 ]
 OF_EVENT = "orders.values |> filter(o => o.event == event)"
 QUERIES = {
-    f'{OF_EVENT} |> sort_by("id", "desc") |> take(3) |> pluck("id")': lambda ids: ids[:-4:-1],
+    f'{OF_EVENT} |> sort_by("id", "desc") |> take(3) |> map(row => row.id)': lambda ids: ids[
+        :-4:-1
+    ],
     f"{OF_EVENT} |> len()": len,
     f'{OF_EVENT} |> sum_by("total")': lambda ids: 2 * len(ids),
     f'{OF_EVENT} |> text_search("buyer", "name") |> len()': len,

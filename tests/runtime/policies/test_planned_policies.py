@@ -60,7 +60,7 @@ QUERIES = PAGES | {
     'docs.values |> sum_by("size")': lambda rows: sum(d["size"] for d in rows),
     "docs.values |> count(d => d.size != 1)": lambda rows: len(rows) - len(having(rows, size=1)),
     "docs.values |> count(d => d.org == 2)": lambda rows: len(having(rows, org=2)),
-    'docs.values |> pluck("size") |> distinct()': lambda rows: [*{d["size"]: 0 for d in rows}],
+    "docs.values |> map(d => d.size) |> distinct()": lambda rows: [*{d["size"]: 0 for d in rows}],
     "let n = 0  for d in docs.values { n += 1 }  n": len,
 }
 CALLERS = [

@@ -24,7 +24,7 @@ cell Notes [user] {
     policy "private" [proved] for note in notes { note.owner == caller.user }
     policy "own account" for (name, account) in accounts { name == caller.user }
     on confirm(name: String, token: String) [POST "/accounts", public, bypass_policies] {
-        require substring(sha256(token), 0, 8) == "2cf24dba" else 400 "bad link"
+        require slice(sha256(token), 0, 8) == "2cf24dba" else 400 "bad link"
         accounts.set(name, { is_admin: false })
     }
     on add(req: Request, title: String) [POST "/notes"] {
@@ -64,7 +64,11 @@ def verdicts_of(program, **options):
 FAULTS = {
     "read": (route(TITLE), WRITTEN, "read"),
     "read of a test's row": (route(TITLE), STORED, "read"),
-    "needs an account": (route(f"ensure accounts.has(req.user)\n {TITLE}"), WRITTEN, "read"),
+    "needs an account": (
+        route(f"require accounts.has(req.user) else 403 0\n {TITLE}"),
+        WRITTEN,
+        "read",
+    ),
     "absent token": (route(BY_LINK, ", token: String?"), WRITTEN, "read"),
     "ignored token": (route(TITLE, ", token: String"), WRITTEN, "read"),
     "key called code": (route("notes[code]", ", code: Int"), WRITTEN, "read"),
@@ -95,7 +99,7 @@ HARMLESS = {
     ),
     "reset": (route(RESET, ", name: String", ", public"), WRITTEN),
     "a test's admin": (
-        route(f"ensure accounts[req.user]?.is_admin == true\n {TITLE}"),
+        route(f"require accounts[req.user]?.is_admin == true else 403 0\n {TITLE}"),
         WRITTEN.replace("false", 'name == "bob"'),
     ),
 }

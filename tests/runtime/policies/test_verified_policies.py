@@ -131,7 +131,8 @@ RELYING = {
     "error": LOADED + 'require note.owner == req.user else 403 "it says {note.text}"',
     "read_in_error": 'require id < 0 else 409 "it is {notes[id]}"',
     "event": 'publish("read", notes[id])',
-    "request": LOADED + 'http_post("http://localhost/", note)\n owned(req.user, id)',
+    "request": LOADED
+    + 'http_request("POST", "http://localhost/", { json: note })\n owned(req.user, id)',
     "job": "later purge(id)",
     "weak_check": "let x = notes[id]\n if x == () || x.owner == name { return 0 }\n x.id",
     "no_return": "let x = notes[id]\n if x == () || x.owner != req.user { print(id) }\n x",

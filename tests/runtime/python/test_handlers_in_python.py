@@ -36,9 +36,9 @@ def test_function_arguments_and_results_are_copied(open_program: Open) -> None:
         memory { kept: Map<String, Map> [persistent] }
         on note(x: Map) -> Map [python("MODULE:echo"), pure]
         on run() {
-            let mine = map("id", 1)
+            let mine = { id: 1 }
             kept.set("a", note(mine))
-            list(mine, kept.get("a"))
+            [mine, kept.get("a")]
         }
     }
     """

@@ -47,7 +47,7 @@ cell Shop {
     on _titled(title: String) -> Bill { { ..._bill(), title: title + "" } }
     on show() -> List<Bill> { bills.values |> take(5) }
     on spread() { bills.set(1, { ..._bill(), archived: true }) }
-    on assign() { let b: Bill = _bill()  b = with(b, "archived", false)  _save(b) }
+    on assign() { let b: Bill = _bill()  b = { ...b, archived: false }  _save(b) }
     on literal() {
         let b = _bill()
         let pay = match b.pay { Card { last4: last4 } -> Card { last4: last4 }  Cash -> Cash }

@@ -149,7 +149,7 @@ BANK = """cell Shop {
         deposits: Map<String, Any> [persistent]
     }
     rule "no overdraft" [proved, unchecked] (balances[_id] ?? 0) >= 0
-    on announce(id: String, amount: Int) { require amount >= 0 else no  deposits.set(id, amount) }
+    on announce(id: String, amount: Int) { require amount >= 0 else "no"  deposits.set(id, amount) }
     on settle(id: String) { balances.set(id, (balances[id] ?? 0) + (deposits[id] ?? 0)) }
 }"""
 

@@ -34,7 +34,7 @@ cell People {
     on find(text: String) { users.values |> filter(u => u.bio == text) |> map(u => u.mail) }
     on last() { users.values |> sort_by("bio", "desc") |> take(1) |> map(u => u.bio) }
     on held() { users.values |> filter(u => get_status(u.mail) == "flagged") |> map(u => u.bio) }
-    on shout() { each 2 u in users.values { users.set(u.links[0].url, with(u, "bio", "!")) } }
+    on shout() { each 2 u in users.values { users.set(u.links[0].url, { ...u, bio: "!" }) } }
     on flag(id: String) { transition(id, "flagged") }
     on ban(id: String) { transition(id, "banned") }
     on plan(id: String) { later greet(users.get(id)) [in 1h] }
@@ -61,7 +61,7 @@ DEFAULTS = changed(
     {
         "role: Role }": 'role: Role, lang: String = "en", tags: List<String> = [] }',
         "    on flag": """
-    on speak(id: String, lang: String) { users.set(id, with(users.get(id), "lang", lang)) }
+    on speak(id: String, lang: String) { users.set(id, { ...users.get(id), lang: lang }) }
     on speakers(lang: String) { users.values |> filter(u => u.lang == lang) |> len() }
     on take_in(user: User) { user }
     on flag""",

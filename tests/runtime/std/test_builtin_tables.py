@@ -87,9 +87,6 @@ CONVERSIONS: list[Case] = [
     ("type_of", (IDENTITY,), "Lambda"),
     ("type_of", (Variant("T", "A"),), "Variant"),
     ("type_of", (None,), "Unit"),
-    ("is_type", ({"_type": "P"}, "P"), "true"),
-    ("is_type", (5, "Int"), "false"),
-    ("is_type", (5,), err("is_type expects (value, type_name)")),
 ]
 
 NUMBERS: list[Case] = [
@@ -218,14 +215,6 @@ STRINGS: list[Case] = [
     ("index_of", ([5], 9), "-1"),
     ("index_of", (5, "5"), "-1"),
     ("index_of", ("a",), err("index_of(string, substring)")),
-    ("substring", ("héllo", 1, 3), "él"),
-    ("substring", ("abc", -5, 2), "ab"),
-    ("substring", ("abc", 1, 99), "bc"),
-    ("substring", ("abc", 1, -1), "bc"),
-    ("substring", ("abc", 2, 1), ""),
-    ("substring", ("abc", 1.0, 2), "b"),
-    ("substring", (5, 0, 1), err("substring expects a String, got 5")),
-    ("substring", ("abc", 1), err("substring(string, start, end)")),
     ("escape_html", ('<a b="c">\'&',), "&lt;a b=&quot;c&quot;&gt;&#39;&amp;"),
     ("escape_html", (5,), err("escape_html(string)")),
     ("str_len", ("é",), "2"),
@@ -244,20 +233,10 @@ STRINGS: list[Case] = [
 ]
 
 LISTS: list[Case] = [
-    ("list", ([1], 2), "[1, 2]"),
-    ("list", ([1],), "[[1]]"),
-    ("list", (), "[]"),
-    ("list", (1, [2]), "[1, [2]]"),
     ("push", ([1], 2, [3]), "[1, 2, [3]]"),
     ("push", (5, 6), "[5, 6]"),
     ("push", ([1],), "[[1]]"),
     ("push", (), "[]"),
-    ("nth", ([1, 2], 1), "2"),
-    ("nth", ([1, 2], -1), "null"),
-    ("nth", ([1, 2], 2), "null"),
-    ("nth", ("ab", 0), err("nth: first argument must be a list")),
-    ("nth", ([1], "0"), err("nth: index must be Int")),
-    ("nth", ([1],), err("nth(list, index)")),
     ("range", (1, 4, 9), "[1, 2, 3]"),
     ("range", (3, 3), "[]"),
     ("range", (0.9, 2.9), "[0, 1]"),
@@ -308,11 +287,6 @@ LISTS: list[Case] = [
     ("last", ([1, 2],), "2"),
     ("last", ([],), "null"),
     ("last", (None,), err("last expects a list")),
-    ("bottom", ([1, 2, 3], 2), "[2, 3]"),
-    ("bottom", ([1, 2, 3], 0), "[]"),
-    ("bottom", ([1, 2, 3], -1), "[1, 2, 3]"),
-    ("bottom", ([1, 2, 3], 9), "[1, 2, 3]"),
-    ("bottom", ([1],), err("bottom expects (list, n)")),
     ("join", ([1, "a", None], "-"), "1-a-null"),
     ("join", ([1, 2],), "12"),
     ("join", (5, "-"), "5"),
@@ -321,22 +295,15 @@ LISTS: list[Case] = [
 ]
 
 MAPS: list[Case] = [
-    ("map", ("a", 1, 2, [3]), '{"a": 1, "2": [3]}'),
-    ("map", ("a", 1, "b", 2, "a", 3), '{"a": 3, "b": 2}'),
-    (
-        "map",
-        ("a",),
-        err("map() requires an even number of arguments (key-value pairs), got 1"),
-    ),
-    ("map", (5, IDENTITY), '{"5": <lambda(x)>}'),
+    ("make_map", ("a", 1, 2, [3]), '{"a": 1, "2": [3]}'),
+    ("make_map", ("a", 1, "b", 2, "a", 3), '{"a": 3, "b": 2}'),
+    ("map", (5, IDENTITY), err("undefined function: map")),
     ("map", ([1, 2], IDENTITY), "[1, 2]"),
-    ("with_", ({"a": 1, "b": 2}, "a", 3, "c", 4, "d"), '{"a": 3, "b": 2, "c": 4}'),
-    ("with_", (5, "a", 1), err("with expects (map, key, value)")),
+    ("with_entries", ({"a": 1, "b": 2}, "a", 3, "c", 4), '{"a": 3, "b": 2, "c": 4}'),
+    ("with_entries", (5, "a", 1), err("the value after `...` must be a Map, got 5")),
     ("without", ({"a": 1, "1": 2}, 1, "z"), '{"a": 1}'),
     ("without", (5,), err("without expects (map, keys...)")),
     ("merge", ({"a": 1, "b": 2}, {"c": 3, "a": 9}), '{"a": 9, "b": 2, "c": 3}'),
-    ("merge", ({"a": 1}, 5), err("merge expects a Map, got 5")),
-    ("merge", ({},), err("merge expects (map1, map2)")),
 ]
 
 HIGHER_ORDER: list[Case] = [
@@ -350,8 +317,8 @@ HIGHER_ORDER: list[Case] = [
     ("all", ([], IDENTITY), "true"),
     ("all", ([1, 0], IDENTITY), "false"),
     ("count", ([1, 0, 2], IDENTITY), "2"),
-    ("reduce", ([1, 2], 0, Lambda("p", lambda p: p["acc"] + p["val"])), "3"),
-    ("reduce", ([], 7, IDENTITY), "7"),
+    ("reduce", ([1, 2], 0, Lambda("a, x", lambda p: p["acc"] + p["val"])), "3"),
+    ("reduce", ([], 7, Lambda("a, x", len)), "7"),
     ("reduce", ([1], IDENTITY), err("reduce expects (list, initial, lambda)")),
     ("reduce", (5, 0, IDENTITY), err("reduce: first argument must be a list")),
     ("reduce", ([1], IDENTITY, 0), err("reduce: third argument must be a lambda")),
@@ -359,19 +326,6 @@ HIGHER_ORDER: list[Case] = [
 ]
 
 QUERIES: list[Case] = [
-    ("filter_by", ([{"age": 30}, {"age": 25}], "age", ">", 26), '[{"age": 30}]'),
-    ("filter_by", ([{"a": 5}, {}, 7, {"a": "5"}], "a", 5), '[{"a": 5}, {"a": "5"}]'),
-    ("filter_by", ([{"a": 5}, {}], "a", "!=", 6), '[{"a": 5}]'),
-    ("filter_by", ([{"a": 0.3}], "a", "=", 0.1 + 0.2), '[{"a": 0.3}]'),
-    ("filter_by", ([{"a": "9.5"}, {"a": "11"}], "a", ">", 9), '[{"a": "9.5"}, {"a": "11"}]'),
-    ("filter_by", ([{"a": "ada"}, {"a": "zoe"}], "a", "<", "m"), '[{"a": "ada"}]'),
-    ("filter_by", ([{"a": 1}], "a"), err("filter_by expects (list, field, op, value)")),
-    (
-        "filter_by",
-        ([], "a", "~", 1),
-        err("filter_by: unknown operator '~' (use >, >=, <, <=, ==, !=)"),
-    ),
-    ("filter_by", (5, "a", 1), err("filter_by expects (list, field, op, value)")),
     ("sort_by", ([{"n": "b"}, {"n": "a"}], "n"), '[{"n": "a"}, {"n": "b"}]'),
     ("sort_by", ([{"n": "10"}, {"n": "9"}], "n"), '[{"n": "9"}, {"n": "10"}]'),
     ("sort_by", ([{"n": 1.7}, {"n": 1.2}, {"n": 1}], "n"), '[{"n": 1}, {"n": 1.2}, {"n": 1.7}]'),
@@ -415,12 +369,6 @@ QUERIES: list[Case] = [
     ("max_by", ([{"v": 2, "i": 1}, {"v": 2, "i": 2}], "v"), '{"v": 2, "i": 1}'),
     ("max_by", ([], "v"), "null"),
     ("max_by", ([],), err("min_by/max_by expects (list, field)")),
-    ("count_by", ([{"v": 5}, {"v": "5"}, {}], "v", 5), "2"),
-    ("count_by", (5, "v", 5), err("count_by expects a List, got 5")),
-    ("count_by", ([], "v"), err("count_by expects (list, field, value)")),
-    ("pluck", ([{"v": 1}, {}, 5], "v"), "[1, null, null]"),
-    ("pluck", (5, "v"), err("pluck expects a List, got 5")),
-    ("pluck", ([],), err("map_by expects (list, field)")),
     ("select", ([{"a": 1, "b": 2, "c": 3}, 5], "c", "z", "a"), '[{"c": 3, "a": 1}, 5]'),
     ("select", (5, "a"), err("select expects a List, got 5")),
     ("select", ([],), err("select expects (list, field1, field2, ...)")),
@@ -437,13 +385,7 @@ QUERIES: list[Case] = [
     ),
     ("left_join", ([], []), err("left_join expects (list, list, key)")),
 ]
-DATES: list[Case] = [
-    ("format_date", (0,), "1970-01-01"),
-    ("format_date", (951_782_400,), "2000-02-29"),
-    ("format_date", (-86_400,), "1969-12-31"),
-    ("format_date", (253_402_300_800,), "10000-01-01"),
-    ("format_date", (), ""),
-]
+DATES: list[Case] = []
 
 ANSWERS: list[Case] = [
     ("response", (), '{"_status": 200, "_body": null}'),
@@ -472,9 +414,6 @@ ANSWERS: list[Case] = [
         ("/nowhere/x",),
         err("cannot load '/nowhere/x': No such file or directory (os error 2)"),
     ),
-    ("word_count", ("A b\u2003a",), '{"a": 2, "b": 1}'),
-    ("word_count", (["a", {"content": "A"}],), '{"a": 2}'),
-    ("word_count", ([5],), err("word_count(text) or word_count(list)")),
     ("read_file", ("/nowhere",), '{"error": "No such file or directory (os error 2)"}'),
     ("read_file", (5,), err("read_file(path)")),
     ("write_file", ("x",), err("write_file(path, content)")),

@@ -184,7 +184,7 @@ def test_fields_are_split_correctly(content, rows):
 )
 def test_numeric_cell_detection(cells, options, values):
     content = "n\n" + cells.replace("|", "\n")
-    assert repr(std.pluck(std.from_csv(content, {"separator": ";", **options}), "n")) == repr(
+    assert repr([row["n"] for row in std.from_csv(content, {"separator": ";", **options})]) == repr(
         values
     )
 

@@ -2,6 +2,7 @@
 
 import inspect
 import tempfile
+import time
 from pathlib import Path
 
 import pytest
@@ -91,11 +92,11 @@ def test_read_files_skips_binary_files(tmp_path: Path) -> None:
 
 
 def test_clock_builtins_advance_and_agree() -> None:
-    before = std.now()
+    before = time.time_ns() // 1_000_000
     milliseconds, today = std.now_ms(), std.today()
-    after = std.now()
-    assert before <= milliseconds // 1000 <= after
-    assert today in (std.format_date(before), std.format_date(after))
+    after = time.time_ns() // 1_000_000
+    assert before <= milliseconds <= after
+    assert today in (std.date(before), std.date(after))
 
 
 def test_random_stays_in_its_range() -> None:
@@ -143,8 +144,7 @@ def test_async_variants_match_the_sync_builtins() -> None:
         for name in ("map", "filter", "find", "any", "all", "count"):
             expected = getattr(std, name)(xs, Lambda("x", lambda x: x > 0))
             assert await getattr(std, f"{name}_async")(xs, function) == expected
-        assert await std.reduce_async(xs, 5, Lambda("p", _sum)) == sum(xs) + 5
-        assert await std.map_async("a", 1) == {"a": 1}
+        assert await std.reduce_async(xs, 5, Lambda("a, x", _sum)) == sum(xs) + 5
 
     for xs in ([], [1, -2, 3], [-1, 0], [4]):
         trio.run(twins, xs)
@@ -158,7 +158,7 @@ def test_the_catalog_and_the_library_agree() -> None:
     asynchronous = {name for name, b in BUILTINS.items() if b.convention == "async"}
     of_cells = {name for name, b in BUILTINS.items() if b.convention == "context"}
     for name in BUILTINS.keys() - of_cells:
-        function = getattr(std, "with_" if name == "with" else name)
+        function = getattr(std, name)
         assert inspect.iscoroutinefunction(function) == (name in asynchronous)
     for name in HIGHER_ORDER:
         assert inspect.iscoroutinefunction(getattr(std, f"{name}_async"))

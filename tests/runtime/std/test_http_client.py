@@ -1,4 +1,4 @@
-"""What `http_get`, `http_post` and `http_request` share: proxies, decoding and credentials."""
+"""The HTTP client: proxies, decoding and credentials."""
 
 import gzip
 import json
@@ -70,40 +70,27 @@ def body_or_error(url):
     return {"error": response["error"]} if "error" in response else response["body"]
 
 
-builtins = pytest.mark.parametrize(
-    "fetch",
-    [
-        lambda url: trio.run(std.http_get, url),
-        lambda url: trio.run(std.http_post, url, 1),
-        body_or_error,
-    ],
-    ids=["http_get", "http_post", "http_request"],
-)
-
-
 @pytest.mark.slow
-@builtins
-def test_the_proxy_is_used_except_for_no_proxy(fetch, monkeypatch):
+def test_the_proxy_is_used_except_for_no_proxy(monkeypatch):
     with serving((200, {}, b"direct")) as target, serving((200, {}, b"proxy")) as proxy:
         monkeypatch.setenv("HTTP_PROXY", proxy.url.replace("//", "//ann:pw@"))
-        assert fetch(f"{target.url}/a") == "proxy"
+        assert body_or_error(f"{target.url}/a") == "proxy"
         assert proxy.paths == [f"{target.url}/a"]
         assert proxy.seen[0]["proxy-authorization"] == f"Basic {b64encode(b'ann:pw').decode()}"
         monkeypatch.setenv("NO_PROXY", "fd00::/8, 127.0.0.0/8")
-        assert fetch(target.url) == "direct"
+        assert body_or_error(target.url) == "direct"
 
 
 @pytest.mark.slow
-@builtins
 @pytest.mark.parametrize("proxy", ["socks5://ann:hunter2@127.0.0.1:1", "http://ann:hunter2/@x"])
-def test_an_unusable_proxy_fails_only_where_it_applies(fetch, proxy, monkeypatch):
+def test_an_unusable_proxy_fails_only_where_it_applies(proxy, monkeypatch):
     monkeypatch.setenv("ALL_PROXY", proxy)
     with serving((200, {}, b"direct")) as target:
-        error = fetch(target.url)["error"]
+        error = body_or_error(target.url)["error"]
         assert "ALL_PROXY" in error
         assert "hunter2" not in error
         monkeypatch.setenv("NO_PROXY", "127.0.0.1")
-        assert fetch(target.url) == "direct"
+        assert body_or_error(target.url) == "direct"
 
 
 @pytest.mark.parametrize(
@@ -137,7 +124,6 @@ def test_each_scheme_has_its_variable():
 
 
 @pytest.mark.slow
-@builtins
 @pytest.mark.parametrize(
     ("headers", "body"),
     [
@@ -147,9 +133,9 @@ def test_each_scheme_has_its_variable():
     ],
     ids=["charset", "utf-16", "gzip"],
 )
-def test_bodies_are_decoded(fetch, headers, body):
+def test_bodies_are_decoded(headers, body):
     with serving((200, headers, body)) as server:
-        assert fetch(server.url) == "grüße"
+        assert body_or_error(server.url) == "grüße"
 
 
 @pytest.mark.parametrize("step", [1, 1000, 10**6])
@@ -180,10 +166,9 @@ def test_invalid_compressed_data_is_an_error(encoding):
 
 
 @pytest.mark.slow
-@builtins
-def test_a_compressed_body_that_ends_early_is_a_failure(fetch):
+def test_a_compressed_body_that_ends_early_is_a_failure():
     with serving((200, {"Content-Encoding": "gzip"}, gzip.compress(TEXT)[:-4])) as server:
-        assert "ends before its end marker" in fetch(server.url)["error"]
+        assert "ends before its end marker" in body_or_error(server.url)["error"]
 
 
 @pytest.mark.slow
@@ -216,25 +201,17 @@ def test_a_timeout_ends_a_body_that_decompresses_to_nothing():
 
 
 @pytest.mark.slow
-def test_http_get_cuts_between_characters():
-    with serving((200, {"Content-Encoding": "gzip"}, gzip.compress("aüü".encode()))) as server:
-        assert trio.run(std.http_get, server.url, {"max_bytes": 4}) == "aü"
-
-
-@pytest.mark.slow
-@builtins
-def test_userinfo_authenticates_and_stays_out_of_results(fetch):
+def test_userinfo_authenticates_and_stays_out_of_results():
     with serving((401, {}, b"no")) as server:
         url = server.url.replace("//", "//ann:hunter%402@")
-        assert "hunter" not in json.dumps(fetch(url))
+        assert "hunter" not in json.dumps(body_or_error(url))
         assert server.seen[0]["authorization"] == f"Basic {b64encode(b'ann:hunter@2').decode()}"
-    assert fetch(url)["error"].startswith(f"{server.url}: ")
+    assert body_or_error(url)["error"].startswith(f"{server.url}: ")
 
 
-@builtins
 @pytest.mark.parametrize("url", ["http://ann:hunter/2@127.0.0.1:1/", "ftp://hunter@127.0.0.1/"])
-def test_a_malformed_url_does_not_show_its_password(fetch, url):
-    assert "hunter" not in fetch(url)["error"]
+def test_a_malformed_url_does_not_show_its_password(url):
+    assert "hunter" not in body_or_error(url)["error"]
 
 
 @pytest.mark.slow
@@ -263,8 +240,7 @@ def test_credentials_follow_a_redirect_only_within_the_origin():
 
 
 @pytest.mark.slow
-@builtins
-def test_userinfo_does_not_follow_a_redirect_to_another_origin(fetch):
+def test_userinfo_does_not_follow_a_redirect_to_another_origin():
     with serving((200, {}, b"ok")) as other, serving((307, {"Location": other.url}, b"")) as first:
-        assert fetch(first.url.replace("//", "//ann:pw@")) == "ok"
+        assert body_or_error(first.url.replace("//", "//ann:pw@")) == "ok"
     assert "authorization" not in other.seen[0]

@@ -2,7 +2,6 @@
 
 import gc
 import math
-from functools import partial
 
 import pytest
 import trio
@@ -19,25 +18,17 @@ __all__ = ["no_proxy"]  # fixtures
 
 pytestmark = pytest.mark.slow
 
-BUILTINS = {
-    "http_get": std.http_get,
-    "http_post": lambda url: std.http_post(url, {}),
-    "http_request": partial(std.http_request, "GET"),
-}
-every_builtin = pytest.mark.parametrize("call", BUILTINS.values(), ids=BUILTINS)
 
-
-@every_builtin
-def test_a_request_inherits_the_deadline_of_its_attempt(call, monkeypatch):
+def test_a_request_inherits_the_deadline_of_its_attempt(monkeypatch):
     monkeypatch.setattr(limits, "HTTP_TIMEOUT_MS", 1)
 
     async def main():
         async with provider(hangs=True) as slow:
             with attempt_of(0.1) as attempt:
-                await call(slow.url)
+                await std.http_request("GET", slow.url)
             assert attempt.scope.cancelled_caught
             with attempt_of(math.inf):
-                assert "error" in await call(slow.url)
+                assert "error" in await std.http_request("GET", slow.url)
 
     trio.run(main)
 
@@ -88,7 +79,7 @@ def test_a_hanging_host_does_not_delay_other_hosts(monkeypatch):
                 jobs.start_soon(job, slow.url)
             await until(lambda: slow.requests == 2)
             jobs.start_soon(impatient, slow.url)
-            assert await std.http_get(healthy.url) == {}
+            assert (await std.http_request("GET", healthy.url))["body"] == {}
             assert (slow.requests, idle) == (2, [True] * 4)
             assert {attempt.scope.deadline for attempt in waiters} == {math.inf}
             clock.jump(10)
@@ -101,27 +92,25 @@ def test_a_hanging_host_does_not_delay_other_hosts(monkeypatch):
     assert idle == [True] * 4 + [False] * 4
 
 
-@every_builtin
 @pytest.mark.parametrize("status", [200, 400])
-def test_only_a_successful_body_with_an_error_key_is_noted_as_data(call, status):
+def test_only_a_successful_body_with_an_error_key_is_noted_as_data(status):
     async def main():
         async with provider(status, '{"error": []}') as server:
             with attempt_of() as attempt:
-                result = await call(server.url)
+                result = await std.http_request("GET", server.url)
         body = result.get("body", result)
         return [noted is body for noted in attempt.response_bodies]
 
     assert trio.run(main) == ([True] if status == 200 else [])
 
 
-@every_builtin
-def test_the_last_failing_response_sets_the_delay(call):
+def test_the_last_failing_response_sets_the_delay():
     async def main():
         delays = []
         with attempt_of() as attempt:
             for status, seconds in [(429, 8), (200, 3), (503, "soon")]:
                 async with provider(status, headers=f"Retry-After: {seconds}\r\n") as server:
-                    await call(server.url)
+                    await std.http_request("GET", server.url)
                 delays.append(attempt.retry_after)
         return delays
 

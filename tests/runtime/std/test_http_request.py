@@ -354,7 +354,7 @@ def test_bytes_are_base64() -> None:
 )
 def test_unreadable_json_is_an_error(data: bytes) -> None:
     assert received(data, "application/json")["status"] == 0
-    for call in (None, std.http_get, lambda url: std.http_post(url, {})):
+    for call in (None, partial(std.http_request, "POST")):
         assert "is not valid JSON" in received(data, "application/json", call)["error"]
     assert received(data, "application/json", status=500)["body"] == data.decode()
 
@@ -364,8 +364,8 @@ def test_only_a_request_with_an_effect_may_be_acknowledged_with_a_word() -> None
     assert received(b"OK", "application/json")["status"] == 0
 
 
-def test_http_get_parses_json_after_white_space() -> None:
-    assert received(b'\n{"n": 1}', "application/json", std.http_get) == {"n": 1}
+def test_json_is_parsed_after_white_space() -> None:
+    assert received(b'\n{"n": 1}', "application/json")["body"] == {"n": 1}
 
 
 def certificate(folder: Path) -> ssl.SSLContext:

@@ -171,7 +171,9 @@ def test_the_lambda_can_call_a_host_whose_connections_are_all_taken(monkeypatch)
 
     async def main():
         async with provider(body="[1]") as server:
-            return await request(server.url, "on_line", lambda _: std.http_get(server.url))
+            return await request(
+                server.url, "on_line", lambda _: std.http_request("GET", server.url)
+            )
 
     assert trio.run(main)["body"] == [[1]]
 
@@ -181,7 +183,7 @@ def test_a_transaction_lets_others_run_while_it_waits_for_a_line():
     source = """cell Feed {
         memory { lines: Map<String, Int> }
         on read(url: String) {
-            http_request("GET", url, map("on_line", line => { lines.set(line, 1)  len(line) })).body
+            http_request("GET", url, { on_line: line => { lines.set(line, 1)  len(line) } }).body
         }
         on size() { lines.len }
     }"""

@@ -14,7 +14,7 @@ from tests.support.programs import compile_program, compile_text, load_program
 RESULTS = {
     'without(_ann(), ["hash", "age"])': {"name": "ann"},
     'without(_ann(), split("hash,age", ","))': {"name": "ann"},
-    "without(with({}, (1, 2), 3), (1, 2))": {},
+    'without({ ...{}, "{(1, 2)}": 3 }, (1, 2))': {},
     "[max([4, 9, 1]) + 1, [4, 9, 1] |> min, max(range(0, 0)) ?? -1]": [10, 1, -1],
     "[[1, 2], [4, 3]] |> map(max)": [2, 4],
     "max([1, 2.5, ()])": 2.5,
@@ -25,7 +25,7 @@ RESULTS = {
     '[parse_time("02.01.1970", "%d.%m.%Y"), 0 |> format_time("+01:00", "%H")]': [86400000, "01"],
     'regex_replace("a", "(a)", "${{1}}x")': "ax",
     "let m: Map<String, Any> = {}\n"
-    'for w in ["keys", "len"] { m = { ...m, "{w}": 7 } }\n(m.keys, m.len)': [
+    'for w in ["keys", "len"] { m = { ...m, "{w}": 7 } }\n(m.keys, len(m))': [
         ["keys", "len"],
         2,
     ],

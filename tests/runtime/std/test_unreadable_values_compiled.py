@@ -8,12 +8,12 @@ from somac.cli.commands import invoke
 
 PROGRAM = """cell A {
     memory { rows: Map<String, Any> }
-    on _fill(amount: Any) { for i in range(0, 2000) { rows.set(i, map("n", amount)) } }
+    on _fill(amount: Any) { for i in range(0, 2000) { rows.set(i, { n: amount }) } }
     on indexed(amount: Any) {
         _fill(amount)
-        rows.values |> sort_by("n") |> top(3)
+        rows.values |> sort_by("n") |> take(3)
     }
-    on page(n: Any) { rows.keys |> top(n) }
+    on page(n: Any) { rows.keys |> take(n) }
     on missing() { page(()) }
     on load() {
         each 2 line in "{\\"id\\": 1}\\n{\\"id\\": 2}\\n{{}}" {

@@ -92,8 +92,8 @@ def test_a_redirect_is_checked_too(internet, host):
 def test_a_public_host_cannot_redirect_to_a_private_one_by_default(internet, host):
     internet.records["inside.test"] = [["10.0.0.1"]]
     url = f"http://a.test/302?http://b.test/302?http://{host}/200"
-    for builtin, *args in ((std.http_request, "GET", url), (std.http_get, url)):
-        assert internet.run(builtin, *args)["error"].endswith(f"{host} is not a public address")
+    error = internet.run(std.http_request, "GET", url)["error"]
+    assert error.endswith(f"{host} is not a public address")
     assert set(internet.connections) == {"a.test", PUBLIC}
     assert internet.run(std.http_request, "GET", url, {"untrusted": False})["status"] == 200
 
@@ -180,8 +180,10 @@ def test_a_job_fails_if_a_redirect_would_drop_its_body(
 
 
 def test_outside_a_job_only_a_moved_url_fails(internet):
-    assert "not delivered" in internet.run(std.http_post, "http://a.test/301?/200", 1)["error"]
-    assert internet.run(std.http_post, "http://a.test/302?/200", 1) == ""
+    assert (
+        "not delivered" in internet.run(std.http_request, "POST", "http://a.test/301?/200")["error"]
+    )
+    assert internet.run(std.http_request, "POST", "http://a.test/302?/200")["body"] == ""
 
 
 HOOKS = """cell Hooks {

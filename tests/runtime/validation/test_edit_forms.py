@@ -301,7 +301,7 @@ def test_check_warns_of_handwritten_controls_in_a_bound_form(field, page, is_rep
 
 @pytest.mark.parametrize(("sent", "value"), [(["false"], False), (["false", "on"], True)])
 def test_a_hidden_input_lets_a_box_of_a_map_be_unticked(sent, value):
-    body = 'bind_form(form, { rights: map("edit", true) }).value'
+    body = "bind_form(form, { rights: { edit: true } }).value"
     api = Service(route(body, "rights: Map<String, Bool>"))
     response = api.upload("/1", ("city", "Bern"), *(("rights[edit]", word) for word in sent))
     assert response.json["rights"] == {"edit": value}

@@ -58,7 +58,6 @@ def test_builtins():
     rows = [{"n": Decimal(n)} for n in ("10.10", "9.90", "-2.5")]
     assert str(std.sum_by(rows, "n")) == "17.50"
     assert std.sort_by(rows, "n") == rows[::-1]
-    assert std.filter_by(rows, "n", Decimal("9.9")) == [rows[1]]
     assert [f(Decimal("-2.5")) for f in (std.round, std.floor, std.ceil)] == [-3, -3, -2]
     assert std.idiv(Decimal("7.5"), Decimal("0.5")) == 15
     assert std.sort([2, Decimal("1.5")]) == [Decimal("1.5"), 2]
@@ -86,7 +85,7 @@ def test_an_optional_decimal_argument_is_a_decimal(output_of):
 
 CSV = """cell type Row { zip: String, count: Int, price: Decimal, note: String? }
     cell A { on f(text: String, sign: String?) {
-        text |> from_csv(Row, map("decimal", sign)) |> to_csv()
+        text |> from_csv(Row, { decimal: sign }) |> to_csv()
     } }"""
 
 

@@ -41,7 +41,7 @@ cell Log {
             pairs.keys |> filter(k => k[0] == 1 && k[1] > start) |> map(k => k[1]),
             sort(listed) |> filter(t => "{t}" > "{start}"),
             listed |> sort_by(t => t) |> filter(t => (1, t) > (1, start)),
-            loose |> sort_by("at") |> filter_by("at", ">", start) |> map(e => e.at)
+            loose |> sort_by("at") |> filter(row => row.at > start) |> map(e => e.at)
         ]
     }
     on starting(prefix: String) {

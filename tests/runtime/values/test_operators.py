@@ -184,14 +184,11 @@ MAP = {"a": 1, "len": 9, "keys": 8}
 MEMBERS = [
     (lambda: ops.field(MAP, "keys"), '["a", "len", "keys"]'),
     (lambda: ops.field(MAP, "values"), "[1, 9, 8]"),
-    (lambda: ops.field(MAP, "len"), "3"),
-    (lambda: ops.field(MAP, "size"), "3"),
     (lambda: ops.field(MAP, "zz"), "null"),
     (lambda: ops.field([1, 2], "first"), "1"),
     (lambda: ops.field([1, 2], "last"), "2"),
     (lambda: ops.field([], "last"), "null"),
     (lambda: ops.field([1], "zz"), "null"),
-    (lambda: ops.field("héé", "len"), "3"),
     (lambda: ops.field("a", "zz"), "null"),
     (lambda: ops.field(None, "y"), err("cannot access field 'y' on Unit")),
     (lambda: ops.field(5, "y"), err("cannot access field 'y' on Int(SomaInt(5))")),
@@ -208,8 +205,6 @@ MEMBERS = [
     (lambda: ops.method([5], "get", (0,)), "5"),
     (lambda: ops.method([5], "get", (-1,)), "null"),
     (lambda: ops.method([5], "get", ("0",)), "null"),
-    (lambda: ops.method([5], "len", ()), "1"),
-    (lambda: ops.method("abc", "length", ()), "3"),
     (lambda: ops.method("a-b", "split", ("-",)), '["a", "b"]'),
     (lambda: ops.method(MAP, "len", (), "m"), err("'m' is not a memory slot (no storage backend)")),
     (

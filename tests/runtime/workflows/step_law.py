@@ -43,7 +43,7 @@ _USES = {
     "Int": ("@ / 2", "@ * 3"),
     "Float": ("@ * 2",),
     "Decimal": ("@ * 3", "round(@, 1)"),
-    "String": ("@.len", '@ + "!"'),
+    "String": ("len(@)", '@ + "!"'),
     "Bytes": ("@.base64",),
     "Date": ("@ - 1d", '@ - date("2028-01-01")'),
     "DateTime": ("@ + 3d",),
@@ -62,12 +62,12 @@ _COMPUTED = (
     Value('markup("<b>{input.at}</b>")', ('markup("<p>{@}</p>")',)),
     Value("()"),
     Value("{ error: 1, value: () }", ("@.error",)),
-    Value('"[1]"', ("@.len",), True),
+    Value('"[1]"', ("len(@)",), True),
     Value("input.by_number", ("@.keys",)),
     Value("[10, 9] |> map(n => { n, k: 1 }) |> group_by(row => row.n)", ("@.keys",)),
     Value('{ z: 1, a: 2, _type: "Dot" }', ("@.keys",)),
     Value("first(input.by_number.keys) ?? 0", ("@ + 1",), True),
-    Value("input.by_number[9]?.len"),
+    Value('input.by_number[9]?.split(",")'),
     Value("match input.at { _ if flag -> 1.0, _ -> 2.0 }", ("@ / 4",), True),
 )
 LEAVES = (*TYPES.values(), *_COMPUTED)

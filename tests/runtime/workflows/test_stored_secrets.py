@@ -65,7 +65,7 @@ def workflow(app, text):
         (SLEEP, fetch("KEY") + 'on f() { later fetch() } on fetch_done(x: Any) { pay("a", x) }'),
         (SLEEP, "workflow parent(id: String) { pay(id, KEY)  step b: sleep 1d }"),
         (SLEEP, CARDS + 'every 1d { each 9 x in cards.values { pay("a", x) } }'),
-        (SLEEP, CARDS + 'on f() { for (k, v) in cards.entries { pay("a", v) } }'),
+        (SLEEP, CARDS + 'on f() { for (k, v) in cards.list { pay("a", v) } }'),
         (FETCH, fetch("{ headers: { key: KEY } }")),
         (FETCH, fetch('require false else 400 "bad {KEY}"  1')),
         (FETCH, fetch("fail(400, KEY)  1")),

@@ -74,7 +74,7 @@ def test_the_tests_of_a_program_pass(path, capsys):
         ("let o = try { untyped() }  undo { print(o?) }  step a: sleep 1d", "", "E266", "`o?`"),
         ('let id = "r"  step a: act(1)', "", "E266", "hides"),
         ("step a: until f()", 'on f() { go.delete("r") }', "E267", "depends on `delete`"),
-        ("step a: until go[id] == now()", "", "E267", "depends on `now`"),
+        ("step a: until go[id] == now_ms()", "", "E267", "depends on `now_ms`"),
         ("step a: until len(id) > 1", "", "E267", "reads no row"),
         ("step a: act(id)", "", "370", "'n' of step 'a' of 'flow'"),
         ("step a: let n = act(1)  step b: sleep 1d  go.set(id, [n])", "", "370", "List<Int>"),

@@ -101,7 +101,7 @@ def miscount_edits(deployment, rng):
 
 
 def add_a_warning(deployment, rng):
-    deployment.program.add_section("on deprecated() { list(1, 2) }")
+    deployment.program.add_section("on trim(text: String) { 1 }")
 
 
 def store_an_unread_row(deployment, rng):

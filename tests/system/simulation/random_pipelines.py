@@ -24,7 +24,7 @@ r.level == Mid; r.level != Low; (r.a == x || r.b == x); (r.b > x || (r.b == x &&
 r.a == (marks.get((x, x)) ?? 1); any(r.tags, t => t == word); any([1, x], v => r.b == v)
 get_status(r.id) == "done"; (match r.level { Low -> true  _ -> r.live })
 (if x > 1 { r.live } else { r.b == 0 }); r.a < r.b; r.a * 2 - r.b >= x; len(r.tags) == x
-(r.due != () && r.due + r.a > x); substring(r.name, 0, 1) == word; "{r.a}{r.b}" == word
+(r.due != () && r.due + r.a > x); slice(r.name, 0, 1) == word; "{r.a}{r.b}" == word
 (r.a == 0 || idiv(r.b, r.a) > 1); any(r.lines, l => l.level == High && l.count > r.a); r.due != ()
 all(split(word, " "), w => contains(r.tags, w)); sum_by(r.lines, "count") > x; r.name != word"""
 ORDERS = """\
@@ -34,7 +34,7 @@ sort_by(r => r.id % 5); sort_by("due", if x > 1 { "desc" } else { "asc" })
 sort_by(r => r.due == (), "due"); sort_by(if x > 1 { "b" } else { "name" }, "desc"); sort_by("name")
 sort_by("b", "desc", "id", "desc"); sort_by(r => r.price * r.a)"""
 REPORTS = """\
-sum_by("price"); avg_by("price"); avg_by("due"); sum_by(r => r.price * r.b); pluck("b") |> sum()
+sum_by("price"); avg_by("price"); avg_by("due"); sum_by(r => r.price * r.b); map(r => r.b) |> sum()
 agg("name", "price:sum", "price:min", "price:max"); agg("due", "due:avg", "name:min", "due:max")
 agg("level", "live", "due:sum", "id:count"); agg("level", "b:sum") |> sort_by("level")
 agg(r => r.id % 4, "price:avg"); agg(r => { zip: r.place.zip, big: r.b > 2 }, "a", "count")
@@ -47,15 +47,16 @@ map(r => { n: r.a + 1, p: r.price }) |> filter(m => m.n > x) |> agg("n", "p:sum"
 map(r => { id: r.id, p: r.price }) |> sort_by("p", "desc") |> take(3)
 map(r => { id: r.id, d: r.due }) |> max_by("d"); map(r => r.a - r.b) |> count(d => d == x)"""
 ENDS = """\
-take(3); take(3); take(clamp(x, 0, 4)); drop(2) |> take(2); first(); last(); bottom(2); len(); len()
-slice(1, 4); slice(-2); nth(2); pluck("id"); map(r => r.id) |> take(4); pluck("b") |> last()
-map(r => marks.get((1, r.id))) |> drop(1) |> take(2); pluck("b") |> filter(b => b > 1) |> take(2)
-any(r => TEST); all(r => TEST); find(r => TEST); count(r => TEST); count_by("a", x)
-distinct("a"); pluck("level") |> distinct(); map(r => r.tags) |> flatten() |> distinct()
+take(3); take(3); take(clamp(x, 0, 4)); drop(2) |> take(2); first(); last(); len(); len()
+reverse() |> take(2) |> reverse(); drop(2) |> first()
+slice(1, 4); slice(-2); map(r => r.id); map(r => r.id) |> take(4); map(r => r.b) |> last()
+map(r => marks.get((1, r.id))) |> drop(1) |> take(2); map(r => r.b) |> filter(b => b > 1) |> take(2)
+any(r => TEST); all(r => TEST); find(r => TEST); count(r => TEST); count(r => r.a == x)
+distinct("a"); map(r => r.level) |> distinct(); map(r => r.tags) |> flatten() |> distinct()
 distinct("name") |> sort(); agg("level", "count"); agg("due", "id:count"); sum_by("b")
 agg("live", "b:sum", "name:max"); max_by("due"); min_by("name"); max_by(r => r.level)
-reduce(0, (n, r) => 2 * n + r.b); filter_by("b", ">", x) |> select("id") |> top(2)
-map(r => r.b) |> sort() |> last(); pluck("name") |> sort("desc") |> take(3)"""
+reduce(0, (n, r) => 2 * n + r.b); filter(r => r.b > x) |> select("id") |> take(2)
+map(r => r.b) |> sort() |> last(); map(r => r.name) |> sort("desc") |> take(3)"""
 KEY_CONDITIONS = """\
 k[0] == x; k[0] == x; k[1] == x; k[0] > x; k[1] < 9; k > (x, 6); contains([0, x], k[0])
 (k[0] == 1 || k[1] == 6); k[1] % 2 == 0"""

@@ -34,8 +34,8 @@ cell A {
         later fail() [tries 1]
     }
     on forget() { cancel count("cancelled") }
-    on fail() { require false else Always }
-    on all() { runs.keys |> map(key => list(key, runs.get(key))) }
+    on fail() { require false else "Always" }
+    on all() { runs.keys |> map(key => [key, runs.get(key)]) }
     after 2s in open { count(_id)  transition(_id, "late") }
     every 40s { count("tick")  each 1 n in rows.values { count("step {n}") } }
 }

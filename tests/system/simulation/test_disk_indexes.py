@@ -31,7 +31,7 @@ cell Shop {
     state life { initial: open  open -> sent  sent -> open }
     scale { replicas: 3, consistency: CONSISTENCY, tolerance: 1 }
 
-    on put(id: String, customer: Int) { orders.set(id, map("id", id, "customer", customer)) }
+    on put(id: String, customer: Int) { orders.set(id, { id: id, customer: customer }) }
     on drop(id: String) { orders.delete(id) }
     on flip(id: String) { transition(id, if get_status(id) == "open" { "sent" } else { "open" }) }
     on of(customer: Int) { orders.values |> filter(o => o.customer == customer) }

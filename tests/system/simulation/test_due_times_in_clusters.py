@@ -56,7 +56,7 @@ cell Orders {{
     }}
     on place(id: String) {{ transition(id, "unpaid") }}
     on pay(id: String) {{ transition(id, "paid") }}
-    on look() {{ map("a", get_status("a"), "b", get_status("b"), "notes", notes.get("a")) }}
+    on look() {{ {{ a: get_status("a"), b: get_status("b"), notes: notes.get("a") }} }}
 }}
 """
 

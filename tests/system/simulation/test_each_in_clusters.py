@@ -27,7 +27,7 @@ cell Import {{
         }}
         counts.get("all")
     }}
-    on look() {{ list(rows.len, counts.get("all") ?? 0) }}
+    on look() {{ [rows.len, counts.get("all") ?? 0] }}
 }}
 """
 Call = dict[str, Any]

@@ -19,8 +19,10 @@ def test_requests_with_an_idempotency_key_take_effect_once() -> None:
             answer = await std.http_request("PUT", "https://pay.example/charge", options)
             statuses.append(answer["status"])
             assert ("error" in answer) == (answer["status"] == 0)
-        with_key = await std.http_post("https://pay.example/charge", {"key": "k0"})
-        assert "error" in with_key or with_key == {"key": "k0"}
+        with_key = await std.http_request(
+            "POST", "https://pay.example/charge", {"json": {"key": "k0"}}
+        )
+        assert with_key["status"] != 200 or with_key["body"] == {"key": "k0"}
 
     plain = std.http_request
     with outside.intercept_calls():

@@ -48,15 +48,15 @@ cell A {
     on elsewhere(key: String, id: String) { B.forward(key, id) }
     on fan(keys: List<String>, id: String) { for key in keys { later closed(key + id) [by key] } }
     on stop(id: String) { cancel closed(id) }
-    on opened(id: String) [outside] { http_post("", id) }
-    on closed(id: String) [outside] { http_post("", id) }
+    on opened(id: String) [outside] { http_request("POST", "", { json: id }) }
+    on closed(id: String) [outside] { http_request("POST", "", { json: id }) }
     on committed() { commits.list }
 }
 cell B {
     memory { seen: Map<String, Bool> [persistent] }
     SCALE
     on forward(key: String, id: String) { later deliver(id) [by key] }
-    on deliver(id: String) [outside] { http_post("", id) }
+    on deliver(id: String) [outside] { http_request("POST", "", { json: id }) }
 }
 """
 
@@ -72,7 +72,8 @@ class Receiver:
     def __init__(self):
         self.attempts, self.failing, self.seconds = [], set(), 0.3
 
-    async def post(self, _url, id):
+    async def post(self, _method, _url, options):
+        id = options["json"]
         self.attempts.append(id)
         await trio.sleep(self.seconds)
         is_failure = id in self.failing and self.attempts.count(id) == 1
@@ -87,7 +88,7 @@ class Receiver:
 @pytest.fixture
 def receiver(monkeypatch):
     made = Receiver()
-    monkeypatch.setattr(somart.core.std, "http_post", made.post)
+    monkeypatch.setattr(somart.core.std, "http_request", made.post)
     for name, value in (("KEY_WINDOW", 2), ("HINTS_PER_TURN", 4), ("FAMILY_WINDOW", 8)):
         monkeypatch.setattr(limits, name, value)
     return made

@@ -108,7 +108,7 @@ class LemmaPrinter:
             case "apply" if t.is_concat(term):
                 return " + ".join(self._text(arg, _PRODUCT) for arg in args), _SUM
             case "apply" if term.data.role == "column":
-                return self.location(term) + (".len" if term.data.part == "size" else ""), _ATOM
+                return _measured(term, self.location(term)), _ATOM
         name = "idiv" if term.op == "div" else term.data.name
         if name in _OPERATORS:
             return f" {_OPERATORS[name]} ".join(self._text(arg, _ATOM) for arg in args), _PRODUCT
@@ -300,6 +300,11 @@ def _row_fact(
         return [f"{table.name}.has({key})"]
     if not _is_meaningful(term, model):
         return []
-    location = printer.location(term, [key]) + (".len" if term.data.part == "size" else "")
+    location = _measured(term, printer.location(term, [key]))
     content = literal(model.value(term))
     return [] if term.data.path == (".id",) and content == key else [f"{location} = {content}"]
+
+
+def _measured(column: Term, location: str) -> str:
+    """Return the expression for a column, which may be the size of the value at `location`."""
+    return f"len({location})" if column.data.part == "size" else location

@@ -8,7 +8,6 @@ from fractions import Fraction
 from ....frontend import nodes as n
 from ....frontend.catalogue.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin, Effect
 from ....frontend.declarations.settings import setting_read
-from ....frontend.expansion.typed_literals import is_inline_list
 from ....typecheck import infer
 from ....typecheck.rules.orders import named_fields
 from ..limits import PLACES
@@ -55,11 +54,8 @@ class Builtins:
             return self._of_cell(builtin, args, written, node)
         if builtin.convention == "run":  # only `FallibleInterpreter` needs more
             return self._run.unknown(builtin.result_types or v.ANY)
-        may_apply = args[1:] and args[0].may_be(LIST) and args[1].may_be(v.OTHER)
-        if isinstance(node, n.MapLit) or (name == "map" and not may_apply):
+        if isinstance(node, n.MapLit):
             return self._with(v.of_map({}, t.ZERO), args, node)
-        if name == "map" and args[0].may_be(*(kind for kind in v.ANY if kind != LIST)):
-            return self._map_or_entry(args, node)
         if name in QUERIES:
             return self._queries.higher_order(name, args, node)
         if any(arg.call for arg in args) and name not in _STORING:
@@ -72,8 +68,6 @@ class Builtins:
         if declared and declared.name in (LIST, *code.context.program.records):
             gap = Gap("the exact result of `from_json`", node.site)
             return decoded(self._run, code.context.program, declared, gap)
-        if name == "list" and written and is_inline_list(written[0]):
-            return v.of_elements(args)
         if name in _STORING:
             return self.update(name, args, node)
         if builtin.family == "HTTP client":
@@ -99,11 +93,10 @@ class Builtins:
         return modelled[1] if modelled else self._unmodelled(builtin, args, TRUE, node)
 
     def update(self, name: str, args: list[Value], node: n.Node) -> Value:
-        """Evaluate `with`, `list`, `push` or `append`."""
-        if name == "with":
-            self._run.fail(t.not_(args[0].is_(MAP)) if args else TRUE)
-            pairs = args[1 : len(args) - (len(args) + 1) % 2]
-            return self._with(args[0].only(MAP), pairs, node) if args else v.NOTHING
+        """Evaluate `{ ...row, a: 1 }`, `push` or `append`."""
+        if name == n.MAP_UPDATE:
+            self._run.fail(t.not_(args[0].is_(MAP)))
+            return self._with(args[0].only(MAP), args[1:], node)
         if len(args) < 2 or not args[0].may_be(LIST):
             self._run.fail(t.boolean(name == "append"))
             return v.of_elements(args)
@@ -122,14 +115,6 @@ class Builtins:
         value = self._run.unknown(validated_types(program, declared, ()))
         self._run.assume(within_bounds(program, declared, value))
         return value
-
-    def _map_or_entry(self, args: list[Value], node: n.Node) -> Value:
-        """Evaluate `map(x, f)`, which builds a Map unless `x` is a List."""
-        return self._code.branch(
-            args[0].is_(LIST),
-            lambda: self._queries.higher_order("map", args, node),
-            lambda: self._ops.opaque(TRUE, "this `map`", node, (MAP,)),
-        )
 
     def _unmodelled(self, builtin: Builtin, args: list[Value], used: Term, node: n.Node) -> Value:
         if used is t.FALSE:
@@ -273,8 +258,6 @@ class Builtins:
         match name, args:
             case "first" | "last", []:
                 return ops.item_at(items, t.ZERO if name == "first" else t.sub(size, t.ONE))
-            case "nth", [index]:
-                return ops.item_at(items, index.only(INT).number)
             case "reverse" | "sort" | "sort_by", _:
                 self._run.may_fail(t.boolean(name != "reverse"))
                 return replace(items, elements=None, identified=t.FALSE)
@@ -284,7 +267,7 @@ class Builtins:
                 self._run.may_fail(TRUE)
                 matches = self._between(v.of_int(t.ZERO), v.of_int(t.add(size, t.ONE)))
                 return self._part_of(items, matches.number)
-            case "take" | "bottom" | "drop", [wanted]:
+            case "take" | "drop", [wanted]:
                 count = wanted.only(INT).number
                 taken = t.ite(t.lt(size, count), size, count)
                 retained = t.sub(size, taken) if name == "drop" else taken
@@ -302,12 +285,6 @@ class Builtins:
             case "sum", [] if set(items.item(t.variable("any")).cases) <= {UNIT, *EXACT}:
                 rows = queries.mapped(items, lambda item: v.of_map({"n": item}, t.ONE), node)
                 return queries.sum_by(rows, "n", node)
-            case "pluck", [field] if (label := field.literal) is not None:
-                return queries.mapped(items, lambda row: self._cell(row, label, node), node)
-            case "count_by", [field, wanted] if (column := field.literal) is not None:
-                return queries.select(
-                    "count", items, lambda row: self._has_text(row, column, wanted, node), node
-                )
         return None
 
     def _numbered(self, item: Value) -> Value:
@@ -332,11 +309,6 @@ class Builtins:
     def _cell(self, row: Value, name: str, node: n.Node) -> Value:
         other = self._ops.opaque(t.not_(row.is_(MAP)), "a row that is not a Map", node)
         return choice(row.is_(MAP), v.field_of(row, name), other)
-
-    def _has_text(self, row: Value, name: str, wanted: Value, node: n.Node) -> Term:
-        cell = self._cell(row, name, node)
-        exists = t.implies(cell.is_(UNIT), self._run.fresh("Bool"))
-        return t.and_(exists, t.eq(self._ops.text(cell), self._ops.text(wanted)))
 
     def _part_of(self, items: Value, size: Term) -> Value:
         some = self._run.unknown((LIST,))
@@ -364,7 +336,7 @@ class Builtins:
                 rest = v.of_map(gone, self._some_size(), base.only(MAP))
                 self._run.fail(t.not_(base.is_(MAP)))
                 return TRUE, replace(rest, names=None, nullable=base.nullable)
-            case "merge", [a, b]:
+            case n.MAP_MERGE, [a, b]:
                 b = b.over(a) if b.over else b
                 return both(a, b, MAP), self._merged(a.only(MAP), b.only(MAP))
         return None
@@ -387,7 +359,6 @@ class Builtins:
         return Value({MAP: TRUE}, size=hidden.size, field=field)
 
     def _with(self, base: Value, pairs: list[Value], node: n.Node) -> Value:
-        self._run.fail(t.boolean(len(pairs) % 2 == 1))
         keys = [self._ops.text(key) for key in pairs[::2]]
         if any(key.op != "constant" for key in keys):
             return self._run.unknown((MAP,), Gap("a computed key of a Map value", node.site))
@@ -403,8 +374,8 @@ class Builtins:
 
 _TO_INT = {"round": "half_up", "floor": "floor", "ceil": "ceil", "to_int": "down"}
 _PLAIN_NUMBER = r"-?[0-9]{1,30}(\.[0-9]{1,30})?"
-_STORING = frozenset({"list", "push", "with"})
-_COUNTED = frozenset({"nth", "take", "bottom", "drop"})
+_STORING = frozenset({"push", n.MAP_UPDATE})
+_COUNTED = frozenset({"take", "drop"})
 """The builtins that take a List and an Int."""
 
 

@@ -10,7 +10,7 @@ from typing import assert_never
 from somart.core.values.response_marker import STATUS
 
 from ....frontend import nodes as n
-from ....frontend.catalogue.slot_operations import HIDDEN_FIELDS
+from ....frontend.catalogue.slot_operations import HIDDEN_FIELDS, SIZE_FIELDS
 from ....frontend.expansion.builtin_types import formatted_types
 from ....resolve.access.rights import is_exempt
 from ....resolve.code.bodies import Body
@@ -430,10 +430,10 @@ class Interpreter:
             return NOTHING
         if node.name == n.ARGUMENT and len(target.elements or ()) == args[1].number.data:
             return (target.elements or ())[int(args[0].number.data)]
-        if node.name in ("len", "length") and tuple(target.cases) in ((LIST,), (STRING,)):
-            return self.ops.field(target, node.name, node)
         if node.name in ("get", n.INDEX) and args and tuple(target.cases) == (MAP,):
             return self.ops.entry(target, args[0], node)
+        if node.name == "get" and args and (*target.cases, *args[0].cases) == (LIST, INT):
+            return self.ops.item_at(target, args[0].number)
         if node.name == n.INDEX and (*target.cases, *args[0].cases) == (LIST, INT):
             at = args[0].number
             at = t.ite(t.lt(at, t.ZERO), t.add(at, target.size), at)
@@ -442,7 +442,7 @@ class Interpreter:
         return self.ops.opaque(TRUE, "this method", node, (BOOL,) if node.name == "has" else v.ANY)
 
     def _field(self, target: Value, node: n.Field) -> Value:
-        """Read a field. An entry such as `size` wins over the Map's property."""
+        """Read a field. An entry such as `keys` wins over the Map's property."""
         found, access = self.ops.field(target, node.name, node), self._types.field_access(node)
         if access in ("failure", "response"):
             return self.run.unknown((INT,)) if node.name == "status" else self.run.unknown()
@@ -450,6 +450,8 @@ class Interpreter:
             return found
         if access == "entry":
             return choice(target.is_(MAP), v.field_of(target, node.name), found)
+        if node.name in SIZE_FIELDS:  # without the entry, only a file has a size
+            self.run.may_fail(t.or_(t.not_(target.is_(MAP)), found.is_(UNIT)))
         unknown = self.run.unknown(v.ANY, Gap(f"`.{node.name}` of this value", node.site))
         return choice(target.is_(MAP, STRING), unknown, found)
 
@@ -493,8 +495,7 @@ class Interpreter:
         update = self._resolution.update(self.frame.body, node)
         if update is not None:
             name, args = update
-            given = args[:2] if name == "with" else args
-            new = self._builtins.update(name, [old, *map(self.value, given)], node)
+            new = self._builtins.update(name, [old, *map(self.value, args)], node)
         elif node.op == "=":
             new = self.value(node.value)
         else:

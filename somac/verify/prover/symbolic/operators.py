@@ -8,7 +8,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from ....frontend import nodes as n
-from ....frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ....frontend.expansion.builtin_types import has_tuple_keys
 from ....frontend.program import Program
 from ..memory_model import values as v
@@ -289,12 +288,13 @@ class Operators:
 
     def field(self, a: Value, name: str, node: n.Node) -> Value:
         self._run.fail(a.is_(UNIT, BOOL, *v.NUMBERS, VARIANT))
-        is_length = name in ("len", "length")
+        if name in ("len", "length"):
+            self._run.fail(a.is_(LIST, STRING))
         cases = []
         if a.may_be(MAP):
             cases.append((a.is_(MAP), self._map_field(a, name, node)))
         if a.may_be(LIST):
-            found = v.of_int(a.size) if is_length else NULL
+            found = NULL
             if name in ("first", "last"):
                 with self._run.when(a.is_(LIST)):
                     found = self.item_at(a, t.ZERO if name == "first" else t.sub(a.size, t.ONE))
@@ -303,7 +303,7 @@ class Operators:
             inside = parsed(a.atom)
             holds_map = t.and_(is_json(a.atom), inside.is_(MAP))
             found = first_of((holds_map, self._map_field(inside, name, node)), (TRUE, NULL))
-            cases.append((a.is_(STRING), v.of_int(length(a.atom)) if is_length else found))
+            cases.append((a.is_(STRING), found))
         if a.may_be(OTHER):
             self._run.may_fail(a.is_(OTHER))
             cases.append((TRUE, self._run.unknown()))
@@ -313,7 +313,7 @@ class Operators:
     def _map_field(self, a: Value, name: str, node: n.Node) -> Value:
         if name in ("keys", "values"):
             return self._run.unknown((LIST,), Gap(f"`{name}` of a Map value", node.span))
-        return v.of_int(a.size) if name in HIDDEN_FIELDS else a.field(name)
+        return a.field(name)
 
     def entry(self, a: Value, key: Value, node: n.Node) -> Value:
         """Return the entry of a Map for a key, or `()`."""

@@ -1,6 +1,6 @@
 """The results of stubbed servers and Python functions, built from what the program reads.
 
-If a handler tests `http_get(url).status == "paid"`, the stub responds with `{"status": "paid"}`,
+If a handler tests `reply.body.state == "paid"`, the stub responds with `{"state": "paid"}`,
 with other strings in that field, and without it. A flow-insensitive analysis follows responses
 through variables, slots and calls to find such fields.
 """
@@ -114,7 +114,7 @@ class ResponseShape:
     def _paths(self, body: Body, node: n.Node | None) -> set[FieldPath]:
         """Return the parts of a response that `node` may evaluate to."""
         match node:
-            case n.Call("http_get" | "http_post", _) | n.PythonCall(pure=False):
+            case n.PythonCall(pure=False):
                 return {()}
             case n.Call("http_request", _):
                 return {("#response",)}
@@ -124,7 +124,7 @@ class ResponseShape:
                 return self._flows[target]
             case n.Field(target, name) | n.Method(target, "get" | "[]", (n.Str(name), *_)):
                 return _inside(self._paths(body, target), name)
-            case n.Method(target, "[]", _) | n.Call("first" | "last" | "nth", (target, *_)):
+            case n.Method(target, "[]" | "get", _) | n.Call("first" | "last", (target, *_)):
                 return _inside(self._paths(body, target), _ITEM)
             case n.Try(inner):
                 return {("#try", *path) for path in self._paths(body, inner)}

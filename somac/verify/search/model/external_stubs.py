@@ -11,7 +11,6 @@ import sys
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import partial
 from itertools import repeat
 from typing import Any, NamedTuple, TextIO, cast
 from uuid import uuid4
@@ -25,7 +24,6 @@ from somart.core.http.auth import passwords
 from somart.core.model.http_options import STREAM_OPTIONS
 from somart.core.std.numbers import randomness
 from somart.core.std.times.clock import ClockOverride
-from somart.core.txn.outbox.job_failures import error_of
 from somart.core.txn.outcomes.failed_requests import failed_request
 from somart.core.values import Value, text
 
@@ -78,7 +76,7 @@ class StubEnvironment(ClockOverride):
         """The test on whose behalf the current step runs, if any."""
         self._script: Script = ()
         self._new_name = new_name
-        self._responses: dict[tuple[bool, str, str], list[object]] = {}
+        self._responses: dict[tuple[str, str], list[object]] = {}
 
     def begin(self, script: Script = ()) -> None:
         """Start a step. Draws beyond the end of `script` get their first outcome."""
@@ -157,50 +155,35 @@ class StubEnvironment(ClockOverride):
 
     # --- Requests and Python calls ----------------------------------------------------------------
 
-    async def request(self, method: str, url: Value = "", body: Value = None, *_: Value) -> Value:
-        """Stand in for `http_get` and `http_post`."""
-        response = self._respond(method, text(url), body, with_status=False)
-        has_failed = type(response) is dict and text(response.get("error")).startswith(f"{url}: ")
-        return failed_request(dict(response)) if has_failed else response
-
-    async def any_request(self, method: Value, url: Value = "", options: Value = None) -> Value:
+    async def request(self, method: Value, url: Value = "", options: Value = None) -> Value:
         """Stand in for `http_request`."""
         given = options if type(options) is dict else {}
         body = next((given[name] for name in ("json", "form", "body") if name in given), None)
         streamed = not given.keys().isdisjoint(STREAM_OPTIONS)
-        response = self._respond(text(method).upper(), text(url), body, with_status=True)
+        response = self._respond(text(method).upper(), text(url), body)
         if "error" in response:
             return failed_request(dict(response))
         whole = {**response, "headers": {}, "url": text(url), **({"body": []} if streamed else {})}
         return failed_request(whole) if whole["status"] >= 400 else whole
 
-    def _respond(self, method: str, url: str, sent: Value, with_status: bool) -> Any:
-        """Draw the response to a request. It is only the body, unless `with_status`."""
+    def _respond(self, method: str, url: str, sent: Value) -> Any:
+        """Draw the status and the body of the response to a request, or its failure."""
         if self.test is not None:
             self.test.requests.append({"method": method, "url": url, "body": sent})
-        outcomes = self._responses.get((with_status, url, repr(sent)))
+        outcomes = self._responses.get((url, repr(sent)))
         if outcomes is None:
-            outcomes = list(self.bodies(sent))
-            failure = {"error": f"{url}: {LOST}"}
+            bodies = list(self.bodies(sent))
             statuses = dict.fromkeys(
                 (*STATUSES, *(status for status in self.numbers if 200 < status < 600))
             )
-            if with_status:
-                others = [{"status": status, "body": outcomes[0]} for status in statuses]
-                first, *rest = ({"status": 200, "body": body} for body in outcomes)
-                outcomes = [first, *others[: len(STATUSES)], *rest, *others[len(STATUSES) :]]
-            else:
-                outcomes += (
-                    {"error": f"{url}: status code {status}"}
-                    for status in statuses
-                    if status >= 400
-                )
-            outcomes.insert(FAILURE, {"status": 0, **failure} if with_status else failure)
-            self._responses[with_status, url, repr(sent)] = outcomes
+            others = [{"status": status, "body": bodies[0]} for status in statuses]
+            first, *rest = ({"status": 200, "body": body} for body in bodies)
+            outcomes = [first, *others[: len(STATUSES)], *rest, *others[len(STATUSES) :]]
+            outcomes.insert(FAILURE, {"status": 0, "error": f"{url}: {LOST}"})
+            self._responses[url, repr(sent)] = outcomes
         response = self.draw(HTTP, url, outcomes)
-        head = response if with_status else error_of(response) or {"status": 200}
         begin_effect()
-        end_request(method, head["status"] if type(head.get("status")) is int else 0)
+        end_request(method, response["status"])
         return response
 
     async def call_python(
@@ -269,9 +252,7 @@ def sandboxed(stubs: StubEnvironment) -> Iterator[None]:
             stubs.compared[values[1]] = None
 
     replacements: dict[tuple[object, str], object] = {
-        (std, "http_get"): partial(stubs.request, "GET"),
-        (std, "http_post"): partial(stubs.request, "POST"),
-        (std, "http_request"): stubs.any_request,
+        (std, "http_request"): stubs.request,
         (std, "sleep"): sleep,
         (std, "print"): print_,
         (std, "call_key"): lambda *_: stubs.identifier(lambda: stubs.job_key),

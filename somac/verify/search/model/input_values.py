@@ -284,7 +284,7 @@ def _measured(node: n.Node) -> str | None:
     match node:
         case n.Call("len", (n.Call(_, (inner, *_)),)) | n.Call("len", (inner,)):
             return _subject(inner)
-        case n.Field(inner, "len" | "length") | n.Method(inner, "len" | "length"):
+        case n.Field(inner, "len") | n.Method(inner, "len"):  # of a slot
             return _subject(inner)
     return None
 

@@ -70,7 +70,7 @@ class ServeLimits:
     grace_seconds: float = 30.0
     """The time for in-flight requests at shutdown, set by `[serve] grace`.
 
-    The default is as long as a handler may wait for another server in `http_get`.
+    The default is as long as a handler may wait for another server in `http_request`.
     """
 
     newcomer_seconds: float = 1.0

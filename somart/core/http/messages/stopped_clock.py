@@ -13,7 +13,7 @@ class _StoppedClock(ValueSource):
 
     def __init__(self, seconds: float) -> None:
         today = datetime.fromtimestamp(seconds, UTC).date().isoformat()
-        self._readings = {"now": int(seconds), "now_ms": int(seconds * 1000), "today": today}
+        self._readings = {"now_ms": int(seconds * 1000), "today": today}
 
     def take(self, name: str, draw: Callable[[], Any]) -> Any:
         return self._readings[name] if name in self._readings else draw()

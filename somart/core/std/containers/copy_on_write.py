@@ -87,10 +87,10 @@ class CopyOnWrite:
             return add(items, added)
         return self.push(items, *added)
 
-    def with_(self, entries: Value, *pairs: Value) -> Value:
-        """Evaluate `with(entries, key, value, …)`."""
+    def with_entries(self, entries: Value, *pairs: Value) -> Value:
+        """Evaluate `{ ...entries, key: value }`."""
         if type(entries) is not dict:
-            return maps.with_(entries, *pairs)
+            return maps.with_entries(entries, *pairs)
         if id(entries) not in self._copies:
             entries = self._copy(entries)
         if self._checked or self._undo is not None:
@@ -98,10 +98,10 @@ class CopyOnWrite:
         return maps.set_entries(entries, pairs)
 
     def merge(self, entries: Value, added: Value) -> Value:
-        """Evaluate `merge(entries, added)`."""
+        """Evaluate `{ ...entries, ...added }`."""
         if type(entries) is not dict or type(added) is not dict:
             return maps.merge(entries, added)
-        entries = self.with_(entries)
+        entries = self.with_entries(entries)
         self._record_changes(entries, added)
         entries.update(added)
         return entries
@@ -111,7 +111,7 @@ class CopyOnWrite:
         # A removed key could not be put back at its position.
         if type(entries) is not dict or self._undo is not None:
             return maps.without(entries, *keys)
-        return maps.remove_entries(self.with_(entries), keys)
+        return maps.remove_entries(self.with_entries(entries), keys)
 
     def checked(
         self,

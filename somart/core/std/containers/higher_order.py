@@ -19,7 +19,6 @@ from ...txn.prefetch.read_ahead import KeyCollector, batch_sizes
 from ...txn.prefetch.read_ahead import items as with_read_ahead
 from ...values.argument_checks import Args, is_function, require_args
 from ...values.value_types import Lambda, Value
-from .maps import make_map
 
 
 def _operands(name: str, args: Args, meant: str | None = None) -> tuple[Iterable[Value], Value]:
@@ -39,15 +38,8 @@ def items(name: str, xs: Value, meant: str | None = None) -> list[Value]:
     raise undefined_function(name, meant)
 
 
-def _is_mapping(args: Args) -> bool:
-    return len(args) >= 2 and type(args[0]) is list and is_function(args[1])
-
-
-def map_(*args: Value) -> Value:
-    """Evaluate `map(list, lambda)`. Any other arguments are the keys and values of a new Map."""
-    if not _is_mapping(args):
-        return make_map(*args)
-    xs, f = _operands("map", args)
+def map_(*args: Value, meant: str | None = None) -> list[Value]:
+    xs, f = _operands("map", args, meant)
     return [f(x) for x in xs]
 
 
@@ -89,7 +81,7 @@ def count(*args: Value, meant: str | None = None) -> int:
 
 
 def reduce(*args: Value, meant: str | None = None) -> Value:
-    """Evaluate `reduce(list, initial, p => e)`. The lambda receives a Map of `acc` and `val`."""
+    """Evaluate `reduce(list, initial, (acc, val) => e)`. The lambda takes a Map of both apart."""
     xs, acc, f = _reduce_operands(args, meant)
     for x in xs:
         acc = f({"acc": acc, "val": x})
@@ -104,7 +96,14 @@ def _reduce_operands(args: Args, meant: str | None) -> tuple[Iterable[Value], Va
         raise type_error("reduce: first argument must be a list")
     if not is_function(args[2]):
         raise type_error("reduce: third argument must be a lambda")
+    check_reducer(args[2])
     return paced(args[0]), args[1], getattr(args[2], "fn", args[2])
+
+
+def check_reducer(function: Value) -> None:
+    """Reject a lambda with one parameter, which would see how `reduce` passes its two values."""
+    if type(function) is Lambda and "," not in function.param:
+        raise type_error("reduce: the lambda must have two parameters, as in `(total, x) => …`")
 
 
 # --- async variants, for lambdas that await -------------------------------------------------------
@@ -125,10 +124,8 @@ async def _search(xs: Iterable[Value], f: Lambda, test: batching.Test) -> list[V
     return []
 
 
-async def map_async(*args: Value) -> Value:
-    if not _is_mapping(args):
-        return make_map(*args)
-    xs, f = _async_operands("map", args, None)
+async def map_async(*args: Value, meant: str | None = None) -> Value:
+    xs, f = _async_operands("map", args, meant)
     return await batching.apply(f, xs)
 
 

@@ -17,20 +17,11 @@ from ...values.value_types import Value, Variant, operand_type_name
 _SORTABLE = (int, float, Decimal, str, bool, bytes)
 
 
-def list_(*args: Value) -> list[Value]:
-    """Return a List of the arguments. If the first of several is a List, the others extend it.
-
-    If the first argument is itself written as `list(…)` or `[…]`, the compiler builds the nested
-    List and does not call this function.
-    """
+def push(*args: Value) -> list[Value]:
+    """Return the List with the other arguments appended, or else a List of all arguments."""
     if len(args) >= 2 and type(args[0]) is list:
         return [*args[0], *args[1:]]
     return list(args)
-
-
-def push(*args: Value) -> list[Value]:
-    """Return the List with the other arguments appended."""
-    return list_(*args)
 
 
 def append(xs: Value, *items: Value) -> list[Value]:
@@ -38,17 +29,6 @@ def append(xs: Value, *items: Value) -> list[Value]:
     if type(xs) is not list:
         raise undefined_function("append")
     return [*xs, *items]
-
-
-def nth(*args: Value) -> Value:
-    """Return the item at a zero-based index, or `()` if it is out of range."""
-    require_args(args, 2, "nth(list, index)")
-    xs, index = args[:2]
-    if type(xs) is not list:
-        raise type_error("nth: first argument must be a list")
-    if type(index) is not int:
-        raise type_error("nth: index must be Int")
-    return xs[index] if 0 <= index < len(xs) else None
 
 
 def range_(*args: Value) -> list[Value]:
@@ -158,24 +138,11 @@ def _in_order(value: Value) -> Value:
     return list(map(_in_order, walked(value))) if type(value) is list else value
 
 
-def _first_items(name: str, v: Value, count: Value) -> Value:
-    xs, n = list_argument(name, v), as_int(count, name)
-    return None if v is None else xs[: n if n >= 0 else None]
-
-
 def take(*args: Value) -> Value:
     """Return the first n items, or all if n is negative."""
     require_args(args, 2, "take expects (list, n)")
-    return _first_items("take", args[0], args[1])
-
-
-def bottom(*args: Value) -> Value:
-    """Return the last n items in their original order, or all of them if n is negative."""
-    require_args(args, 2, "bottom expects (list, n)")
-    xs, n = list_argument("bottom", args[0]), as_int(args[1], "bottom")
-    if args[0] is None:
-        return None
-    return xs[max(len(xs) - n, 0) :] if n >= 0 else list(xs)
+    xs, n = list_argument("take", args[0]), as_int(args[1], "take")
+    return None if args[0] is None else xs[: n if n >= 0 else None]
 
 
 def drop(*args: Value) -> list[Value]:

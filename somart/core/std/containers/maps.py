@@ -3,35 +3,29 @@
 from collections.abc import Sequence
 
 from ...base.pacing import walked
-from ...errors import invalid_value, type_error
+from ...errors import type_error
 from ...ops import text
 from ...validation.patches import NestedPatch
-from ...values.argument_checks import require_args
-from ...values.json_codec import looks_like_json
 from ...values.string_format import excerpt
 from ...values.value_types import Value
 
 
 def make_map(*args: Value) -> dict[str, Value]:
-    """Build a Map from `map(k, v, …)`, converting the keys to strings.
+    """Build a Map from alternating keys and values, converting the keys to strings.
 
     A repeated key keeps its first position and takes its last value.
     """
-    if len(args) % 2:
-        raise type_error(
-            f"map() requires an even number of arguments (key-value pairs), got {len(args)}"
-        )
     made: dict[str, Value] = {}
     for i in range(0, len(args), 2):
         made[text(args[i])] = args[i + 1]
     return made
 
 
-def with_(*args: Value) -> dict[str, Value]:
-    """Return a copy of a Map with the given entries set."""
-    if not args or type(args[0]) is not dict:
-        raise type_error("with expects (map, key, value)")
-    return set_entries(dict(args[0]), args[1:])
+def with_entries(entries: Value, *pairs: Value) -> dict[str, Value]:
+    """Evaluate `{ ...entries, key: value }`."""
+    if type(entries) is not dict:
+        raise type_error(f"the value after `...` must be a Map, got {excerpt(entries)}")
+    return set_entries(dict(entries), pairs)
 
 
 def set_entries(entries: dict[str, Value], pairs: Sequence[Value]) -> dict[str, Value]:
@@ -58,18 +52,6 @@ def remove_entries(rest: dict[str, Value], keys: Sequence[Value]) -> dict[str, V
     return rest
 
 
-def merge(*args: Value) -> Value:
+def merge(first: Value, second: Value) -> Value:
     """Merge two Maps. Values of the second win, and keys of the first keep their position."""
-    require_args(args, 2, "merge expects (map1, map2)")
-    a = _map_or_unit(args[0])
-    b = args[1].over(a or {}) if type(args[1]) is NestedPatch else _map_or_unit(args[1])
-    if a is None or b is None:
-        return b if a is None else a
-    return {**a, **b}
-
-
-def _map_or_unit(v: Value) -> dict[str, Value] | None:
-    found = looks_like_json(v) if type(v) is str else v
-    if found is None or type(found) is dict:
-        return found
-    raise invalid_value(f"merge expects a Map, got {excerpt(v)}")
+    return {**first, **(second.over(first) if type(second) is NestedPatch else second)}

@@ -1,98 +1,17 @@
 """Query builtins over Lists of Maps. Apart from sorting, they preserve the order of rows."""
 
-import operator
-from collections.abc import Callable
-from decimal import Decimal
-from typing import Any
-
-from ...base.log_escaping import printable
 from ...errors import type_error
-from ...model.row_fields import FieldSort, cell, fields_of, location
-from ...ops import eq, text
+from ...model.row_fields import FieldSort, fields_of
+from ...ops import text
 from ...queries.aggregates import UNTYPED, Aggregate, aggregated
 from ...queries.sorting import Order
 from ...txn.preempt import paced, paced_sorted, pages
 from ...values.argument_checks import field_argument, is_descending, list_argument, require_args
-from ...values.decimals import mixed_with_float
 from ...values.markup import escaped, is_markup, markup_of
-from ...values.number_coercion import as_float, is_formatted_number, not_a_number, number_or_none
-from ...values.string_order import sortable
 from ...values.value_types import Value, Variant
 from ..texts.markup import in_text
 
 Row = Value
-
-_EPSILON = 2.2e-16
-
-_ORDERS: dict[str, Callable[[Any, Any], bool]] = {
-    ">": operator.gt,
-    ">=": operator.ge,
-    "<": operator.lt,
-    "<=": operator.le,
-}
-
-
-class _NotANumber(Exception):
-    """A comparison needed a number, and the exception's argument is not one."""
-
-
-def filter_by(*args: Value) -> Value:
-    """Evaluate `filter_by(rows, field, op, value)`. Without `op`, the comparison is `==`."""
-    if len(args) < 3 or type(args[0]) is not list:
-        raise type_error("filter_by expects (list, field, op, value)")
-    field = text(args[1])
-    op, wanted = (text(args[2]), args[3]) if len(args) > 3 else ("==", args[2])
-    holds = _comparison(op, wanted)
-    found = []
-    for position, row in enumerate(paced(args[0]), 1):
-        fields = fields_of(row)
-        try:
-            if field in fields and holds(fields[field]):
-                found.append(row)
-        except _NotANumber as error:
-            raise not_a_number(location("filter_by", position, field), error.args[0]) from None
-    return found
-
-
-def _comparison(op: str, wanted: Value) -> Callable[[Value], bool]:
-    if op in ("==", "="):
-        return lambda v: _same(v, wanted)
-    if op == "!=":
-        return lambda v: not _same(v, wanted)
-    if op in _ORDERS:
-        compare, bound = _ORDERS[op], number_or_none(wanted)
-        return lambda v: _ordered(compare, v, wanted, bound)
-    known = "use >, >=, <, <=, ==, !="
-    raise type_error(f"filter_by: unknown operator '{printable(op)}' ({known})")
-
-
-def _same(v: Value, wanted: Value) -> bool:
-    if Decimal in (type(v), type(wanted)):
-        return eq(number_or_none(v), number_or_none(wanted))
-    if type(v) is not float and type(wanted) is not float:
-        return text(v) == text(wanted)
-    for side in (v, wanted):
-        if type(side) is str and is_formatted_number(side):
-            raise _NotANumber(side)
-        if number_or_none(side) is None:
-            return False
-    x, y = as_float(v, "filter_by"), as_float(wanted, "filter_by")
-    return x == y or abs(x - y) < _EPSILON
-
-
-def _ordered(
-    compare: Callable[[Any, Any], bool], v: Value, wanted: Value, bound: float | None
-) -> bool:
-    x = number_or_none(v)
-    if x is not None and bound is not None:
-        if {type(x), type(bound)} == {Decimal, float}:
-            raise mixed_with_float()
-        return compare(x, bound)
-    if v is None or wanted is None or (v == "" and bound is not None):
-        return False  # consistent with `() < 1`
-    if all(type(side) is str and not is_formatted_number(side) for side in (v, wanted)):
-        return compare(sortable(v), sortable(wanted))
-    raise _NotANumber(v if x is None else wanted)
 
 
 def sort_by(*args: Value) -> Value:
@@ -146,21 +65,6 @@ def min_by(*args: Value) -> Value:
 def max_by(*args: Value) -> Value:
     """Return the first row with the largest value."""
     return _aggregate("max_by", args, "min_by/max_by")
-
-
-def count_by(*args: Value) -> int:
-    """Count the rows that have this text in a field."""
-    require_args(args, 3, "count_by expects (list, field, value)")
-    field, wanted = field_argument("count_by", args[1]), text(args[2])
-    rows = map(fields_of, paced(list_argument("count_by", args[0])))
-    return sum(1 for row in rows if field in row and text(row[field]) == wanted)
-
-
-def pluck(*args: Value) -> list[Value]:
-    """Return the values of one field, with `()` where it is missing."""
-    require_args(args, 2, "map_by expects (list, field)")  # released error text, despite the name
-    field = field_argument("pluck", args[1])
-    return [cell(row, field) for row in paced(list_argument("pluck", args[0]))]
 
 
 def select(*args: Value) -> list[Value]:

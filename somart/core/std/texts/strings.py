@@ -11,7 +11,6 @@ from ...values.argument_checks import require_args
 from ...values.compare import equal
 from ...values.field_access import split as split_text
 from ...values.markup import escaped, plain
-from ...values.number_coercion import as_int
 from ...values.string_format import excerpt
 from ...values.value_types import Value
 
@@ -155,20 +154,6 @@ def index_of(*args: Value) -> int:
     if type(whole) is list:
         return next((i for i, item in enumerate(walked(whole)) if equal(item, part, walked)), -1)
     return whole.find(part) if _all_strings(whole, part) else -1
-
-
-def substring(*args: Value) -> Value:
-    """Return the code points or Bytes from `start` up to `end`. A negative `end` means all the
-    rest.
-    """
-    require_args(args, 3, "substring(string, start, end)")
-    s, start, end = args[:3]
-    if s is None:
-        return None
-    if type(s) not in (str, bytes):
-        raise invalid_value(f"substring expects a String, got {excerpt(s)}")
-    start, end = as_int(start, "substring"), as_int(end, "substring")
-    return s[max(start, 0) : end if end >= 0 else len(s)]
 
 
 def escape_html(*args: Value) -> str:

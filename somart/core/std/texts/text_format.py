@@ -41,7 +41,7 @@ def _options(given: Value) -> dict[str, str]:
         chosen[key] = chosen[key] if value is None else value
     if chosen["thousands"] == chosen["decimal"]:
         raise invalid_value(
-            'format_number: the separators must differ, as in map("thousands", ".", "decimal", ",")'
+            'format_number: the separators must differ, as in { thousands: ".", decimal: "," }'
         )
     return chosen
 

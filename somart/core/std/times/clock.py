@@ -14,11 +14,6 @@ from ...values.value_types import Value
 SECONDS_A_DAY = 86_400
 
 
-def now(*_: Value) -> int:
-    """Return the Unix time in seconds."""
-    return int(observe("now", _seconds))
-
-
 def now_ms(*_: Value) -> int:
     """Return the Unix time in milliseconds."""
     return int(observe("now_ms", _milliseconds))
@@ -26,7 +21,7 @@ def now_ms(*_: Value) -> int:
 
 def today(*_: Value) -> str:
     """Return the UTC date as `YYYY-MM-DD`."""
-    return str(observe("today", lambda: format_date(_seconds())))
+    return str(observe("today", lambda: utc_date(_seconds())))
 
 
 def _seconds() -> int:
@@ -46,20 +41,16 @@ class ClockOverride(ValueSource):
     def take(self, name: str, draw: Callable[[], Any]) -> Any:
         wall = self.wall()
         match name:
-            case "now":
-                return wall // 1000
             case "now_ms":
                 return wall
             case "today":
-                return format_date(wall // 1000)
+                return utc_date(wall // 1000)
         return draw()  # `random`
 
 
-def format_date(*args: Value) -> str:
-    """Format a Unix time in seconds as the UTC date `YYYY-MM-DD`; `""` without an argument."""
-    if not args:
-        return ""
-    year, month, day = civil_date(as_int(args[0], "format_date") // SECONDS_A_DAY)
+def utc_date(seconds: int) -> str:
+    """Format a Unix time in seconds as the UTC date `YYYY-MM-DD`."""
+    year, month, day = civil_date(seconds // SECONDS_A_DAY)
     return f"{year:04d}-{month:02d}-{day:02d}"
 
 

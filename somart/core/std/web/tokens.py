@@ -11,7 +11,7 @@ from ...txn.sessions import reject_ambiguous_role
 from ...txn.transaction import CURRENT
 from ...txn.value_sources import observe
 from ...values.value_types import Value
-from ..times.clock import now
+from ..times.clock import now_ms
 from .authentication import given_claims, user_and_roles
 
 _RESERVED = frozenset({"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "gen", "roles"})
@@ -31,7 +31,7 @@ def issue_token(*args: Value) -> str:
             app.sessions.issue_token = load_issuer(app.spec, environment, for_tests=is_test).issue
         except MissingSecret as error:
             raise SomaError(str(error)) from error
-    issued = now()
+    issued = now_ms() // 1000
     own = {"iss": app.spec.name, "sub": user, "iat": issued, "exp": issued, "roles": list(roles)}
     given = given_claims(args, own)
     # Dropped rather than rejected, so that `req.claims` can be passed on to a fresh token.

@@ -34,8 +34,8 @@ _NOT_FOUND = 404
 _CONFLICT = 409
 _UNAUTHORIZED = (401, 403, 407)
 """With these a provider objects to its caller, so that all further requests will fail too."""
-_CLIENT_ERROR = re.compile(r"(?i)https?://.*?: (?:status code (\d{3})$)?")
-"""The `error` of a request. `http_get` and `http_post` give the status nowhere else."""
+_CLIENT_ERROR = re.compile(r"(?i)https?://.*?: ")
+"""The start of the `error` of a request."""
 
 
 class RequestFailed(SomaError):
@@ -66,17 +66,14 @@ def error_of(
 ) -> Mapping[str, Value] | None:
     """Return the failure that an `[outside]` handler's result represents, or None.
 
-    A failure is a Map that `is_error`, or a status of 400 or above, whichever builtin has reported
-    it. Such a status is permanent unless it `_invites_retry`.
+    A failure is a Map that `is_error`, or a status of 400 or above. Such a status is permanent
+    unless it `_invites_retry`.
     """
     if type(outcome) is not dict:
         return None
     if is_error(outcome):
-        found = _CLIENT_ERROR.match(text(outcome["error"]))
-        if not (found and found[1]):
-            return outcome
-        status, why = int(found[1]), outcome
-    elif outcome.keys() >= _RESPONSE:
+        return outcome
+    if outcome.keys() >= _RESPONSE:
         status = outcome["status"]
         why = {**outcome, "error": f"{redacted(text(outcome['url']))}: status code {status}"}
     elif has_marker(outcome, STATUS):
@@ -85,7 +82,7 @@ def error_of(
     else:
         return None
     if type(status) is not int or status < 400:
-        return why if why is outcome else None
+        return None
     return {"status": status, "retry": _invites_retry(status, why), **why}
 
 
@@ -96,10 +93,8 @@ def _invites_retry(status: int, why: Mapping[str, Value]) -> bool:
         return False
     if is_in_progress(status):
         return True
-    if type(headers := why.get("headers")) is dict:
-        return "retry-after" in headers
-    attempt = ATTEMPT.get()  # `http_get` and `http_post` return no headers
-    return attempt is not None and attempt.retry_after > 0
+    headers = why.get("headers")
+    return type(headers) is dict and "retry-after" in headers
 
 
 def is_in_progress(status: int) -> bool:

@@ -137,7 +137,7 @@ class _ChatBase(Cell):
         if found is None:
             raise ops.rejected(404, f"unknown message {id_}")
         return self.app.codecs.typed(
-            std.with_(found, "status", soma_rows.status(self, id_)),
+            std.with_entries(found, "status", soma_rows.status(self, id_)),
             "MessageView",
             "result of 'view'",
         )

@@ -33,7 +33,7 @@ class Chat(_ChatBase):
         await self.messages.insert(
             id_,
             self.app.codecs.checked(
-                std.merge({"id": id_}, std.with_(draft, "sent_ms", std.now_ms())),
+                std.merge({"id": id_}, std.with_entries(draft, "sent_ms", std.now_ms())),
                 "messages",
                 "Message",
             ),
@@ -95,7 +95,7 @@ class Chat(_ChatBase):
             raise ops.rejected(404, f"unknown message {id_}")
         return ops.typed(
             self.app.codecs.typed(
-                std.with_(found, "status", await self.get_status_async(id_)),
+                std.with_entries(found, "status", await self.get_status_async(id_)),
                 "MessageView",
                 "result of 'view'",
             )

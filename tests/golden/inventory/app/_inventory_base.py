@@ -151,7 +151,7 @@ class _InventoryBase(Cell):
         found = soma_rows[self.orders].get(order)
         if found is None:
             return std.response(404, {"error": f"unknown order {order}"})
-        return std.with_(found, "status", soma_rows.status(self, order))
+        return std.with_entries(found, "status", soma_rows.status(self, order))
 
     def soma_straight_stock_of(self: Inventory, soma_rows: std.Snapshot, item: Value) -> Value:
         return {

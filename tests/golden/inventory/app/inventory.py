@@ -96,7 +96,7 @@ class Inventory(_InventoryBase):
         found = await self.orders.get(order)
         if found is None:
             return std.response(404, {"error": f"unknown order {order}"})
-        return std.with_(found, "status", await self.get_status_async(order))
+        return std.with_entries(found, "status", await self.get_status_async(order))
 
     @handler("stock_of", "item: String", returns="Map")
     async def stock_of(self, item: str) -> dict[str, Value]:

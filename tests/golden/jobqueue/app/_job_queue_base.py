@@ -168,7 +168,7 @@ class _JobQueueBase(Cell):
         return _holds_2
 
     def soma_straight_job(self: JobQueue, soma_rows: std.Snapshot, id_: Value) -> Value:
-        return std.with_(
+        return std.with_entries(
             self.soma_straight_stored(soma_rows, id_), "status", soma_rows.status(self, id_)
         )
 

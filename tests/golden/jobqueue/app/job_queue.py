@@ -51,7 +51,7 @@ class JobQueue(_JobQueueBase):
         await self.transition_async(next_["id"], "claimed")
         await self.transition_async(next_["id"], "running")
         return await self.save(
-            ops.typed(std.with_(next_, "worker", worker, "attempts", next_["attempts"] + 1))
+            ops.typed(std.with_entries(next_, "worker", worker, "attempts", next_["attempts"] + 1))
         )
 
     @handler(
@@ -65,7 +65,9 @@ class JobQueue(_JobQueueBase):
         """on complete(id: String, result: String) — app.cell"""
         read_ahead.expect(self.soma_keys_complete, id_, result)
         await self.transition_async(id_, "completed")
-        return await self.save(ops.typed(std.with_(await self.stored(id_), "result", result)))
+        return await self.save(
+            ops.typed(std.with_entries(await self.stored(id_), "result", result))
+        )
 
     @handler(
         "report_failure",
@@ -80,7 +82,9 @@ class JobQueue(_JobQueueBase):
         await self.transition_async(id_, "failed")
         if (await self.stored(id_))["attempts"] < self.app.settings.read("JOB_ATTEMPTS"):
             await self.transition_async(id_, "queued")
-        return await self.save(ops.typed(std.with_(await self.stored(id_), "reason", reason)))
+        return await self.save(
+            ops.typed(std.with_entries(await self.stored(id_), "reason", reason))
+        )
 
     @handler("cancel", "id: String", http_route="POST /cancel/{id}", returns="JobView")
     async def cancel(self, id_: str) -> JobView:
@@ -88,7 +92,7 @@ class JobQueue(_JobQueueBase):
         read_ahead.expect(self.soma_keys_cancel, id_)
         await self.transition_async(id_, "cancelled")
         return await self.save(
-            ops.typed(std.with_(await self.stored(id_), "reason", "cancelled by the client"))
+            ops.typed(std.with_entries(await self.stored(id_), "reason", "cancelled by the client"))
         )
 
     @handler("job", "id: String", http_route="GET /job/{id}", returns="JobView")
@@ -96,7 +100,7 @@ class JobQueue(_JobQueueBase):
         """on job(id: String) — app.cell"""
         read_ahead.expect(self.soma_keys_job, id_)
         return ops.typed(
-            std.with_(await self.stored(id_), "status", await self.get_status_async(id_))
+            std.with_entries(await self.stored(id_), "status", await self.get_status_async(id_))
         )
 
     @handler("stats", http_route="GET /stats", returns="Stats")

@@ -180,7 +180,7 @@ class _OrdersBase(Cell):
         found = soma_rows[self.orders].get(id_)
         if found is None:
             raise ops.rejected(404, f"no order {id_}")
-        return std.with_(found, "status", soma_rows.status(self, id_))
+        return std.with_entries(found, "status", soma_rows.status(self, id_))
 
     def soma_keys_register(
         self: Orders, soma_keys: read_ahead.KeyCollector, name: Value = None, password: Value = None

@@ -89,7 +89,10 @@ class Orders(_OrdersBase):
             raise ops.rejected(404, f"no customer {name}")
         roles: list[Value] = std.distinct(std.push(known["roles"], role))
         await self.customers.set(
-            name, self.app.codecs.checked(std.with_(known, "roles", roles), "customers", "Customer")
+            name,
+            self.app.codecs.checked(
+                std.with_entries(known, "roles", roles), "customers", "Customer"
+            ),
         )
         return ops.typed({"name": name, "roles": roles})
 
@@ -193,7 +196,7 @@ class Orders(_OrdersBase):
         found = await self.orders.get(id_)
         if found is None:
             raise ops.rejected(404, f"no order {id_}")
-        return ops.typed(std.with_(found, "status", await self.get_status_async(id_)))
+        return ops.typed(std.with_entries(found, "status", await self.get_status_async(id_)))
 
     customers = SlotDecl("customers", "Map<String, Customer>", (Prop("persistent"),), shared=True)
     orders = SlotDecl(

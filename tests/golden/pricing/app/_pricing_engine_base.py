@@ -98,7 +98,7 @@ class _PricingEngineBase(Cell):
         )
         profit: float = ops.mul(found["quantity"], mark - found["price"])
         return self.app.codecs.returned(
-            std.with_(
+            std.with_entries(
                 found,
                 "status",
                 soma_rows.status(self, id_),

@@ -26,7 +26,7 @@ class PricingEngine(_PricingEngineBase):
         read_ahead.expect(self.soma_keys_book_trade, data)
         if await self.trades.has(data["id"]):
             raise ops.rejected(409, "".join(["trade ", str(data["id"]), " is already booked"]))
-        await self.trades.set_checked(data["id"], std.with_(data, "booked_ms", std.now_ms()))
+        await self.trades.set_checked(data["id"], std.with_entries(data, "booked_ms", std.now_ms()))
         return await self.trade(data["id"])
 
     @handler("quote", "latest: Quote", http_route="POST /quote", returns="Quote")
@@ -94,7 +94,7 @@ class PricingEngine(_PricingEngineBase):
         profit: float = ops.mul(found["quantity"], mark - found["price"])
         return ops.typed(
             self.app.codecs.returned(
-                std.with_(
+                std.with_entries(
                     found,
                     "status",
                     await self.get_status_async(id_),

@@ -44,7 +44,7 @@ class Notes(_NotesBase):
         self.check_title(draft["title"])
         note: Value = std.merge(
             {"id": await self.next_id_async(), "org": org, "author": ops.entry(req, "user")},
-            std.with_(draft),
+            std.with_entries(draft),
         )
         await self.notes.insert(note["id"], self.app.codecs.checked(note, "notes", "Note"))
         return ops.typed(self.app.codecs.returned(note, "Note", "add_note"))
@@ -67,7 +67,9 @@ class Notes(_NotesBase):
     )
     async def replace_note(self, id_: int, draft: Draft) -> Note:
         """on replace_note(id: Int, draft: Draft) — main.cell"""
-        note: Value = std.merge(std.with_(await self.show_note(id_)), std.with_(draft))
+        note: Value = std.merge(
+            std.with_entries(await self.show_note(id_)), std.with_entries(draft)
+        )
         self.check_title(note["title"])
         await self.notes.set_checked(id_, note)
         return ops.typed(note)
@@ -84,12 +86,14 @@ class Notes(_NotesBase):
         """on edit_note(id: Int, edit: PatchOfEdit) — main.cell"""
         stored = await self.show_note(id_)
         expected: Value = std.merge(
-            std.with_(stored),
-            std.with_(_seen if (_seen := ops.entry(edit, "seen")) is not None else {}),
+            std.with_entries(stored),
+            std.with_entries(_seen if (_seen := ops.entry(edit, "seen")) is not None else {}),
         )
         if ops.ne(stored, expected):
             raise ops.rejected(409, "Somebody else has changed this note.")
-        note: Value = std.merge(std.with_(stored), std.with_(std.without(edit, "seen")))
+        note: Value = std.merge(
+            std.with_entries(stored), std.with_entries(std.without(edit, "seen"))
+        )
         self.check_title(note["title"])
         await self.notes.set_checked(id_, note)
         return ops.typed(note)

@@ -78,7 +78,9 @@ class Cascades(Feature):
         ranks = [rank for _, rank in self.cards.values()]
         return [call.v * BATCH in self.cards, len(ranks), ranks.count(1)]
 
-    @operation('$.values |> filter(c => c.board == k) |> sort_by("rank") |> take(3) |> pluck("id")')
+    @operation(
+        '$.values |> filter(c => c.board == k) |> sort_by("rank") |> take(3) |> map(row => row.id)'
+    )
     def top(self, call):
         ranked = [(rank, key) for key, (board, rank) in self.cards.items() if board == call.k]
         return [key for _, key in sorted(ranked)[:3]]

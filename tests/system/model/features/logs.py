@@ -15,7 +15,7 @@ class Log(Feature):
     def append(self, call):
         self.records.append(call.n)
 
-    @operation("$.list |> bottom(2)")
+    @operation("$.list |> slice(-2)")
     def latest(self, call):
         return self.records[-2:]
 

@@ -33,7 +33,7 @@ class Slot(Feature):
         properties += ["evict(fifo)"] if self.evicts else []
         properties += ["immutable"] if self.immutable else []
         properties += ["versioned"] if self.versioned else []
-        total = "($.values |> reduce(0, p => p.acc + p.val))"
+        total = "($.values |> reduce(0, (acc, val) => acc + val))"
         invariant = f"\ninvariant {total} <= {self.max_total}" if self.max_total else ""
         return f"memory {{\n$: Map<String, Int> [{', '.join(properties)}]{invariant}\n}}"
 

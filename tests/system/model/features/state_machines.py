@@ -21,7 +21,7 @@ class StateMachine(Feature):
 
     def declarations(self, event):
         extras = {
-            ("busy", "done"): " { guard { ($.get(_id) ?? map()).weight != 1 } }",
+            ("busy", "done"): " { guard { ($.get(_id) ?? {}).weight != 1 } }",
             ("done", "idle"): " { effect { $.delete(_id) } }",
         }
         edges = "\n".join(f"{a} -> {b}{extras.get((a, b), '')}" for a, b in self.edges)

@@ -1,4 +1,4 @@
-"""`http_get` and `http_post` against a scripted server on 127.0.0.1."""
+"""`http_request` against a server on 127.0.0.1 that sends scripted bytes."""
 
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -8,7 +8,6 @@ import pytest
 import trio
 
 from somart import std
-from somart.core.errors import SomaError
 
 Script = list[bytes]  # the server's response for each successive connection
 
@@ -52,7 +51,7 @@ async def _session(
 
 def run(script: Script, path: str = "/", piecewise: bool = False, *options: Any) -> Any:
     async def client(base: str) -> Any:
-        return await std.http_get(base + path, *options)
+        return await std.http_request("GET", base + path, *options)
 
     result, _ = trio.run(_session, script, client, piecewise)
     return result
@@ -68,7 +67,6 @@ def answer(body: bytes, head: bytes = b"HTTP/1.1 200 OK") -> bytes:
     ("script", "expected"),
     [
         (answer(b"hi"), "hi"),
-        (answer(b'{"b": 1, "a": 2.0}'), {"a": 2.0, "b": 1}),
         (answer(b"[oops"), "[oops"),
         (answer(b"5"), "5"),
         (b"HTTP/1.1 200 OK\r\n\r\nuntil the end", "until the end"),
@@ -81,23 +79,21 @@ def answer(body: bytes, head: bytes = b"HTTP/1.1 200 OK") -> bytes:
     ],
 )
 def test_bodies(script: bytes, expected: Any, piecewise: bool) -> None:
-    assert run([script], "/", piecewise) == expected
+    assert run([script], "/", piecewise)["body"] == expected
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("script", "reason"),
     [
-        (answer(b"no", b"HTTP/1.1 404 Not Found"), "status code 404"),
-        (answer(b"no", b"HTTP/1.1 500 Oops"), "status code 500"),
         (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nshort", "closed before"),
-        (b"garbage\r\n\r\n", "Network Error"),
+        (b"garbage\r\n\r\n", "illegal status line"),
         (b"HTTP/1.1 200 OK\r\n" + b"X: " + b"y" * 70_000 + b"\r\n\r\n", "headers too large"),
     ],
 )
 def test_failures_are_values_that_name_the_url(script: bytes, reason: str) -> None:
     result = run([script], "/page")
-    assert set(result) == {"error"}
+    assert result["status"] == 0
     assert "/page: " in result["error"]
     assert reason in result["error"]
 
@@ -105,34 +101,30 @@ def test_failures_are_values_that_name_the_url(script: bytes, reason: str) -> No
 @pytest.mark.slow
 def test_redirects_are_followed_up_to_a_limit() -> None:
     hop = b"HTTP/1.1 302 Found\r\nLocation: /next\r\nContent-Length: 0\r\n\r\n"
-    assert run([hop, hop, answer(b"there")]) == "there"
-    assert "Too Many Redirects" in run([hop] * 10)["error"]
+    assert run([hop, hop, answer(b"there")])["body"] == "there"
+    assert "redirects" in run([hop] * 10)["error"]
 
 
 @pytest.mark.slow
 def test_options_limit_time_and_size() -> None:
-    assert run([answer(b"abcdef")], "/", False, {"max_bytes": 4}) == "abcd"
-    assert "timed out" in run([b""], "/", False, {"timeout": 30})["error"]
+    assert "more than 4 bytes" in run([answer(b"abcdef")], "/", False, {"max_bytes": 4})["error"]
+    assert "no answer within 30 ms" in run([b""], "/", False, {"timeout": 30})["error"]
 
 
 @pytest.mark.slow
-def test_post_sends_json_and_parses_any_json() -> None:
+def test_a_url_cannot_inject_a_header() -> None:
     async def client(base: str) -> Any:
-        return await std.http_post(base + "/a b?q=ü\r\nX: y", {"n": 1})
+        return await std.http_request("GET", base + "/a?q=1\r\nX: y")
 
-    result, requests = trio.run(_session, [answer(b"5", b"HTTP/1.1 201 Created")], client)
-    assert result == 5
-    head, _, body = requests[0].partition(b"\r\n\r\n")
-    assert body == b'{"n": 1}'
-    assert head.startswith(b"POST /a%20b?q=%C3%BCX:%20y HTTP/1.1\r\n")  # nothing is injected
-    assert b"\r\nContent-Type: application/json" in head
+    result, requests = trio.run(_session, [answer(b"5")], client)
+    assert (result["status"], requests) == (0, [])
 
 
 @pytest.mark.parametrize(
     "url", ["ftp://x/", "http:///x", "nothing", "http://h:99999/", "http://[/"]
 )
 def test_bad_addresses(url: str) -> None:
-    result = trio.run(std.http_get, url)
+    result = trio.run(std.http_request, "GET", url)
     assert result["error"].startswith(url)
 
 
@@ -140,13 +132,6 @@ def test_a_refused_connection_is_reported() -> None:
     async def refused() -> Any:
         with trio.socket.socket() as unused:
             await unused.bind(("127.0.0.1", 0))
-            return await std.http_get(f"http://127.0.0.1:{unused.getsockname()[1]}/")
+            return await std.http_request("GET", f"http://127.0.0.1:{unused.getsockname()[1]}/")
 
-    assert "Connection refused (os error 111)" in trio.run(refused)["error"]
-
-
-def test_wrong_arguments() -> None:
-    with pytest.raises(SomaError, match=r"^http_get\(url\)$"):
-        trio.run(std.http_get, 5)
-    with pytest.raises(SomaError, match=r"^http_post\(url, body\)$"):
-        trio.run(std.http_post, "http://x/")
+    assert "Connection refused" in trio.run(refused)["error"]
