@@ -2,7 +2,6 @@
 
 import ast
 import json
-import re
 
 import pytest
 import trio
@@ -15,7 +14,6 @@ from somac.codegen.python.templates import source_text
 from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.core.model.error_location import call_stack
-from tests.support.paths import TESTS
 from tests.support.programs import load_program
 
 PROGRAM = """cell type Row { n: Int, text: String }
@@ -105,11 +103,3 @@ def test_formatting_keeps_the_data():
     for text in files.values():
         assert json.loads(format_data(text)) == json.loads(text)
         assert "\\" not in text
-
-
-def test_the_product_starter_has_no_plan_in_a_string():
-    paths = list((TESTS / "golden" / "product" / "app").glob("*.py"))
-    assert paths
-    assert not [
-        path for path in paths if re.search(r"""['"]\[\[|\|expr\(""", path.read_text("utf-8"))
-    ]

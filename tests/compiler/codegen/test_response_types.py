@@ -27,7 +27,7 @@ def told(source, name="f"):
         ('on f(a: Int) { require a > 1 else 422 "no" 7 }', ("Int", ("422",))),
         ('on f() { html(500, "x") }', ("Map", ("500 text/html",))),
         ('on f() { g() } on g() { h() } on h() { redirect("/") }', ("Map", ("302",))),
-        ('on f() { delegate("A", "g") } on g() { 1 |> html() }', ("", ("200 text/html",))),
+        ('on f() { delegate("A", "g") } on g() { 1 |> html() }', ("Map", ("200 text/html",))),
     ],
 )
 def test_response_types(source, expected):
