@@ -22,7 +22,9 @@ from ..python.py_expr import (
     PyExpr,
 )
 from .lambdas import captured_defaults, lambda_body
+from .loops import iterable
 from .state import Lowering
+from .variables import store
 
 
 def each(lowering: Lowering, node: n.Each, dest: Dest) -> bool:
@@ -32,7 +34,7 @@ def each(lowering: Lowering, node: n.Each, dest: Dest) -> bool:
     """
     source = lowering.each_sources.source(node)
     with recording_rows(lowering, node):
-        items = lowering.iterable(node.iterable)
+        items = iterable(lowering, node.iterable)
         if id(node) in lowering.row_readers:
             items = lowering.spill(PyExpr(items), node.iterable).text
     if source is not None and not source.keys:
@@ -78,7 +80,7 @@ def _call_continuation(
     lowering.out.add(f"return self.{name}({', '.join([items, *variables])})")
     outer, lowering.out = lowering.out, CodeWriter(node.span)
     for binding in continuation.lambdas:
-        lowering.store(lowering.routine.scopes.var(binding), binding.value)
+        store(lowering, lowering.routine.scopes.var(binding), binding.value)
     params = [lowering.temp("items"), *variables]
     _return_plan(lowering, node, params[0], source)
     typed = [f"{param}: {lowering.use('Value')}" for param in params]

@@ -24,10 +24,10 @@ from .variables import python_type
 
 
 def for_loop(lowering: Lowering, node: n.For, dest: Dest) -> bool:
-    source = lowering.iterable(node.iterable)
+    source = iterable(lowering, node.iterable)
     var = lowering.routine.scopes.var(node)
     name = lowering.py(var) if var is not None and var.reads else "_"
-    lowering.declare_loop_variable(var, source)
+    declare_variable(lowering, var, source)
     stream, rehearsal = lowering.queries.stream(node), lowering.key_methods.rehearsal(node)
     if stream is None:
         source = lowering.read_ahead(node, source, rehearsal)

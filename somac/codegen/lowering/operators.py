@@ -57,8 +57,10 @@ def binary(lowering: Lowering, node: n.Binary) -> PyExpr:
     if enums := lowering.types.compared_enums(node):
         order = lowering.queries.order_of(enums)
         return PyExpr(f"{order}.holds({left.text}, {string(node.op)}, {right.text})", k.BOOL)
-    operate = lowering.compare if node.op in COMPARISONS else lowering.arithmetic
-    ex = operate(node.op, left, right, node)
+    if node.op in COMPARISONS:
+        ex = lowering.compare(node.op, left, right, node)
+    else:
+        ex = arithmetic(lowering, node.op, left, right, node)
     if ex.form is Form.HELPER and lowering.kind(node) == k.ANY and node.op != "/":
         return ex._replace(static="Value")
     is_static = all(side.static == k.PYTHON_TYPES.get(side.kind) for side in (left, right))
@@ -87,7 +89,7 @@ def arithmetic(
     lowering: Lowering, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None = None
 ) -> PyExpr:
     """Apply `+`, `-`, `*`, `/` or `%` to two lowered operands."""
-    if _native(op, left, right, node):
+    if _suits_python(op, left, right, node):
         kind = k.FLOAT if k.FLOAT in (left.kind, right.kind) else k.common([left.kind, right.kind])
         level = SUM if op in "+-" else PRODUCT
         text = f"{left.at(level)} {op} {right.at(level + 1)}"
@@ -98,7 +100,7 @@ def arithmetic(
     return PyExpr(f"{lowering.use('ops')}.{helper}({left.text}, {right.text})", form=Form.HELPER)
 
 
-def _native(op: str, left: PyExpr, right: PyExpr, node: n.Binary | None) -> bool:
+def _suits_python(op: str, left: PyExpr, right: PyExpr, node: n.Binary | None) -> bool:
     kinds = {left.kind, right.kind}
     divisor = node.right if node is not None else None
     if kinds <= INTS:

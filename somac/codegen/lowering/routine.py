@@ -10,7 +10,6 @@ from ...frontend import nodes as n
 from ...plan.pipelines import Instance
 from ...resolve.code.bodies import Body
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall
-from ...resolve.code.scopes import Var
 from ...resolve.web.download_checks import granted_statements
 from ...resolve.web.request_tests import outcome_reads
 from ..analysis import kinds as k
@@ -171,9 +170,9 @@ class RoutineLowering(Lowering):
             return update
         match node:
             case n.Int() | n.Float() | n.Duration() | n.Percent() | n.Bool() | n.Unit():
-                return self.literal(node)
+                return constructors.literal(node)
             case n.Name():
-                return self.name(node)
+                return variables.read(self, node)
             case n.Str():
                 return strings.text(self, node)
             case n.Lambda():
@@ -193,7 +192,7 @@ class RoutineLowering(Lowering):
             case n.Binary():
                 return operators.binary(self, node)
             case n.Unary():
-                return self.unary(node)
+                return operators.unary(self, node)
             case n.Pipe():
                 return members.pipe(self, node)
             case n.If():
@@ -251,11 +250,12 @@ class RoutineLowering(Lowering):
         match node:
             case n.Let():
                 with batched_loops.recording_rows(self, node):
-                    return self.store(self.routine.scopes.var(node), node.value)
+                    return variables.store(self, self.routine.scopes.var(node), node.value)
             case n.Assign():
-                return self.assign(node, dest)
+                return variables.assign(self, node, dest)
             case n.Return():
-                return self.return_(node, dest)
+                self.deliver_expr(node.value, RETURN)
+                return True
             case n.If():
                 return conditionals.deliver_if(self, node, dest)
             case n.For():
@@ -289,22 +289,8 @@ class RoutineLowering(Lowering):
     def convert_parameters(self) -> None:
         variables.convert_parameters(self)
 
-    def name(self, node: n.Name) -> PyExpr:
-        return variables.read(self, node)
-
-    def literal(self, node: n.Node) -> PyExpr:
-        return constructors.literal(node)
-
     def compare(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary) -> PyExpr:
         return operators.compare(self, op, left, right, node)
-
-    def arithmetic(
-        self, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None = None
-    ) -> PyExpr:
-        return operators.arithmetic(self, op, left, right, node)
-
-    def unary(self, node: n.Unary) -> PyExpr:
-        return operators.unary(self, node)
 
     def call_of(self, node: n.Call) -> PyExpr:
         if not self.ownership.applies_lambda(node):
@@ -323,21 +309,5 @@ class RoutineLowering(Lowering):
     ) -> PyExpr:
         return builtin_calls.builtin_call(self, target, name, args, piped)
 
-    def store(self, var: Var | None, value: n.Expr) -> bool:
-        return variables.store(self, var, value)
-
-    def assign(self, node: n.Assign, dest: Dest) -> bool:
-        return variables.assign(self, node, dest)
-
-    def return_(self, node: n.Return, dest: Dest) -> bool:
-        self.deliver_expr(node.value, RETURN)
-        return True
-
     def ensure(self, node: n.Ensure, dest: Dest) -> bool:
         return contracts.ensure(self, node, dest)
-
-    def iterable(self, node: n.Expr) -> str:
-        return loops.iterable(self, node)
-
-    def declare_loop_variable(self, var: Var | None, source: str) -> None:
-        loops.declare_variable(self, var, source)

@@ -376,23 +376,5 @@ class Lowering(ABC):
         """Lower a call of a helper that takes or returns a query."""
 
     @abstractmethod
-    def arithmetic(
-        self, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None = None
-    ) -> PyExpr:
-        """Apply `+`, `-`, `*`, `/` or `%` to two lowered operands."""
-
-    @abstractmethod
     def compare(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary) -> PyExpr:
         """Compare two lowered operands."""
-
-    @abstractmethod
-    def store(self, var: Var | None, value: n.Expr) -> bool:
-        """Assign a value to a variable. Return True if that always fails."""
-
-    @abstractmethod
-    def iterable(self, node: n.Expr) -> str:
-        """Return the Python iterable for the items of a loop."""
-
-    @abstractmethod
-    def declare_loop_variable(self, var: Var | None, source: str) -> None:
-        """Emit the annotation that the variable of a loop over `source` needs."""

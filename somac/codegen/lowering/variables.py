@@ -21,7 +21,7 @@ from ..python.py_expr import (
     into,
 )
 from . import owned_values
-from .operators import time_arithmetic
+from .operators import arithmetic, time_arithmetic
 from .state import Lowering
 from .typed_values import converted
 
@@ -132,7 +132,7 @@ def _assignment(lowering: Lowering, node: n.Assign, var: Var | None) -> bool:
         lowering.out.add(f"{lowering.py(var)} = {extended.text}")
         return False
     if any(id(node.value) in ownership.updates for ownership in lowering.writers):
-        return lowering.store(var, node.value)
+        return store(lowering, var, node.value)
     form = lowering.routines.resolution.update(lowering.routine.source, node)
     if var is not None and form is not None:
         _update(lowering, node, var, *form)
@@ -141,7 +141,7 @@ def _assignment(lowering: Lowering, node: n.Assign, var: Var | None) -> bool:
         _append_if_strings(lowering, var, suffix)
         return False
     if node.op == "=":
-        return lowering.store(var, node.value)
+        return store(lowering, var, node.value)
     op = node.op[0]
     value = node.value
     if op == "=" and isinstance(value, n.Binary):
@@ -209,7 +209,7 @@ def _quotient(lowering: Lowering, left: PyExpr, right: PyExpr) -> PyExpr:
 def _combined(lowering: Lowering, op: str, left: PyExpr, right: PyExpr, node: n.Assign) -> PyExpr:
     if function := lowering.types.time_function(node):
         return time_arithmetic(lowering, function, node, left, right)
-    ex = lowering.arithmetic(op, left, right)
+    ex = arithmetic(lowering, op, left, right)
     if ex.form is not Form.HELPER and left.kind != k.LIST:
         return PyExpr(f"{left.text} {op}= {right.text}", ex.kind, -1)
     return ex

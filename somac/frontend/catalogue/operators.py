@@ -2,9 +2,6 @@
 
 COMPARISONS = frozenset({"==", "!=", "<", ">", "<=", ">="})
 
-BOOLEAN_OPERATORS = COMPARISONS | {"&&", "||"}
-"""The operators whose result is always a Bool."""
-
 PRECEDENCE = {
     "|>": 0,
     "||": 1,
