@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from somac.cli.commands import invoke
-from somart.core.executor.job_binding import _outcome
+from somart.core.executor.old_data import job_outcome
 from somart.core.model.retry_policy import DEFAULT
 from somart.core.txn.outbox.job_outbox import Job, decode_job
 
@@ -139,5 +139,5 @@ def rejected(job, retry=True):
 def test_later_rejections_do_not_hide_an_attempt(event, is_unknown):
     job = event(rejected(Job("Shop", "charge", [], 0, 0, DEFAULT)))
     job = rejected(decode_job(job.row()), retry=False)
-    assert _outcome(job)["outcome_unknown"] is is_unknown
-    assert _outcome(replace(job, told={"error": "stored by 0.3"}))["outcome_unknown"] is True
+    assert job_outcome(job)["outcome_unknown"] is is_unknown
+    assert job_outcome(replace(job, told={"error": "stored by 0.3"}))["outcome_unknown"] is True

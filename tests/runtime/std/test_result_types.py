@@ -1,6 +1,6 @@
 """In generated code, a builtin's result can be passed anywhere unless its type is certain."""
 
-from typing import NoReturn
+from annotationlib import Format, get_annotations
 
 import pytest
 
@@ -14,4 +14,8 @@ UNCERTAIN = [name for name, builtin in BUILTINS.items() if not builtin.result]
 def test_a_result_of_several_types_is_any_value(name):
     function = getattr(std, name, None) or getattr(std, f"{name}_", None)
     if function is not None:
-        assert function.__annotations__["return"] in ("Value", "Any", NoReturn, "NoReturn")
+        assert get_annotations(function, format=Format.STRING)["return"] in (
+            "Value",
+            "Any",
+            "NoReturn",
+        )
