@@ -169,11 +169,12 @@ def test_a_stream_that_is_cut_off_or_too_long_is_a_failure():
 def test_the_lambda_can_call_a_host_whose_connections_are_all_taken(monkeypatch):
     monkeypatch.setattr(limits, "HTTP_HOST_CONNECTIONS", 1)
 
+    async def body_of(url):
+        return (await std.http_request("GET", url))["body"]
+
     async def main():
         async with provider(body="[1]") as server:
-            return await request(
-                server.url, "on_line", lambda _: std.http_request("GET", server.url)
-            )
+            return await request(server.url, "on_line", lambda _: body_of(server.url))
 
     assert trio.run(main)["body"] == [[1]]
 
