@@ -81,7 +81,7 @@ cell Shop {
     on charge_done(id: String, customer: String, answer: Map) {
         told.set(id, (told.get(id) ?? 0) + 1)
         if get_status(id) == "paying" {
-            if answer.refused { transition(id, "refused") } else { transition(id, "paid") }
+            if answer.body.refused { transition(id, "refused") } else { transition(id, "paid") }
         }
     }
     on receipt(id: String) [outside] { sleep(100) }

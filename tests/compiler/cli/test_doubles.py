@@ -28,10 +28,7 @@ cell Shop {
     MORE
 }
 """
-POST, REQUEST = (
-    'http_request("POST", "URL/c", { json: { id } })',
-    'http_request("POST", "URL/c", { json: { id } })',
-)
+REQUEST = 'http_request("POST", "URL/c", { json: { id } })'
 
 
 @pytest.fixture
@@ -86,7 +83,7 @@ def test_stubs_supply_results_and_record_calls(run, server):
         assert http_request("PUT", "URL/a", options).body == [1]
         let sent = calls("PUT URL/*")[0]
         assert [sent.query.q, sent.headers.key, sent.body.n] == ["x y", "k", "1"]
-        assert http_request("GET", "URL/a").error == "URL/a: status code 404" """,
+        assert http_request("GET", "URL/a").status == 404""",
         """stub("GET URL", { events: ["a\\nb", [1], { event: "end", data: "x" }] }, failure("cut"))
         let reply = http_request("GET", "URL", { on_event: e => "{e.event} {e.data}" })
         assert reply.body == ["message a\\nb", "message [1]", "end x"]
@@ -99,7 +96,7 @@ def test_stubs_supply_results_and_record_calls(run, server):
 def test_nothing_hides_a_call_without_a_stub(run, server):
     address = server.url.removeprefix("http://")
     sending = {
-        "http_request": '"PUT", "URL"',
+        "http_request": '"GET", "URL?key=secret"',
         **dict.fromkeys(CONNECTIONS, f'"ws://{address}"'),
     }
     assert sending.keys() == builtins_with(Effect.NETWORK | Effect.SEND)
@@ -192,7 +189,7 @@ def outcomes(expected):
     )
 
 
-@pytest.mark.parametrize("send", [POST, REQUEST, 'http_request("GET", "URL/c")?'])
+@pytest.mark.parametrize("send", [REQUEST, 'http_request("GET", "URL/c")?'])
 @pytest.mark.parametrize("mode", ["[outside]", ""])
 def test_every_builtin_fails_a_job_alike(run, send, mode):
     expected = {400: [400, 1], 402: [402, 1], 408: [408, 3], 429: [429, 3], 503: [503, 3]}
@@ -201,8 +198,7 @@ def test_every_builtin_fails_a_job_alike(run, send, mode):
     assert code == 0, output
 
 
-@pytest.mark.parametrize("send", [POST, REQUEST])
-def test_the_search_passes_a_rejection_to_the_failure_callback(run, send):
+def test_the_search_passes_a_rejection_to_the_failure_callback(run):
     text = """cell Shop {
         memory { declined: Map<String, Bool> [persistent] }
         rule "none is declined" declined.len == 0
@@ -211,6 +207,6 @@ def test_the_search_passes_a_rejection_to_the_failure_callback(run, send):
         on charge_failed(id: String, e: Map) { if e.status == 402 { declined.set(id, true) } }
     }\n"""
     test = 'stub("charge", failure("x"))  pay("a")  assert calls("charge") == []'
-    code, output = run(test, send=send, text=text, command="verify")
+    code, output = run(test, send=REQUEST, text=text, command="verify")
     assert code == 1
     assert "the job charge_failed" in output, output

@@ -91,7 +91,7 @@ class Tour:
         assert '  ✗ property "rare" — FAILED with counter-example x = 11607\n' in out
         again, place = err.splitlines()
         assert again == "         again with: soma test --seed 1"
-        assert place.startswith('shop.cell:13: property "rare" ')
+        assert place.startswith('shop.cell:12: property "rare" ')
 
     def _build_and_serve(self) -> None:
         (self.folder / "static").mkdir()

@@ -31,8 +31,8 @@ cell Shop {
         http_request("POST", "URL", { json: { id, key: call_key() } })
     }
     on charge_done(id: String, answer: Map) {
-        if answer.refused { transition(id, "refused") } else { transition(id, "paid") }
-        receipts.set(id, push(receipts.get(id) ?? [], answer.receipt ?? "none"))
+        if answer.body.refused { transition(id, "refused") } else { transition(id, "paid") }
+        receipts.set(id, push(receipts.get(id) ?? [], answer.body.receipt ?? "none"))
     }
     on order(id: String) { { status: get_status(id), receipts: receipts.get(id) } }
     on ended() { receipts.len }

@@ -73,8 +73,8 @@ FILTERS = JOINS | {
     "p.id > 3 && ends_with(p.text, user)": lambda p, user: p["id"] > 3 and p["text"].endswith(user),
 }
 ENDS = {
-    f'{NEWEST} |> pluck("id")': lambda ids: ids[::-1][:5],
-    'pluck("id")': list,
+    f"{NEWEST} |> map(p => p.id)": lambda ids: ids[::-1][:5],
+    "map(p => p.id)": list,
     "len()": len,
 }
 

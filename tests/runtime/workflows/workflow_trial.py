@@ -92,7 +92,7 @@ def run_script(backend, specs, seed, provider, script):
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(std, "http_request", provider.request)
-        patch.setattr(FakeHttpService, "any_request", provider.request)
+        patch.setattr(FakeHttpService, "request", provider.request)
         patch.setattr(limits, "JOB_CRASHES", 1000)  # no job is to blame for these kills
         patch.setattr(postgres_cluster if backend.on_postgres else simulated_cluster, "play", play)
         crashes = backend.record(backend, specs, seed, SimpleNamespace(faults=()), None).crashes
