@@ -21,6 +21,7 @@ from ..naming.variable_names import RULE_PARAMETERS
 from ..python.code_writer import CodeWriter
 from ..python.literals import literal, string
 from ..python.py_expr import PyExpr
+from . import variables
 from .calls import handler_arguments
 from .context import ModuleContext
 from .routine import RoutineLowering
@@ -129,4 +130,4 @@ class ConditionLowering(RoutineLowering):
         return PyExpr(f"{known}[0]", value.kind, pure=True)
 
     def _input(self, given: Input) -> str:
-        return f"({self.name(given.variable).text}, {literal(given.step)})"
+        return f"({variables.read(self, given.variable).text}, {literal(given.step)})"
