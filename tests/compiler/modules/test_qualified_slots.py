@@ -82,7 +82,7 @@ def test_a_wrong_name_is_an_error_with_a_way_out(project, app, text):
 def test_a_qualified_name_has_the_rights_of_the_bare_one(project):
     shop = "cell Shop { memory { a: Map<Int, Int> [private]  _b: Map<Int, Int> } }"
     main = """use shop
-    cell App { on f(a: Int, _b: Int) { Shop.a.len + len(shop.Shop._b) + a + _b } }
+    cell App { on f(a: Int, _b: Int) { Shop.a.len + shop.Shop._b.len + a + _b } }
     test "tests may" { assert Shop.a.len + Shop._b.len == 0 }"""
     codes = project.write({"main": main, "shop": shop}).codes()
     assert (codes.count("E209"), codes.count("W036")) == (1, 1)

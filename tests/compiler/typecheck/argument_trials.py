@@ -77,6 +77,7 @@ VALID = {
     **dict.fromkeys(("write_file.path", "write_csv.path"), '"written"'),
     **dict.fromkeys(("options", "row_or_options"), "{}"),
     **dict.fromkeys(("agg.measure", "agg.more"), '"count"'),
+    "reduce.step": "(total, x) => total",
     "zone": '"UTC"',
     "order": '"asc"',
     "operator": '"=="',

@@ -44,6 +44,7 @@ DEPEND_ON_THE_VALUE = {
     *("reset_rate_limit.map", "reset_rate_limit.record", "reset_rate_limit.file"),  # other keys
     *("redirect_after.map", "redirect_after.record", "redirect_after.file"),  # a response is a Map
     "agg.lambda",  # it is a key unless it comes last, which A484 reports
+    "reduce.lambda",  # it works with two parameters, and E203 reports one
     "delegate.variant",  # it works if a cell has the variant's name
     *("hand_over.date", "hand_over.datetime", "hand_over.uuid"),  # Strings that name no workflow
     *("parse_time.datetime", "parse_time.uuid"),  # as a format, each matches only itself
