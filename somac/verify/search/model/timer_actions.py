@@ -567,6 +567,8 @@ def _uses_time_arithmetic(program: Program) -> bool:
     nodes = [*resolve(program).written(cell) for cell in program.live]
 
     def is_clock(node: n.Node) -> bool:
+        if isinstance(node, n.Call) and node.name == "idiv":  # the time in another unit
+            return any(map(is_clock, node.args))
         return isinstance(node, n.Call) and node.name in _CLOCKS
 
     names = {node.name for node in nodes if isinstance(node, n.Let) and is_clock(node.value)}
