@@ -108,9 +108,9 @@ def _unused_annotation(
 ) -> Diagnostic:
     if near := misspelt(word, usable):
         return misspelt_property(word, near, owner, node)
-    unused = diagnose("A107", f"'{word}' has no effect on {owner}", node, fix)
-    removed = library_hint(f"annotation.{word}")
-    return removed.added_to(unused) if removed else unused
+    if removed := library_hint(f"annotation.{word}"):
+        return removed.added_to(diagnose("A107", f"'{word}' is not an annotation", node, fix))
+    return diagnose("A107", f"'{word}' has no effect on {owner}", node, fix)
 
 
 def _handler_fix(word: str, handler: n.Handler) -> str:

@@ -7,18 +7,20 @@ from dataclasses import replace
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import has_trait
 from ...frontend.catalogue.slot_operations import SIZE_FIELDS
+from ...frontend.declarations.policies import is_policy_handler
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.syntax.foreign_syntax import hints, library_hint
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import is_pipe
 from ...typecheck import ProgramTypes
 from ...typecheck.model import JSON_STRING, MAPS, NUMBERS
-from ..context import CheckContext
+from ..context import CheckContext, diagnose
 from ..handlers.unused_expressions import foreign_idiom
 
 _FIELDS = frozenset(["first", "last", "keys", "values"])
 _JUDGED = frozenset([n.Field, n.Unary, n.Binary, n.Block, n.For, n.While])
 _POSTFIX_BANG = re.compile(r"(?<=[\w)\]])! *\r?\n")
+_CONDITIONS = ("rule", "invariant", "guard")
 _SIZED = ("String", "List", *MAPS)
 
 
@@ -26,6 +28,7 @@ def check_type_misuse(context: CheckContext) -> Iterator[Diagnostic]:
     """Report code like `"n: " + n` (fails), `xs.size` or an unused `push(xs, 1)`."""
     kinds = context.types
     for body in context.bodies:
+        yield from _hidden_sizes(body, context)
         for node in context.nodes(body.root):
             if type(node) not in _JUDGED:
                 continue
@@ -76,6 +79,28 @@ def _property(node: n.Field, kinds: ProgramTypes) -> Iterator[Diagnostic]:
         message = f"{article} {kind.kind} has no field '{node.name}', so the result is `()`"
         if not kind.is_time and (hint := library_hint(node.name)):
             yield foreign_idiom(node, message, hint)
+
+
+def _hidden_sizes(body: Body, context: CheckContext) -> Iterator[Diagnostic]:
+    """Report `x.len` of an untyped value where its failure would pass for an ordinary outcome."""
+    nodes = context.nodes(body.root)
+    if not any(type(node) is n.Field and node.name in SIZE_FIELDS for node in nodes):
+        return
+    if body.kind not in _CONDITIONS and not is_policy_handler(body.name):
+        tries = (node for node in nodes if isinstance(node, n.Try))
+        nodes = tuple({id(x): x for node in tries for x in context.nodes(node)}.values())
+    for node in nodes:
+        if not (isinstance(node, n.Field) and node.name in SIZE_FIELDS):
+            continue
+        kind = context.types.of(node.target)
+        is_untyped = kind.dynamic or (kind.kind == "Map" and not kind.fields)
+        if is_untyped and not context.resolution.slot(body, node.target):
+            value = _source_text(node.target)
+            message = (
+                f"`.{node.name}` of an untyped value may fail, and here that would go unnoticed"
+            )
+            fix = f'write `len({value})` to count, or `{value}["{node.name}"]` for an entry'
+            yield diagnose("A342", message, node, fix)
 
 
 def _check_negation(node: n.Unary, kinds: ProgramTypes) -> Iterator[Diagnostic]:

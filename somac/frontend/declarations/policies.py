@@ -23,6 +23,12 @@ EXCEPT_CASCADE = "except_cascade"
 """The annotation that accepts that a cascade deletes rows which the policy would protect."""
 ANY_CALLER = "any_caller"
 """The annotation that accepts a lookup, or a right to write, that is the same for all callers."""
+_HANDLER_PREFIX = "_policy_"
+
+
+def is_policy_handler(name: str) -> bool:
+    """Return whether a handler holds the condition of a policy."""
+    return name.startswith(_HANDLER_PREFIX)
 
 
 def named_operations(policy: n.Policy) -> tuple[str, ...]:
@@ -102,7 +108,7 @@ def policy_handler(program: Program, cell: n.Cell, policy: n.Policy, number: int
         *([param(first.old, row, "insert" in operations)] if first.old else []),
         param(first.row, row, policy.of_changes and "delete" in operations),
     ]
-    name = unused_handler_name(cell, f"_policy_{number}_{policy.slot}")
+    name = unused_handler_name(cell, f"{_HANDLER_PREFIX}{number}_{policy.slot}")
     result = n.TypeRef("Bool", span=start)
     return n.Handler(name, tuple(params), (), policy.rows.body, result, span=policy.span)
 

@@ -96,6 +96,25 @@ def test_an_untyped_map_without_the_entry_fails_instead_of_giving_nothing(field)
     assert "`len(x)`" in result(text % field)
 
 
+@pytest.mark.parametrize(
+    "member",
+    [
+        'policy "tagged" for row in rows { caller.user != () && @ > 0 }',
+        'rule "tagged" [enforced] for row in rows { @ > 0 }',
+        "on count_tags(row: Map) { try { @ }.value ?? 0 }",
+    ],
+)
+def test_an_untyped_length_is_an_error_where_its_failure_would_go_unnoticed(member):
+    def errors(code):
+        text = f"cell A {{ memory {{ rows: Map<String, Map> }} {member.replace('@', code)} }}"
+        return [message.fix for message in messages(text) if message.code == "A342"]
+
+    assert errors("row.tags.len") == [
+        'write `len(row.tags)` to count, or `row.tags["len"]` for an entry'
+    ]
+    assert errors("len(row.tags)") == errors('row.tags["len"]') == []
+
+
 @pytest.mark.parametrize("value", ["[1]", '"abc"', 'bytes("abc")'])
 @pytest.mark.parametrize("field", ["len", "length"])
 def test_the_length_of_an_untyped_value_fails_with_the_replacement(value, field):
