@@ -161,7 +161,7 @@ _THEMES = {
         "pays: Map<String, Pay> [persistent]  by: Map<Color, Int> [persistent]"
         "  both: Map<(Color, Int), Int> [persistent]",
         """(id: String, pay: Pay) { require «pay != Paid(-1)¦pay != Due¦(match pay {
-            Paid(e) -> e > 0  Due -> true })» else no  pays.set(id, pay) }
+            Paid(e) -> e > 0  Due -> true })» else "no"  pays.set(id, pay) }
         (id: String, color: Color) { by.set(«color¦Red», match pays[id] ?? Due { Paid(e) -> e
             Due -> 0 })  both.set((color, 1), 1) }
         (id: String, n: Int) { if pays[id] «==¦!=» Paid(n) {

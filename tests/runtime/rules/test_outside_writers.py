@@ -192,6 +192,7 @@ cell Shop {
     SCALE(weights)
     state parcel { initial: new  new -> packed -> loading -> sent  packed -> new }
     state bill { initial: due  due -> paid -> void }
+    rule "light" (weights[_id] ?? 0) < 10
     on pack(id: String) { transition(id, "packed")  weights.set(id, 1) }
     on load(id: String) { transition(id, "loading")  later _send(id) }
     on _send(id: String) { transition(id, "sent") }
@@ -201,7 +202,6 @@ PROPERTIES = """
 together = { sent = "paid", packed = "misspelled" }
 at_most_one = ["loading"]
 once = ["new -> packed"]
-rules = { light = "(weights[_id] ?? 0) < 10" }
 """
 
 
