@@ -19,8 +19,11 @@ import trio
 
 from somac.cli.pipeline.compile_cache import load_compiled
 from somart import App
+from somart.core.executor.call_queue import Permit
+from somart.core.http.access.exchange import Driver, Exchange
 from somart.core.http.messages.message import Request
 from somart.core.http.servers.application import SiteOptions, served_cell
+from somart.core.http.servers.inline_calls import InlineCalls
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from somart.core.txn.transaction import drive
@@ -102,13 +105,16 @@ def pages():
     site = Site(app, served_cell(app.spec), SiteOptions(), ServerLog(requests=False))
     site.open()
 
+    inline, permit = InlineCalls(site), Permit(site.limits.queue_seconds)
+
     def respond(request):
-        assert site.finish_attempt(request, site.attempt(request)).status < 300
+        exchange = Exchange(request, permit, Driver.INLINE)
+        assert inline.finish(exchange, inline.start(inline.admit(exchange)), None).status < 300
 
     for kind in mix.MIX:
         requests = mix.requests(kind, CALLS, {kind: 1}, *sizes, anonymous=0)
         for request in requests:  # this verifies the tokens
-            trio.run(site.respond, parsed(request), False)
+            trio.run(site.respond, Exchange(parsed(request)))
         yield kind, [count(partial(respond, parsed(request))) for request in requests]
 
 

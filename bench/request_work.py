@@ -18,6 +18,7 @@ from somac.load import load_text
 from somac.manifest import Manifest
 from somart import App
 from somart.core.base.gc_tuning import tuned_gc
+from somart.core.http.access.exchange import Exchange
 from somart.core.http.messages.limits import DEFAULT_LIMITS
 from somart.core.http.messages.request_parser import RequestParser
 from somart.core.http.servers.application import SiteOptions
@@ -130,12 +131,12 @@ def requests() -> Iterator[tuple[str, bytes]]:
 
 
 async def status_of(site: Site, wire: bytes) -> int:
-    parser, step = RequestParser(DEFAULT_LIMITS), DEFAULT_LIMITS.receive_bytes
+    parser, step = RequestParser(DEFAULT_LIMITS, is_local=True), DEFAULT_LIMITS.receive_bytes
     for at in range(0, len(wire), step):
         parser.feed(wire[at : at + step])
     if parser.rejection is not None:
         return parser.rejection.status
-    return (await site.respond(parser.requests[0], True)).status
+    return (await site.respond(Exchange(parser.requests[0]))).status
 
 
 async def main() -> int:

@@ -1,7 +1,7 @@
 """Conversion of requests and responses to and from ASGI 3.0 (HTTP and WebSocket 2.4). No I/O."""
 
 import ipaddress
-from collections.abc import Awaitable, Callable, Mapping, MutableMapping
+from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any
 from urllib.parse import quote
 
@@ -19,12 +19,6 @@ Send = Callable[[Message], Awaitable[None]]
 _EMPTY = (204, 304)
 
 
-class AsgiRequest(Request):
-    """A request of which the server knows the scheme and the mount point."""
-
-    __slots__ = ("root", "secure")
-
-
 def request_of(scope: Scope, body: bytes) -> Request:
     """Build a `Request` from an ASGI scope. A WebSocket scope becomes a GET with an upgrade header.
 
@@ -38,11 +32,17 @@ def request_of(scope: Scope, body: bytes) -> Request:
     target = path_of(scope) + (f"?{query}" if query else "")
     if scope["type"] == "websocket":
         headers[b"upgrade"] = b"websocket"
-    http10 = scope.get("http_version") == "1.0"
-    request = AsgiRequest(scope.get("method", "GET"), target, headers, body, http10=http10)
-    request.secure = scope.get("scheme") in ("https", "wss")
-    request.root = quote(scope.get("root_path", "").rstrip("/"))
-    return request
+    return Request(
+        scope.get("method", "GET"),
+        target,
+        headers,
+        body,
+        http10=scope.get("http_version") == "1.0",
+        sender=client_address(scope),
+        is_local=is_local(scope),
+        secure=scope.get("scheme") in ("https", "wss"),
+        root=quote(scope.get("root_path", "").rstrip("/")),
+    )
 
 
 def path_of(scope: Scope) -> str:
@@ -103,10 +103,3 @@ def encode_headers(headers: Headers) -> list[tuple[bytes, bytes]]:
     for name, value in headers:
         check_header(name, value)
     return [(n.lower().encode(), v.strip(" ").encode("utf-8", "replace")) for n, v in headers]
-
-
-def header(scope: Mapping[str, Any], name: bytes) -> str | None:
-    """Return the value of the first header called `name`, or None."""
-    values = (value for found, value in scope["headers"] if found.lower() == name)
-    found = next(values, None)
-    return None if found is None else found.decode("latin-1")

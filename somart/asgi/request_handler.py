@@ -4,9 +4,11 @@ from functools import partial
 from typing import Any
 
 import anyio
+from msgspec.structs import replace
 
 from ..core.errors import ungrouped
 from ..core.executor.call_queue import HALF_CLOSE_SECONDS, Permit
+from ..core.http.access.exchange import Exchange
 from ..core.http.messages.incoming_body import no_room
 from ..core.http.messages.limits import DEFAULT_LIMITS
 from ..core.http.messages.message import LAST_ID, Request, RequestRejected, Response
@@ -23,7 +25,6 @@ from .messages import (
     Send,
     client_address,
     encode_headers,
-    is_local,
     messages_of,
     request_of,
     start_of,
@@ -45,12 +46,12 @@ class AsgiExchange:
 
     async def run(self, receive: Receive) -> None:
         """Read the request body, call the site and send the whole response."""
-        with self._site.lease_for(self._headers(), client_address(self._scope)) as lease:
+        with self._site.lease_for(self._headers()) as lease:
             await self._run(receive, lease)
 
     def _headers(self) -> Request:
         """Return a request with only the headers, even if those are invalid."""
-        return Request("GET", "/", dict(self._scope["headers"]))
+        return Request("GET", "/", dict(self._scope["headers"]), sender=client_address(self._scope))
 
     async def _run(self, receive: Receive, lease: Lease) -> None:
         request = None
@@ -59,21 +60,20 @@ class AsgiExchange:
             head = partial(request_of, self._scope, b"")
             if most := self._site.uploads.deferred_limit(head, _is_costly(request)):
                 relay = BodyRelay(most, lease)
-                request.incoming = relay.body
             elif (body := await self._body(receive, lease)) is None:
                 return  # the client disconnected
             else:
-                request.body = body
-            response = await self._respond(request, receive, relay)
-            response = self._site.within_budget(request, response, lease)
+                request = replace(request, body=body)
+            exchange = Exchange(request, incoming=None if relay is None else relay.body)
+            response = await self._respond(exchange, receive, relay)
+            response = self._site.within_budget(exchange, response, lease)
             if type(response) is FileResponse and response.is_sent_for(request.method):
-                check, local = self._site.checked_download, is_local(self._scope)
-                response = await self._portal.acall(check, request, response, local)
+                response = await self._portal.acall(self._site.checked_download, exchange, response)
         except RequestRejected as rejection:
             response = rejection_reply(
                 rejection.status, rejection.reason, headers=rejection.headers
             )
-            self._site.add_common_headers(self._headers(), response)
+            self._site.add_common_headers(Exchange(self._headers()), response)
         self._log(response)
         if response.application is not None:
             await response.application(self._scope, receive, self._send_with_headers(response))
@@ -102,7 +102,7 @@ class AsgiExchange:
             raise ConnectionAbortedError("the streamed response is incomplete")
 
     async def _respond(
-        self, request: Request, receive: Receive, relay: BodyRelay | None
+        self, exchange: Exchange, receive: Receive, relay: BodyRelay | None
     ) -> Response:
         """Call the site, and tell it if the client disconnects while the call is queued."""
         site, has_left = self._site, False
@@ -114,13 +114,12 @@ class AsgiExchange:
             await anyio.sleep(HALF_CLOSE_SECONDS)
             has_left = (await receive())["type"] == "http.disconnect"
 
-        local, sender = is_local(self._scope), client_address(self._scope)
-        permit = Permit(site.limits.queue_seconds, lambda: has_left)
+        exchange.permit = Permit(site.limits.queue_seconds, lambda: has_left)
         response: Response
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(watch)
-                response = await self._portal.acall(site.respond, request, local, sender, permit)
+                response = await self._portal.acall(site.respond, exchange)
                 tasks.cancel_scope.cancel()
         except ExceptionGroup as group:
             raise ungrouped(group) from None

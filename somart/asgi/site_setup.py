@@ -7,7 +7,8 @@ from ..core.errors import SomaError
 from ..core.http.access.idempotency import IdempotencyStore
 from ..core.http.auth.credentials import Credentials, credentials_of
 from ..core.http.auth.secrets import MissingSecret
-from ..core.http.servers.application import NodeStatusSource, SiteOptions
+from ..core.http.servers.application import SiteOptions
+from ..core.http.servers.site_startup import NodeStatusSource
 from ..core.node.lifespan import LOG, log_line
 from ..core.node.options import DEFAULT_HOST, PEER_VARIABLE, limits_of, peer_address_of
 from ..core.node.single_node import NodeAddresses, StandaloneStatus

@@ -6,7 +6,7 @@ import anyio
 
 from ..core.http.messages.message import RequestRejected
 from ..core.http.servers.websocket import SocketAccess, broadcast
-from .messages import Receive, Scope, Send, client_address, header, is_local, request_of
+from .messages import Receive, Scope, Send, request_of
 from .stream_relay import StreamRelay
 lazy from ..core.node.event_loop_thread import LoopPortal
 lazy from ..core.operations.site import Site
@@ -28,20 +28,15 @@ class AsgiSocketSession:
         self._sending = anyio.Lock()
         self._send_message = send
         self._ending = GOING_AWAY
-        self._access = SocketAccess(
-            site, request_of(scope, b""), client_address(scope), is_local(scope)
-        )
+        self._access = SocketAccess(site, request_of(scope, b""))
 
     async def run(self, receive: Receive) -> None:
         """Serve the connection until either side closes it."""
         await receive()  # websocket.connect
-        host = header(self._scope, b"host") or ""
-        allowed = self._site.origins.allows(header(self._scope, b"origin"), host)
-        if not allowed:
-            await self._close(GOING_AWAY)  # not accepted yet, so the server responds with 403
-            return
-        if not await self._portal.acall(self._access.is_authorized):
-            await self._close(POLICY_VIOLATION)
+        try:
+            await self._portal.acall(self._access.admit)
+        except RequestRejected:
+            await self._close(POLICY_VIOLATION)  # not accepted yet, so the server responds with 403
             return
         relay = StreamRelay()
         async with anyio.create_task_group() as tasks:
@@ -58,7 +53,6 @@ class AsgiSocketSession:
 
     async def _feed(self, relay: StreamRelay) -> None:
         """Relay the client's events for as long as it keeps up. Runs in the program's loop."""
-        await self._site.app.events.catch_up()
         with self._access.subscribed() as feed:
             await relay.send(b"subscribed")
             while (event := await self._access.next_event(feed)) is not None:

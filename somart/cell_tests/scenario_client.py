@@ -7,8 +7,12 @@ import sys
 from collections.abc import Callable, Mapping
 
 import httpx
+from msgspec.structs import replace
 
 from ..core.errors import type_error
+from ..core.executor.call_queue import Permit
+from ..core.http.access.evidence import Evidence
+from ..core.http.access.exchange import Exchange
 from ..core.http.access.idempotency import IdempotencyStore
 from ..core.http.auth.credentials import Credentials
 from ..core.http.auth.sessions import SessionSigner
@@ -130,30 +134,32 @@ class ScenarioClient:
 
     async def send(self, outgoing: httpx.Request, stated: Mapping[str, Value]) -> Value:
         """Return the response. `stated` is the caller, unless there is an Authorization header."""
-        request = self.browser.as_received(outgoing)
+        request = replace(self.browser.as_received(outgoing), sender="127.0.0.1")
+        exchange = Exchange(request, Permit(self._site.limits.queue_seconds))
         if stated["user"] is not None and b"authorization" not in request.headers:
             claims = wire_claims(self._app.spec, self._app.codecs, stated["claims"])
             roles, never_revoked = tuple(stated["roles"]), sys.maxsize
-            request.bearer = TokenIdentity(
+            bearer = TokenIdentity(
                 stated["user"], roles, math.inf, claims, secrets.randbits(63), never_revoked
             )
+            exchange.evidence = Evidence(bearer)
         logged = self._log.tell()
         most = self._site.uploads.deferred_limit(lambda: request, False)
         if len(request.body) > (most or self._site.limits.body_bytes):
             response = rejection_reply(413, "request body too large")
         else:
             if most is not None:
-                request.incoming = body = IncomingBody(most)
+                exchange.incoming = body = IncomingBody(most)
                 body.add(request.body)
-                request.body, body.is_complete = b"", True
-            response = await self._site.respond(request, False, "127.0.0.1")
+                exchange.request, body.is_complete = replace(request, body=b""), True
+            response = await self._site.respond(exchange)
         outcome = f"{response.status} {response.error or ''}".rstrip()
         self.last_exchange = [
             f"last request: {request.method} {request.target} → {outcome}",
             *self._log.getvalue()[logged:].splitlines(),
             *(response.location or "").splitlines(),
         ]
-        if isinstance(request.route, StaticFile):
+        if isinstance(exchange.route, StaticFile):
             raise type_error(f"{_CALL} cannot receive static files")
         if isinstance(response, StreamedResponse):
             response.stream = None

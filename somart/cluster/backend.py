@@ -11,7 +11,7 @@ from ..core.http.access.idempotency import IdempotencyStore
 from ..core.http.auth.credentials import Credentials, credentials_of
 from ..core.http.auth.retired_secrets import mark_in_use
 from ..core.http.auth.session_keys import SessionKeyRing
-from ..core.http.servers.application import JOIN_SECONDS, NodeStatusSource
+from ..core.http.servers.site_startup import JOIN_SECONDS, NodeStatusSource
 from ..core.node.backend_interface import NodeContext, StartupError
 from ..core.node.purge import Replication, run_purge
 from ..core.operations.log_format import split_level

@@ -12,6 +12,7 @@ from contextlib import suppress
 from urllib.parse import quote
 
 import jwt
+from msgspec.structs import replace
 
 from ..core.base import limits
 from ..core.context.call_context import (
@@ -23,7 +24,6 @@ from ..core.context.call_context import (
 )
 from ..core.errors import type_error
 from ..core.executor.transaction_loop import awaits_only_memory, memory_only
-from ..core.http.access.admission import Admission
 from ..core.http.access.authenticator import claims_problem, cookie_header
 from ..core.http.access.handler_authentication import caller_of
 from ..core.http.auth.credentials import Credentials
@@ -50,6 +50,8 @@ from ..core.values import Value
 from ..core.values.json_codec import parse_json, to_json
 from .code_flow import CodeFlow, LoginAttempt, login_failed
 lazy from ..core.executor.app import App, BoundHandler
+lazy from ..core.http.access.authenticator import Authenticator
+lazy from ..core.http.access.exchange import Exchange, Wait
 
 _LOCAL_PATH = re.compile(r"/(?!/)[^\\\x00-\x1f\x7f]*")
 """Browsers read `//host` and `/\\host` as another site, and skip control characters."""
@@ -63,55 +65,63 @@ class LoginPages:
     """Serves the logins of all of a program's providers."""
 
     def __init__(
-        self, app: App, credentials: Credentials, admission: Admission, proxies: TrustedProxies
+        self,
+        app: App,
+        credentials: Credentials,
+        gate: Authenticator,
+        proxies: TrustedProxies,
+        wait_until_open: Wait,
     ) -> None:
         self._app = app
         self._flows: Mapping[str, CodeFlow] = credentials.logins
         self._signer = credentials.sessions
-        self._admission = admission
-        self._gate = admission.gate
+        self._gate = gate
+        self._wait_until_open = wait_until_open
         self._proxies = proxies
         self.paths = {
             f"/auth/{name}/{step}" for name in self._flows for step in ("login", "callback")
         }
 
-    async def respond(self, path: str, request: Request, sender: str) -> Response:
+    async def respond(self, path: str, exchange: Exchange) -> Response:
         """Serve one of `paths`. Raises RequestRejected, or the SomaError of a login handler."""
+        request = exchange.request
         if request.method != "GET":  # a link checker's HEAD must not use up the code
             return Response(405, b"method not allowed", TEXT_TYPE, (("Allow", "GET"),))
         provider, step = path.split("/")[2:]
         query = dict(parse_query(request.query))
-        request.target = request.path  # keeps the code out of the access log
-        serve = self._begin if step == "login" else self._finish
-        location, cookies = await serve(provider, query, request, sender)
+        exchange.request = replace(request, target=request.path)  # keeps the code out of the log
+        if step == "login":
+            location, cookies = await self._begin(provider, query, request)
+        else:
+            location, cookies = await self._finish(provider, query, exchange)
         headers = (("Location", location), ("Cache-Control", "no-store"), *cookies)
         return Response(303, b"", TEXT_TYPE, headers)
 
     async def _begin(
-        self, provider: str, query: dict[str, str], request: Request, sender: str
+        self, provider: str, query: dict[str, str], request: Request
     ) -> tuple[str, Headers]:
         flow = self._flows[provider]
         attempt = LoginAttempt(
             state=secrets.token_urlsafe(),
             nonce=secrets.token_urlsafe(),
             verifier=secrets.token_urlsafe(48),
-            redirect_uri=flow.redirect_uri or self._callback_url(provider, request, sender),
+            redirect_uri=flow.redirect_uri or self._callback_url(provider, request),
             destination=self._destination(query.get("next") or f"{request.root}/"),
             exp=int(time.time()) + limits.LOGIN_SECONDS,
         )
-        prefix = self._cookie_prefix(request, sender)
+        prefix = self._cookie_prefix(request)
         is_pending = re.compile(rf"{prefix}[\w-]+", re.ASCII).fullmatch
         surplus = list(filter(is_pending, cookies_of(request)))[: 1 - limits.LOGINS_PENDING]
         signed = jwt.encode(attempt._asdict(), self._keys(provider)[0])
         cookies = (*map(_cookie, surplus), _cookie(prefix + attempt.state[:_STATE_IN_NAME], signed))
         return await flow.authorization_url(attempt, query), cookies
 
-    def _callback_url(self, provider: str, request: Request, sender: str) -> str:
+    def _callback_url(self, provider: str, request: Request) -> str:
         """Derive the URL from the request. The provider rejects any that is not registered."""
         host = request.headers.get(b"host", b"").decode("latin-1")
         if not _HOST.fullmatch(host):
             raise login_failed("the Host header is invalid")
-        scheme = "https" if self._proxies.secure(request, sender) else "http"
+        scheme = "https" if self._proxies.secure(request) else "http"
         return f"{scheme}://{host}{request.root}/auth/{provider}/callback"
 
     def _destination(self, wanted: str) -> str:
@@ -125,24 +135,24 @@ class LoginPages:
             raise login_failed(f"`next` is longer than {limits.LOGIN_NEXT_BYTES} bytes")
         return url
 
-    def _cookie_prefix(self, request: Request, sender: str) -> str:
-        return self._gate.cookie_name(request, sender).removesuffix("session") + "login_"
+    def _cookie_prefix(self, request: Request) -> str:
+        return self._gate.cookie_name(request).removesuffix("session") + "login_"
 
     def _keys(self, provider: str) -> list[jwt.Key]:
         secrets = self._signer.keys_for(f"login {provider}")
         return [jwt.Key.from_secret(secret, "HS256") for secret in secrets]
 
     async def _finish(
-        self, provider: str, query: dict[str, str], request: Request, sender: str
+        self, provider: str, query: dict[str, str], exchange: Exchange
     ) -> tuple[str, Headers]:
-        state = query.get("state", "")
-        name = self._cookie_prefix(request, sender) + state[:_STATE_IN_NAME]
+        request, state = exchange.request, query.get("state", "")
+        name = self._cookie_prefix(request) + state[:_STATE_IN_NAME]
         attempt = self._attempt(provider, cookies_of(request).get(name, ""), state)
-        await self._admission.wait_until_open()
+        await self._wait_until_open()
         identity = await self._flows[provider].finish(attempt, query)
         declared = claims_codec(self._app.spec, self._app.codecs)
         caller, session = await self._admit(_caller_of_login(identity, declared))
-        cookie = self._session_cookie(request, sender, session)
+        cookie = self._session_cookie(request, session)
         if (welcome := self._app.spec.exposure.first_login) is not None:
             ready = self._app.ready(*welcome)
             result = await self._app.invoke_ready(
@@ -150,19 +160,19 @@ class LoginPages:
             )
             if is_response(result) and (status := reply(result).status) >= 400:
                 raise login_failed("this user is not admitted", status=status)
-        request.user = caller.user
+        exchange.caller = caller
         return attempt.destination, (_cookie(name), *cookie)
 
-    def _session_cookie(self, request: Request, sender: str, session: Session) -> Headers:
+    def _session_cookie(self, request: Request, session: Session) -> Headers:
         """Return the cookie, without the untyped claims that the program never names if need be."""
         spec = self._app.spec
         with suppress(ValueError):
-            return self._gate.session_cookie(request, sender, session)
+            return self._gate.session_cookie(request, session)
         if not spec.exposure.claims and (source := "".join(spec.source_map.sources.values())):
             claims = parse_json(session.claims).items()
             session = session._replace(claims=to_json({k: v for k, v in claims if k in source}))
         try:
-            return self._gate.session_cookie(request, sender, session)
+            return self._gate.session_cookie(request, session)
         except ValueError as error:
             fix = "have the provider send fewer, or select some in a [login] handler"
             reason = "this user has too many roles or claims"

@@ -12,7 +12,7 @@ from .database_node import DatabaseNode, DatabaseSettings
 lazy from ..core.bus.program_links import Links
 lazy from ..core.executor.app import App
 lazy from ..core.http.auth.credentials import Credentials
-lazy from ..core.http.servers.application import NodeStatusSource
+lazy from ..core.http.servers.site_startup import NodeStatusSource
 lazy from ..core.node.database_url import DatabaseUrl
 lazy from ..core.node.options import ServeOptions
 lazy from ..core.operations.access_log import ServerLog

@@ -156,7 +156,7 @@ class DatabaseNode:
         listeners = [trio.SocketListener(trio.socket.from_stdlib_socket(one)) for one in sockets]
         hosts = reachable_hosts(listeners[0].socket.getsockname()[0], advertise, self._url)
         forwarder = Forwarder(site, build, receipts_of(store), store.node.hints, self._nursery)
-        site.forwarding = self._forwarder = forwarder
+        site.calls.forwarding = self._forwarder = forwarder
         network = PeerNetwork(self._leadership, key, self._log, forwarder.use, forwarder.serve)
         self._contact = network.contact(build, hosts, port_of(listeners))
         await self._leadership.try_beat(self._report())

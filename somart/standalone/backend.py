@@ -16,7 +16,7 @@ from ..core.node.single_node import StandaloneStatus
 from ..core.protocols.wire.messages import PURGE_STEPS, Command, Done
 from .bus_host import BusHost, OperatorServices
 lazy from ..core.executor.app import App
-lazy from ..core.http.servers.application import NodeStatusSource
+lazy from ..core.http.servers.site_startup import NodeStatusSource
 lazy from ..core.operations.site import Site
 lazy from .backup import standalone_backup
 

@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from somart.core.http.api_description.api_docs import document_of
-from somart.core.http.servers.site_routing import make_route_table, make_router
+from somart.core.http.routes.site_routing import make_route_table, make_router
 from somart.core.validation.dispatcher import Dispatcher
 
 from ..base.terminal import print_error, print_stdout

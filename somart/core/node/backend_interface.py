@@ -10,7 +10,7 @@ from typing import Literal, NamedTuple, Protocol
 
 import trio
 
-from ..http.servers.application import NodeStatusSource
+from ..http.servers.site_startup import NodeStatusSource
 from ..protocols.wire.cluster_options import join_address
 from .shutdown_signals import ShutdownController
 from .startup_banner import display_host

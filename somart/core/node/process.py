@@ -25,8 +25,9 @@ from ..executor.app import App, configured
 from ..executor.old_data import check_directory
 from ..http.auth.secrets import MissingSecret
 from ..http.messages.limits import DEFAULT_LIMITS
-from ..http.servers.application import STARTING, SiteOptions, served_cell
+from ..http.servers.application import SiteOptions, served_cell
 from ..http.servers.server import HttpServer
+from ..http.servers.site_startup import STARTING
 from ..operations.access_log import LogFile, ServerLog
 from ..operations.metrics_server import ProbeServer, metrics_port_response, waiting_response
 from ..operations.site import Site, dashboard_warning

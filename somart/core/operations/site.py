@@ -2,14 +2,16 @@
 
 from ..base.metrics import MetricFamily
 from ..http.auth.credentials import needs_sessions
-from ..http.messages.message import Request, Response
-from ..http.servers.application import NodeStatusSource, ProgramSite, SiteOptions
+from ..http.messages.message import Response
+from ..http.servers.application import ProgramSite, SiteOptions
 from ..txn.sessions import issues_credentials
 from .dashboard.routes import Dashboard
 from .prometheus import metrics, queue_metrics
 from .system_pages import SystemPages
 lazy from ..executor.app import App
+lazy from ..http.access.exchange import Exchange
 lazy from ..http.access.idempotency import IdempotencyStore
+lazy from ..http.servers.site_startup import NodeStatusSource
 lazy from ..txn.cell import Cell
 lazy from .access_log import ServerLog
 
@@ -29,6 +31,7 @@ class Site(ProgramSite):
         idempotency_store: IdempotencyStore | None = None,
     ) -> None:
         super().__init__(app, cell, options, log, node, idempotency_store)
+        self._node = node
         is_public = options.page_everywhere or options.page_behind_proxy
         shows_data = options.page_behind_proxy or (is_public and not protects_data(app))
         self.dashboard = Dashboard(
@@ -37,8 +40,8 @@ class Site(ProgramSite):
             self.gate,
             self.errors.disclosure,
             self._status,
-            self.unready_reason,
-            self._admission.authenticate_operator,
+            self.startup.unready_reason,
+            self.credentials.for_operator,
             log,
             shows_data,
         )
@@ -47,7 +50,7 @@ class Site(ProgramSite):
             self.dashboard,
             self.errors.disclosure,
             self._status,
-            self.unready_reason,
+            self.startup.unready_reason,
             self.metrics,
             is_public,
         )
@@ -60,20 +63,18 @@ class Site(ProgramSite):
         super().stop()
         self.dashboard.stopping = True
 
-    async def _operations_page(
-        self, name: str, request: Request, local: bool, sender: str
-    ) -> Response:
-        return await self.pages.respond(name, request, local, sender)
+    async def _operations_page(self, name: str, exchange: Exchange) -> Response:
+        return await self.pages.respond(name, exchange)
 
     def _status(self) -> dict[str, object]:
         return {} if self._node is None else self._node.status()
 
     async def metrics(self) -> list[MetricFamily]:
         """Return the node's metrics."""
-        families = await metrics(self.app, self.unready_reason() is None, self._status())
+        families = await metrics(self.app, self.startup.unready_reason() is None, self._status())
         families += queue_metrics(self.queue, self.budget)
-        if self.forwarding is not None:
-            families += self.forwarding.metrics()
+        if self.calls.forwarding is not None:
+            families += self.calls.forwarding.metrics()
         if self.routing.table is not None:
             families.append(self.routing.table.metrics())
         return families

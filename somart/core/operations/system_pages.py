@@ -14,6 +14,7 @@ from .dashboard.signed_commands import NO_BUS_HEADER
 from .prometheus import metrics_response
 from .status.error_stats import failing_work
 lazy from ..executor.app import App
+lazy from ..http.access.exchange import Exchange
 
 HEALTH, READY, METRICS, CLUSTER = "health", "ready", "metrics", "cluster"
 ALIVE = b'{"status": "ok"}'
@@ -44,19 +45,20 @@ class SystemPages:
         self.metrics = metrics
         """The source of `/__soma/metrics`. In a worker it covers all workers."""
 
-    async def respond(self, name: str, request: Request, local: bool, sender: str) -> Response:
+    async def respond(self, name: str, exchange: Exchange) -> Response:
         """Return the page with this name. Raises RequestRejected or SomaError."""
+        request = exchange.request
         if name == HEALTH:
             return self.health()
         if name == READY:
-            return self.readiness(self._is_public or self._disclosure.shows_errors(request, local))
+            return self.readiness(self._is_public or self._disclosure.shows_errors(request))
         if name not in (METRICS, CLUSTER):
-            return await self._dashboard.respond(name, request, local, sender)
+            return await self._dashboard.respond(name, exchange)
         if name == METRICS:
-            is_local = self._disclosure.shows_metrics(request, local)
+            is_local = self._disclosure.shows_metrics(request)
         else:
-            is_local = self._disclosure.shows_dashboard(request, local)
-        if not (is_local or self._is_public or await self._dashboard.is_operator(request, sender)):
+            is_local = self._disclosure.shows_dashboard(request)
+        if not (is_local or self._is_public or await self._dashboard.is_operator(exchange)):
             return plain(403, "forbidden: authenticate as an operator, or scrape --metrics-port")
         if name == METRICS:
             return await self.scrape(request)

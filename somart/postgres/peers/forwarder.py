@@ -11,8 +11,8 @@ import trio
 from ...core.base import limits
 from ...core.base.metrics import GAUGE, MetricFamily, MetricSample, counter_by
 from ...core.context.call_context import CallContext
-from ...core.executor.transaction_loop import Body, Withdrawn
-from ...core.http.messages.message import Request, Response
+from ...core.executor.transaction_loop import Withdrawn
+from ...core.http.messages.message import Response
 from ...core.model.program_spec import STATES
 from ...core.protocols.hash_ring import HashRing
 from ...core.protocols.ring_hash import SEGMENT_SHIFT
@@ -24,6 +24,7 @@ from .messages import Call, Hint, Hot, PeerMessage, Ping
 from .outgoing import RESULTS, Outgoing
 lazy from ...core.executor.app import BoundHandler
 lazy from ...core.executor.call_queue import Permit
+lazy from ...core.http.access.exchange import Exchange
 lazy from ...core.operations.site import Site
 lazy from ...core.storage.interface import Conflict
 lazy from ...core.values import Value
@@ -104,17 +105,12 @@ class Forwarder:
         return self._owner(self._contention.route(handler, args, monotonic())) is not None
 
     async def run(
-        self,
-        request: Request,
-        sender: str,
-        ready: BoundHandler,
-        args: Sequence[Value],
-        run_here: Callable[[], Awaitable[Response]],
+        self, exchange: Exchange, ready: BoundHandler, run_here: Callable[[], Awaitable[Response]]
     ) -> Response:
         """See `Forwarding.run`. A call makes at most one hop."""
-        permit = request.permit
-        if isinstance(request, ForwardedRequest):
-            self._place(ready, args, permit, request.link)
+        request, permit, args = exchange.request, exchange.permit, exchange.args or ()
+        if isinstance(exchange.origin, ForwardedRequest):
+            self._place(ready, args, permit, exchange.origin.link)
             with suppress(Withdrawn):
                 return await run_here()
             raise Declined
@@ -123,34 +119,26 @@ class Forwarder:
                 with suppress(Withdrawn):
                     return await run_here()
                 owner = self._place(ready, args, permit)
-            if owner and (response := await self._forward(owner, request, sender, ready)):
+            if owner and (response := await self._forward(owner, exchange, ready)):
                 return response
         permit.on_conflict = None
         return await run_here()
 
     async def _forward(
-        self, owner: Outgoing, request: Request, sender: str, ready: BoundHandler
+        self, owner: Outgoing, exchange: Exchange, ready: BoundHandler
     ) -> Response | None:
-        left = min(request.permit.timeout - request.permit.waited, 1e9)
+        left = min(exchange.permit.timeout - exchange.permit.waited, 1e9)
         deadline = self._site.app.engine.clock() + int(1000 * left)
-        call = owner.send(request, sender, deadline, ready.info.changes)
+        call = owner.send(exchange, deadline, ready.info.changes)
         await call.done.wait()
         self._results[call.result] += 1
         if (reply := call.outcome()) is None:
             return None
-        request.entity = reply.entity
-        request.call = CallContext(ready.owner.soma_path, ready.info.name)
-        request.call.rows_read, request.call.round_trips = reply.rows_read, reply.round_trips
+        exchange.entity = reply.entity
+        exchange.call = CallContext(ready.owner.soma_path, ready.info.name)
+        exchange.call.rows_read, exchange.call.round_trips = reply.rows_read, reply.round_trips
         content = reply.status, reply.body, reply.content_type, reply.headers
         return Response(*content, error=reply.error, location=reply.location)
-
-    def with_receipt(self, request: Request, body: Body) -> Body:
-        assert isinstance(request, ForwardedRequest)
-        return request.with_receipt(self._site, body)
-
-    def failed(self, request: Request, error: Exception) -> None:
-        assert isinstance(request, ForwardedRequest)
-        request.failed(error)
 
     # --- links ------------------------------------------------------------------------------------
 
@@ -185,7 +173,7 @@ class Forwarder:
     def _receive(self, link: Link, message: PeerMessage) -> None:
         if isinstance(message, Call):
             self._received["call"] += 1
-            self._serving[link, message.number] = ForwardedRequest(message, link)
+            self._serving[link, message.number] = ForwardedRequest(self._site, message, link)
             self._nursery.start_soon(self._serve_call, link, message.number)
         elif isinstance(message, Hint):
             self._received["hint"] += 1
@@ -199,7 +187,7 @@ class Forwarder:
 
     async def _serve_call(self, link: Link, number: int) -> None:
         try:
-            link.send(await self._serving[link, number].serve(self._site))
+            link.send(await self._serving[link, number].serve())
         except Exception as error:  # a bug must not stop the node; the receipt decides the call
             self._site.log.fault(error)
             link.close("internal error")

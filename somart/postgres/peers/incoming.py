@@ -10,6 +10,7 @@ from msgspec import msgpack
 from ...core.errors import UNAVAILABLE, SomaError
 from ...core.executor.call_queue import Permit
 from ...core.executor.transaction_loop import Body
+from ...core.http.access.exchange import Exchange
 from ...core.http.messages.message import Request, RequestRejected, Response
 from ...core.http.routes.response_builder import reply
 from ...core.operations.site import Site
@@ -23,46 +24,52 @@ MOST_BYTES = 256 * 1024
 """The largest body of a forwarded request or response. Other calls run where they arrive."""
 
 
-class ForwardedRequest(Request):
-    """A request that has come over a `link`."""
+class ForwardedRequest:
+    """A request that has come over a `link`, and the `Origin` of its exchange."""
 
-    is_forwarded = True
-
-    def __init__(self, call: Call, link: Link) -> None:
-        target = call.target.decode("utf-8", "surrogatepass")
-        super().__init__(call.method, target, call.headers, call.body, http10=call.http10)
-        self.secure, self.root, self.trace = call.secure, call.root, call.trace
+    def __init__(self, site: Site, call: Call, link: Link) -> None:
         self.link = link
         self.is_abandoned = False
+        self._site = site
         self._message = call
         self._receipt = Receipt(link.id, call.slot, call.databases)
+        request = Request(
+            call.method,
+            call.target.decode("utf-8", "surrogatepass"),
+            call.headers,
+            call.body,
+            http10=call.http10,
+            sender=call.sender,
+            is_local=call.local,
+            secure=call.secure,
+            root=call.root,
+        )
+        self._exchange = Exchange(request, trace=call.trace)
 
-    async def serve(self, site: Site) -> Reply | Decline:
+    async def serve(self) -> Reply | Decline:
         """Run the call, in a task of its own."""
-        call = self._message
-        if site.unready_reason() is not None:
+        site, call, exchange = self._site, self._message, self._exchange
+        if site.startup.unready_reason() is not None:
             return Decline(call.number)
         timeout = (call.deadline - site.app.engine.clock()) / 1000
-        permit = Permit(timeout, lambda: self.is_abandoned or not self.link.is_open, True)
+        exchange.permit = Permit(timeout, lambda: self.is_abandoned or not self.link.is_open, True)
+        exchange.origin = self
         RECEIPT.set(self._receipt)
         try:
-            return self._reply(await site.respond(self, call.local, call.sender, permit))
+            return self._reply(await site.respond(exchange))
         except Declined:
             return Decline(call.number)
 
-    def with_receipt(self, site: Site, body: Body) -> Body:
-        """See `Forwarding.with_receipt`."""
+    def with_receipt(self, body: Body) -> Body:
+        """See `Origin.with_receipt`."""
 
         @wraps(body)
         async def run(*args: Value) -> Response:
             transaction, self._receipt.content = CURRENT.get(), b""
             value = body(*args)
             value = await value if isawaitable(value) else value
-            response = (
-                value
-                if type(value) is Response
-                else reply(value, site.routing.success_status(self))
-            )
+            status = self._exchange.handler.status
+            response = value if type(value) is Response else reply(value, status)
             written = (table for table, pending in transaction.writes.items() if pending.data)
             has_rows = any(table.remote and not getattr(table, "ids", None) for table in written)
             is_portable = response.stream is None and len(response.body) <= MOST_BYTES
@@ -70,7 +77,7 @@ class ForwardedRequest(Request):
                 transaction.abort()
                 raise Declined
             if has_rows:
-                signed = site.reply(self, transaction, copy(response), self._message.sender)
+                signed = self._site.calls.reply(self._exchange, transaction, copy(response))
                 nonce, content = os.urandom(NONCE_BYTES), msgpack.encode(self._reply(signed))
                 sealed = self.link.receipt_cipher.encrypt(nonce, content, None)
                 self._receipt.content = nonce + sealed
@@ -79,13 +86,14 @@ class ForwardedRequest(Request):
         return run
 
     def failed(self, error: Exception) -> None:
-        """See `Forwarding.failed`. The other node has accepted the request's credentials."""
+        """See `Origin.failed`. The other node has accepted the request's credentials."""
         self._receipt.content = b""
         is_cut_off = isinstance(error, SomaError) and error.kind == UNAVAILABLE and error.definite
         if is_cut_off or isinstance(error, RequestRejected):
             raise Declined
 
     def _reply(self, response: Response) -> Reply:
+        entity, call = self._exchange.entity, self._exchange.call
         return Reply(
             self._message.number,
             response.status,
@@ -94,9 +102,9 @@ class ForwardedRequest(Request):
             tuple((name, _unicode(value)) for name, value in response.headers),
             response.error and _unicode(response.error),
             response.location,
-            self.entity and _unicode(self.entity),
-            self.call.rows_read if self.call else 0,
-            self.call.round_trips if self.call else 0,
+            entity and _unicode(entity),
+            call.rows_read if call else 0,
+            call.round_trips if call else 0,
         )
 
 

@@ -7,7 +7,8 @@ import trio
 from msgspec import msgpack
 
 from ...core.errors import UNKNOWN, SomaError
-from ...core.http.messages.message import Request
+from ...core.executor.call_queue import Permit
+from ...core.http.access.exchange import Exchange
 from ..store.receipts import Receipts
 from .link import NONCE_BYTES, Link
 from .messages import Call, Decline, PeerMessage, Ping, Reply
@@ -29,7 +30,7 @@ class ForwardedCall:
     """A call and one of the `RESULTS`. Unless that is IN_DOUBT, no `reply` means no effect."""
 
     message: Call
-    request: Request
+    permit: Permit
     may_write: bool
     result: str = IN_DOUBT
     reply: Reply | None = None
@@ -54,8 +55,9 @@ class Outgoing:
         self._free_slots: list[int] = []
         self._pings = 0
 
-    def send(self, request: Request, sender: str, deadline: int, may_write: bool) -> ForwardedCall:
+    def send(self, exchange: Exchange, deadline: int, may_write: bool) -> ForwardedCall:
         """Forward a request over the link, which must be open."""
+        request = exchange.request
         message = Call(
             next(self._numbers),
             self._free_slots.pop() if self._free_slots else len(self._calls),
@@ -63,17 +65,18 @@ class Outgoing:
             self._receipts.available(),
             request.method,
             request.target.encode("utf-8", "surrogatepass"),
-            request.headers,
+            dict(request.headers),
             request.body,
             request.http10,
             request.secure,
             request.root,
-            request.local,
-            sender,
-            request.trace,
+            request.is_local,
+            request.sender,
+            exchange.trace,
         )
         self.link.send(message)
-        return self._calls.setdefault(message.number, ForwardedCall(message, request, may_write))
+        call = self._calls[message.number] = ForwardedCall(message, exchange.permit, may_write)
+        return call
 
     async def run(self) -> str | None:
         """Receive replies until the link closes, and return the reason."""
@@ -102,7 +105,7 @@ class Outgoing:
             if self._calls:
                 self._pings += 1
                 calls = self._calls.items()
-                self.link.send(Ping([n for n, call in calls if call.request.permit.has_left()]))
+                self.link.send(Ping([n for n, call in calls if call.permit.has_left()]))
         self.link.close("it does not respond")
 
     async def settle(self) -> None:

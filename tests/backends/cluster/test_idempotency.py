@@ -22,6 +22,7 @@ from somart.core.model.slot_properties import SlotRules
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from tests.support.clusters import Cluster, ClusterNode, build
+from tests.support.exchanges import respond
 from tests.support.nodes import Response as NodeResponse
 from tests.support.waiting import wait_until
 
@@ -84,7 +85,7 @@ class Purses:
     def ask(self, target: str, key: str | None = None, body: bytes = b"") -> Response:
         headers = {} if key is None else {b"idempotency-key": key.encode()}
         request = Request("POST", target, headers, body)
-        return trio.run(self.site.respond, request, True)
+        return trio.run(respond, self.site, request, True)
 
     def total(self) -> Value:
         with self.app.transaction():

@@ -18,6 +18,7 @@ from somart.core.operations.site import Site
 from somart.core.protocols.ring_hash import hash64
 from somart.postgres.database_node import DatabaseNode, DatabaseSettings
 from somart.postgres.peers import network
+from tests.support.exchanges import respond
 from tests.support.waiting import until
 
 
@@ -38,7 +39,7 @@ def two_nodes(server, monkeypatch, program):
                     built = replace(spec, manifest=replace(spec.manifest, version=own))
                     sites.append(await stack.enter_async_context(node(built, url, name)))
                 with trio.fail_after(60):
-                    await until(lambda: all(site.forwarding._links for site in sites))
+                    await until(lambda: all(site.calls.forwarding._links for site in sites))
                     await test(*sites)
 
         with ExitStack() as stack:
@@ -63,7 +64,7 @@ async def node(spec, url, name):
 
 async def post(site, target, body=None, headers=None, permit=None):
     request = Request("POST", target, headers, json.dumps(body or {}).encode())
-    return await site.respond(request, False, "192.0.2.7", permit)
+    return await respond(site, request, False, "192.0.2.7", permit)
 
 
 async def result(*arguments):
@@ -75,7 +76,7 @@ async def result(*arguments):
 
 async def remote_shop(site, prefix="s"):
     """Return a hot shop that the other node owns."""
-    forwarder = site.forwarding
+    forwarder = site.calls.forwarding
     await until(lambda: forwarder._owners)
     shop = next(f"{prefix}{n}" for n in count() if forwarder._owner(hash64(f"{prefix}{n}")))
     forwarder._contention.mark_hot(hash64(shop), monotonic() + 60)

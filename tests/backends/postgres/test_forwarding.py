@@ -24,6 +24,7 @@ from somart.postgres.peers.forwarder import Forwarder
 from somart.postgres.peers.incoming import ForwardedRequest
 from somart.postgres.store.receipts import Receipts
 from tests.backends.postgres.linked_nodes import post, remote_shop, result, two_nodes
+from tests.support.exchanges import respond
 from tests.support.postgres import PostgresServer, needs_postgres
 from tests.support.programs import compile_text
 from tests.support.waiting import until
@@ -96,8 +97,8 @@ def test_contended_calls_run_about_once(on_two_nodes, shops):
                 for site in sites * 8:
                     nursery.start_soon(client, site)
         assert sum(site.app.call_metrics.reruns.total() for site in sites) - before < 0.3 * 192
-        assert sum(site.forwarding._results["answered"] for site in sites) >= 90
-        assert any(site.forwarding._received["hint"] for site in sites)
+        assert sum(site.calls.forwarding._results["answered"] for site in sites) >= 90
+        assert any(site.calls.forwarding._received["hint"] for site in sites)
 
     on_two_nodes(test)
     assert all(sorted(some) == [*range(1, len(some) + 1)] for some in numbers.values())
@@ -143,7 +144,7 @@ def test_a_call_takes_effect_once_if_its_link_fails(on_two_nodes, monkeypatch, d
         response = await post(first, f"/sell/{await remote_shop(first)}")
         assert (response.status, json.loads(response.body)["definite"]) == (504, False)
         assert await result(second, f"/sold/{shop}") == 2
-        assert +first.forwarding._results == {"recovered": 4, "fenced": 1, "unknown": 1}
+        assert +first.calls.forwarding._results == {"recovered": 4, "fenced": 1, "unknown": 1}
 
     on_two_nodes(test, databases)
 
@@ -170,7 +171,7 @@ def test_a_forwarded_call_behaves_like_a_local_one(on_two_nodes, monkeypatch):
         assert (await result(first, f"/large/{shop}"))[0] == 3
         second.stop()
         assert await result(first, f"/sell/{shop}") == 4
-        metrics = (await first.respond(Request("GET", "/__soma/metrics"), True)).body.decode()
+        metrics = (await respond(first, Request("GET", "/__soma/metrics"), True)).body.decode()
         assert 'soma_forwarded_calls_total{result="answered"} 4' in metrics
         assert 'soma_forwarded_calls_total{result="declined"} 2' in metrics
 
@@ -187,11 +188,11 @@ def test_a_call_that_returns_to_its_node_confirms_its_session_again(on_two_nodes
         cookie = dict((await post(first, "/login/a")).headers)["Set-Cookie"].split(";")[0]
         headers = {b"cookie": cookie.encode()}
         assert await result(first, "/who/a", None, headers) == ["ada", "192.0.2.7", 2]
-        monkeypatch.setattr(first.forwarding._hints, "apply", lambda _hint: None)
+        monkeypatch.setattr(first.calls.forwarding._hints, "apply", lambda _hint: None)
         assert (await post(second, "/logout", None, headers)).status == 200
         monkeypatch.setattr(Forwarder, "_on_conflict", lambda *_: True)
         monkeypatch.setattr(Forwarder, "_forward", declined)
-        await until(lambda: first.forwarding._owners)
+        await until(lambda: first.calls.forwarding._owners)
         assert (await post(first, "/who/a", None, headers)).status == 401
         assert await result(second, "/sold/a") == 2
 
@@ -201,11 +202,11 @@ def test_a_call_that_returns_to_its_node_confirms_its_session_again(on_two_nodes
 def test_another_version_gets_only_hints_and_a_stranger_nothing(on_two_nodes):
     async def test(first, second):
         for shop in "abcdefgh":
-            first.forwarding._contention.mark_hot(hash64(shop), monotonic())
+            first.calls.forwarding._contention.mark_hot(hash64(shop), monotonic())
             assert await result(first, f"/sell/{shop}") == 1
-        await until(lambda: second.forwarding._received["hint"])
-        assert not second.forwarding._received["call"]
-        (target,), (known,) = (site.forwarding._links.values() for site in (first, second))
+        await until(lambda: second.calls.forwarding._received["hint"])
+        assert not second.calls.forwarding._received["call"]
+        (target,), (known,) = (site.calls.forwarding._links.values() for site in (first, second))
         address, hello = f"127.0.0.1:{target.contact.port}", Hello("node", str(known.id))
         for secret in (None, known.contact.public_key):
             with pytest.raises(LinkError, match="not authenticated"):

@@ -268,7 +268,7 @@ def test_queued_requests_leave_room_for_other_rows_and_time_out(on_two_nodes, ga
 def test_queued_requests_move_to_the_owner_of_their_row(on_two_nodes, gate):
     async def test(first, second):
         quota = await remote_shop(first)
-        hot_keys = first.forwarding._contention._hot
+        hot_keys = first.calls.forwarding._contention._hot
         announced = dict(hot_keys)
         hot_keys.clear()
         async with trio.open_nursery() as nursery:
@@ -279,7 +279,7 @@ def test_queued_requests_move_to_the_owner_of_their_row(on_two_nodes, gate):
             await until(lambda: waiting(first.app) == 10)
             hot_keys.update(announced)
             gate.opened.set()
-        assert first.forwarding._results["answered"] >= 10
+        assert first.calls.forwarding._results["answered"] >= 10
         assert await result(second, "/taken", {"quota": quota}) == 11
 
     on_two_nodes(test)

@@ -18,6 +18,7 @@ from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from tests.compiler.verify.verdict_programs import Sample, mostly
 from tests.compiler.verify.verdict_trial import Deployment, Trial
+from tests.support.exchanges import respond
 
 IDS = ("", " ", "7", "o1", "all", "a.csv", "a-b", "a/b", "/", "..", "%41", "a;b", '"', " a", "é\n")
 IDS += ("static", "__soma")
@@ -171,6 +172,6 @@ async def _send(site, request, entity, detail):
     for data in dict.fromkeys(_spellings(request, entity, detail)):
         (parser := RequestParser(DEFAULT_LIMITS)).feed(data)
         for parsed in parser.requests:
-            response = await site.respond(parsed, local=True)
+            response = await respond(site, parsed, local=True)
             bodies += [response.body] if response.status == 200 else []
     return bodies

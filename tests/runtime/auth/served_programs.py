@@ -16,6 +16,7 @@ from somart.core.http.messages.message import Request
 from somart.core.http.servers.application import SiteOptions, served_cell
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
+from tests.support.exchanges import respond
 from tests.support.programs import compile_text
 
 
@@ -67,6 +68,6 @@ class Served:
         raw = body.encode() if isinstance(body, str) else body
         named = {k.lower().encode(): v.encode() for k, v in (headers or {}).items()}
         request = Request(method, target, {b"host": b"shop.example", **named}, raw)
-        response = trio.run(self.site.respond, request, False, sender)
+        response = trio.run(respond, self.site, request, False, sender)
         found = {name.lower(): value for name, value in response.headers}
         return Answer(response.status, found, response.body.decode())

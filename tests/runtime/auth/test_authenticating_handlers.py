@@ -17,10 +17,12 @@ from somac.frontend.diagnostics import Severity
 from somac.load import load_text
 from somac.manifest import Manifest, parse_manifest
 from somart.asgi import AsgiApp
+from somart.core.http.access.exchange import Exchange
 from somart.core.http.messages.message import Request
 from somart.core.http.servers.sse import EventStream
 from somart.core.http.servers.websocket import SocketAccess
 from tests.runtime.auth.served_programs import Served
+from tests.support.exchanges import respond, stream_check
 
 PROGRAM = """
 cell type Claims { team: String }
@@ -164,13 +166,13 @@ def test_a_stream_ends_with_its_token(served, transport):
             try_send=lambda _: 0,
             receive=MemoryReceiveStream().receive_some,
         )
-        await EventStream(served.site, pipe, await served.site.respond(request, False), False).run(
+        await EventStream(served.site, pipe, await respond(served.site, request, False), False).run(
             b""
         )
 
     async def websocket():
         request = Request("GET", "/", {b"sec-websocket-protocol": b"bearer, t-ann"})
-        socket = SocketAccess(served.site, request, "", False)
+        socket = SocketAccess(served.site, request)
         await socket.handle_message("join")
         with served.app.events.subscribe(None) as feed:
             while event := await socket.next_event(feed):
@@ -186,7 +188,7 @@ def test_a_stream_ends_with_its_token(served, transport):
                 (b"t-bob", "/shout?text=after"),
             ]:
                 await wait_all_tasks_blocked()
-                await served.site.respond(Request("POST", path, {b"x-key": key}), False)
+                await respond(served.site, Request("POST", path, {b"x-key": key}), False)
             await wait_all_tasks_blocked()
             assert not nursery.child_tasks
 
@@ -195,10 +197,10 @@ def test_a_stream_ends_with_its_token(served, transport):
 
 
 def test_a_rejection_replaces_the_former_caller_of_a_stream(served):
-    request = Request("GET", "/", {b"x-key": b"t-ann"})
-    is_admitted = served.site.streams.socket_check("ws", request, "")
+    exchange = Exchange(Request("GET", "/", {b"x-key": b"t-ann"}))
+    is_admitted = stream_check(served.site, "ws", exchange)
     assert trio.run(is_admitted, None)
-    request.headers = {b"x-key": b"locked"}
+    exchange.request = Request("GET", "/", {b"x-key": b"locked"})
     assert [trio.run(is_admitted, event) for event in (None, 0)] == [False, False]
 
 
@@ -291,7 +293,7 @@ def test_the_handler_can_tell_a_handshake_from_a_request():
         }
         on ws(message: String) { message }
     }"""
-    streams = Served(source).site.streams
+    site = Served(source).site
     for upgrade in ({}, {b"upgrade": b"websocket"}):
         request = Request("GET", "/", {b"x-key": b"ann", **upgrade})
-        assert trio.run(streams.socket_check("ws", request, ""), None) == (not upgrade)
+        assert trio.run(stream_check(site, "ws", Exchange(request)), None) == (not upgrade)

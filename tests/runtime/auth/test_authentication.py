@@ -10,12 +10,13 @@ import trio
 import trio.testing
 
 from somac.manifest import AuthSection, Manifest, ServeSection, WebhookSection
-from somart.asgi.messages import client_address, request_of
+from somart.asgi.messages import request_of
 from somart.core.http.auth.api_keys import new_key
 from somart.core.http.auth.secrets import MissingSecret
 from somart.core.http.messages.message import Request
 from somart.core.operations.dashboard.page import dashboard_page
 from tests.runtime.auth.served_programs import Answer, Served
+from tests.support.exchanges import respond
 
 SHOP = """
 cell Shop {
@@ -98,7 +99,7 @@ def test_a_password_check_does_not_block_other_requests(shop: Served) -> None:
 
     async def ask(target: str, body: bytes) -> None:
         request = Request("POST", target, {b"host": b"shop.example"}, body)
-        assert (await shop.site.respond(request, False)).status == 200
+        assert (await respond(shop.site, request, False)).status == 200
         answered.append(target)
 
     async def both() -> None:
@@ -288,8 +289,8 @@ def test_an_outer_server_reports_the_scheme() -> None:
     }
     request = request_of(scope, b"")
     shop = Served(SHOP, MANIFEST, {**ENVIRONMENT, "KEYS": KEYS})
-    response = trio.run(shop.site.respond, request, False, client_address(scope))
+    response = trio.run(respond, shop.site, request)
     assert dict(response.headers)["Set-Cookie"].startswith("__Host-")
     scope["scheme"] = "http"
-    response = trio.run(shop.site.respond, request_of(scope, b""), False, client_address(scope))
+    response = trio.run(respond, shop.site, request_of(scope, b""))
     assert not dict(response.headers)["Set-Cookie"].startswith("__Host-")

@@ -12,11 +12,13 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from trio.testing import MockClock
 
 from somart.core.base import limits
+from somart.core.http.access.exchange import Exchange
 from somart.core.http.auth.secrets import MissingSecret
 from somart.core.http.messages.message import Request
 from somart.tokens.bearer_tokens import IdentityProvider
 from tests.runtime.auth.served_programs import Served
 from tests.runtime.auth.token_settings import KEYS, OWN, SECRET, manifest_of
+from tests.support.exchanges import respond, stream_check
 
 PROGRAM = """cell Api {
     on login(name: String) [POST "/login", public] { issue_token(name, ["clerk"]) }
@@ -43,7 +45,7 @@ def get(served, path, token, scheme="Bearer"):
 
 async def status(served, token):
     request = Request("GET", "/me", {b"authorization": f"Bearer {token}".encode()})
-    return (await served.site.respond(request, False)).status
+    return (await respond(served.site, request, False)).status
 
 
 class Provider(HTTPServer):
@@ -140,7 +142,7 @@ def test_a_stream_ends_when_its_token_expires(monkeypatch):
     served = serve(OWN)
     token = served.ask("POST", "/login?name=ann").json["result"]
     request = Request("GET", "/", {b"authorization": f"Bearer {token}".encode()})
-    check = served.site.streams.socket_check("me", request, "")
+    check = stream_check(served.site, "me", Exchange(request))
     assert trio.run(check, None)
     later = time.time() + 7201
     monkeypatch.setattr("somart.core.http.access.authenticator.time.time", lambda: later)
@@ -252,7 +254,7 @@ def test_requests_share_one_fetch_and_others_do_not_wait_for_it(provider):
                 nursery.start_soon(call)
             await trio.testing.wait_all_tasks_blocked()
             assert (
-                await provider.served.site.respond(Request("GET", "/open"), False)
+                await respond(provider.served.site, Request("GET", "/open"), False)
             ).status == 200
             assert statuses == []
             provider.released.set()

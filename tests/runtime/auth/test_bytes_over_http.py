@@ -4,6 +4,7 @@ import trio
 
 from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
+from tests.support.exchanges import respond
 
 PICTURE = bytes(range(240, 256)) + b"\0{"
 PROGRAM = """
@@ -74,7 +75,7 @@ def test_bytes_responses_are_sent_raw() -> None:
     def got(target: str, method: str = "GET", key: bytes = b"") -> tuple[int, str, bytes]:
         headers = {b"host": b"shop.example", **({b"idempotency-key": key} if key else {})}
         request = Request(method, target, headers, b"")
-        found = trio.run(served.site.respond, request, False, "127.0.0.1")
+        found = trio.run(respond, served.site, request, False, "127.0.0.1")
         return found.status, found.content_type, found.body
 
     assert got("/get/a") == (200, "application/octet-stream", PICTURE)

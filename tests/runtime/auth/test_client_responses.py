@@ -12,8 +12,8 @@ from somac.manifest import AuthSection, Manifest
 from somac.resolve.web.request_uses import reads_request_url
 from somart.core.http.messages.message import Request
 from somart.core.http.messages.trusted_proxies import TrustedProxies
-from somart.core.http.servers.websocket import SocketAccess
 from tests.runtime.auth.served_programs import Served
+from tests.support.exchanges import sent_by, socket_of
 
 SITE = """
 cell type Label { name: String [max_length(5)] }
@@ -158,8 +158,8 @@ def test_a_request_knows_its_url_and_believes_only_a_trusted_proxy(site):
     forwarded = {b"x-forwarded-host": b"forged, b.test", b"x-forwarded-proto": b"https"}
     request = Request("GET", "/x", {b"host": b"a.test/@b", **forwarded})
     proxies = TrustedProxies(["10.0.0.0/8"])
-    assert proxies.url(request, "/x", "10.0.0.1") == "https://b.test/x"
-    assert proxies.url(request, "/x", "192.0.2.1") == "http://localhost/x"
+    assert proxies.url(sent_by(request, sender="10.0.0.1"), "/x") == "https://b.test/x"
+    assert proxies.url(sent_by(request, sender="192.0.2.1"), "/x") == "http://localhost/x"
 
 
 REJECTIONS = {
@@ -182,7 +182,7 @@ def test_rejections_name_no_slot_or_construct(error_handler):
 
 
 def test_a_websocket_client_gets_the_programs_reason(site):
-    access = SocketAccess(site.site, Request("GET", "/"), "192.0.2.1", False)
+    access = socket_of(site.site, Request("GET", "/"), "192.0.2.1", False)
     assert trio.run(access.handle_message, "x") == '{"error": "not empty"}'
 
 

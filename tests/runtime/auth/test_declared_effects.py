@@ -7,8 +7,10 @@ from somac.check.passes import check
 from somac.cli import run_command
 from somac.load import load_text
 from somac.manifest import Manifest
+from somart.core.http.access.exchange import Exchange
 from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
+from tests.support.exchanges import respond, stream_check
 
 FILES = """
 cell Files {
@@ -53,7 +55,9 @@ def test_authentication_commits_once_for_a_request_and_never_for_a_head(files):
 
     async def repeat_as_a_stream_does():
         request = Request("GET", "/", {b"authorization": b"Bearer bob"})
-        return [(await files.site.streams.admit("ws", request, "::1")).user for _ in range(3)]
+        exchange = Exchange(request)
+        check = stream_check(files.site, "ws", exchange)
+        return [await check(None) and exchange.user for _ in range(3)]
 
     assert trio.run(repeat_as_a_stream_does) == ["bob"] * 3
     assert counts(files) == {"ann": 1, "wrong": 1, "bob": 1}
@@ -139,12 +143,12 @@ def test_a_download_that_only_enqueues_still_ends_with_its_rights(effect, is_che
 
     async def permissions():
         request = Request("GET", "/file", headers)
-        response = await served.site.respond(request, False)
+        response = await respond(served.site, request, False)
         assert response.status == 200
         if (access := response.access) is None:
             return []
         before = await access.holds(at_once=True)
-        await served.site.respond(Request("POST", "/hide"), False)
+        await respond(served.site, Request("POST", "/hide"), False)
         return [before, await access.holds(at_once=True)]
 
     assert trio.run(permissions) == ([True, False] if is_checked else [])

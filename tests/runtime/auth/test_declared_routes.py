@@ -13,6 +13,7 @@ from somac.manifest import Manifest
 from somart.client import _request
 from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
+from tests.support.exchanges import attempt, respond
 
 SHOP = """
 cell type Item { name: String, cents: Int }
@@ -140,10 +141,10 @@ def test_the_fast_path_uses_the_success_status_and_is_counted():
 
     async def main():
         request = Request("POST", "/tickets?name=a")
-        assert site.finish_attempt(request, site.attempt(request)).status == 201
-        assert site.attempt(Request("GET", "/my/orders")) is None
-        await site.respond(Request("POST", "/tickets"), True)
-        return (await site.respond(Request("GET", "/__soma/metrics"), True)).body.decode()
+        assert attempt(site, request).status == 201
+        assert attempt(site, Request("GET", "/my/orders")) is None
+        await respond(site, Request("POST", "/tickets"), True)
+        return (await respond(site, Request("GET", "/__soma/metrics"), True)).body.decode()
 
     text = trio.run(main)
     for status in (201, 422):

@@ -9,10 +9,10 @@ from somart.core.base.dashboard_token import dashboard_token
 from somart.core.base.url_credentials import redacted, without_url_paths
 from somart.core.errors import UNAVAILABLE, SomaError
 from somart.core.http.messages.message import Request
-from somart.core.http.servers.websocket import SocketAccess
 from somart.core.node.options import ServeOptions
 from somart.core.node.startup_banner import banner
 from tests.runtime.auth.served_programs import Served
+from tests.support.exchanges import attempt, respond, socket_of
 
 PROGRAM = """cell A {
     memory {
@@ -43,7 +43,7 @@ def serve(more=""):
 
 
 def get(site, target, local=True, **options):
-    return trio.run(site.respond, Request("GET", target, **options), local)
+    return trio.run(respond, site, Request("GET", target, **options), local)
 
 
 @pytest.mark.parametrize("client", REMOTE)
@@ -52,8 +52,8 @@ def test_a_remote_client_gets_a_fixed_text_and_the_id_of_a_log_line(client, caps
     request = Request("GET", "/fail", **options)
     bodies = (
         get(site, "/fail", local, **options).body,
-        site.finish_attempt(request, site.attempt(request), None, "", local).body,
-        trio.run(SocketAccess(site, request, "", local).handle_message, "hello"),
+        attempt(site, request, local).body,
+        trio.run(socket_of(site, request, "", local).handle_message, "hello"),
     )
     log = capsys.readouterr().err.splitlines()
     for body in map(json.loads, bodies):
@@ -79,7 +79,7 @@ def test_an_error_handler_gets_the_text_of_the_default_response():
 @pytest.mark.parametrize(("target", "status"), [("/secret", 500), ("/parse", 422), ("/batch", 500)])
 def test_encrypted_values_reach_neither_local_clients_nor_the_dashboard(target, status, capsys):
     site = serve()
-    response = trio.run(site.respond, Request("POST", target), True)
+    response = trio.run(respond, site, Request("POST", target), True)
     dashboard = get(site, f"/__soma/state?token={dashboard_token()}")
     assert (response.status, dashboard.status) == (status, 200)
     assert b"row-2" not in response.body + dashboard.body
@@ -92,7 +92,7 @@ def test_an_outage_keeps_its_retry_fields_and_hides_the_database(local, monkeypa
     reason = 'the database postgresql://db7:5432/shop is unavailable: no route to "db7"'
     error = SomaError(reason, UNAVAILABLE)
     error.stored = 3
-    body = json.loads(site.finish_attempt(request, site.attempt(request), error, "", local).body)
+    body = json.loads(attempt(site, request, local, failure=error).body)
     assert body["error"] == ("the database is unavailable" if local else "service unavailable")
     assert (body["definite"], body["stored"]) == (True, 3)
     monkeypatch.setattr(site.app, "start_failure", reason)

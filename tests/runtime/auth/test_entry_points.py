@@ -22,6 +22,7 @@ from somart.core.protocols.wire.handshake import Hello
 from somart.core.std.web.connections import _listen
 from somart.core.validation.handler_signature import ValidationError
 from tests.runtime.auth.served_programs import Served
+from tests.support.exchanges import attempt, respond
 
 SECRET = "s" * 40
 MANIFEST = """[auth.jwt]
@@ -99,14 +100,12 @@ def request(served, caller, target, value):
 def by_http(path, served, name, caller, value):
     cell = "B" if name == "imported" else "A"
     sent = request(served, caller, path.format(cell=cell, name=name, value=value), value)
-    trio.run(served.site.respond, sent, False)
+    trio.run(respond, served.site, sent, False)
 
 
 def by_fast_path(served, name, caller, value):
     async def send(sent):
-        if (ended := served.site.attempt(sent)) is None:
-            return await served.site.respond(sent, False)
-        return served.site.finish_attempt(sent, ended)
+        return attempt(served.site, sent) or await respond(served.site, sent, False)
 
     trio.run(send, request(served, caller, f"/{name}", value))
 
@@ -114,7 +113,7 @@ def by_fast_path(served, name, caller, value):
 def by_asgi(served, name, caller, value):
     sent = request(served, caller, f"/{name}", value)
     scope = {"type": "http", "method": "POST", "path": sent.path, "headers": sent.headers.items()}
-    trio.run(served.site.respond, request_of(scope, sent.body), False)
+    trio.run(respond, served.site, request_of(scope, sent.body), False)
 
 
 def by_websocket(served, name, caller, value):
@@ -122,7 +121,7 @@ def by_websocket(served, name, caller, value):
     handshake.headers[b"upgrade"] = b"websocket"
     if served.site.has_socket:
         with suppress(RequestRejected):
-            trio.run(SocketAccess(served.site, handshake, "", False).handle_message, str(value))
+            trio.run(SocketAccess(served.site, handshake).handle_message, str(value))
 
 
 def by_bus(dialled, served, name, caller, value):
@@ -181,6 +180,6 @@ def test_a_handler_runs_only_for_authorized_callers_with_valid_arguments(tmp_pat
 @pytest.mark.parametrize("method", ["TRACE", "CONNECT"])
 def test_unserved_methods_do_not_take_the_fast_path(method):
     served = Served("cell A { on act() { 1 } }")
-    assert served.site.attempt(Request(method, "/act")) is None
+    assert attempt(served.site, Request(method, "/act")) is None
     response = served.ask(method, "/act")
     assert (response.status, "GET" in response.headers["allow"]) == (405, True)

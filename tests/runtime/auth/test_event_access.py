@@ -6,6 +6,8 @@ import pytest
 import trio
 from trio.testing import wait_all_tasks_blocked
 
+from somart.core.http.access.evidence import Evidence
+from somart.core.http.access.exchange import Exchange
 from somart.core.http.messages.message import Request, TokenIdentity
 from somart.core.http.servers.sse import EventStream
 from somart.core.http.servers.websocket import SocketAccess
@@ -24,10 +26,8 @@ STREAMS = """
 EVENTS = ["ordered", "news", "inbox:ann", "inbox:bob", "other"]
 
 
-def request(target, user):
-    sent = Request("GET", target)
-    sent.bearer = user and TokenIdentity(user, (user,), float("inf"))
-    return sent
+def evidence_of(user):
+    return Evidence(user and TokenIdentity(user, (user,), float("inf")))
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,9 @@ def test_event_streams_live_and_resumed(target, user, expected):
         pipe = SimpleNamespace(
             send=send, try_send=lambda _: 0, receive=trio.testing.MemoryReceiveStream().receive_some
         )
-        response = await served.site.respond(request(target, user), False)
+        response = await served.site.respond(
+            Exchange(Request("GET", target), evidence=evidence_of(user))
+        )
         async with trio.open_nursery() as nursery:
             nursery.start_soon(EventStream(served.site, pipe, response, False, last_id).run, b"")
             await wait_all_tasks_blocked()
@@ -86,6 +88,7 @@ def test_event_streams_live_and_resumed(target, user, expected):
 )
 def test_websockets(handlers, user, expected):
     site = Served(f"cell A {{ {handlers} }}").site
-    socket = SocketAccess(site, request("/", user), "", False)
+    socket = SocketAccess(site, Request("GET", "/"))
+    socket._exchange.evidence = evidence_of(user)
     trio.run(socket.handle_message, "ordered")
     assert [name for name in EVENTS if trio.run(socket.receives, Event(name, ()))] == expected

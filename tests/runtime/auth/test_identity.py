@@ -20,6 +20,7 @@ from somart.core.http.servers.websocket import SocketAccess
 from somart.core.storage.interface import NotFetched
 from somart.embedded import open_app
 from tests.runtime.auth.served_programs import Served
+from tests.support.exchanges import respond
 
 SECRET = "s" * 32
 TOML = '[package]\nname = "app"\n[auth.jwt]\nsecret = "env:SECRET"\n'
@@ -194,12 +195,12 @@ def test_a_stream_ends_when_access_is_lost(handler, loss):
             try_send=lambda _: 0,
             receive=MemoryReceiveStream().receive_some,
         )
-        response = await served.site.respond(request, False)
+        response = await respond(served.site, request, False)
         await EventStream(served.site, pipe, response, False).run(b"")
 
     async def websocket():
         request = Request("GET", "/", {b"sec-websocket-protocol": f"bearer, {token}".encode()})
-        socket = SocketAccess(served.site, request, "", False)
+        socket = SocketAccess(served.site, request)
         await socket.handle_message("join")
         with served.app.events.subscribe(None) as feed:
             while event := await socket.next_event(feed):

@@ -15,6 +15,7 @@ import trio
 from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
 from tests.runtime.auth.token_settings import KEYS, OWN, SECRET, manifest_of
+from tests.support.exchanges import respond
 
 pytestmark = pytest.mark.slow
 
@@ -93,7 +94,7 @@ class ProviderHandler(BaseHTTPRequestHandler):
 
 async def get(served, target, cookies=""):
     headers = {b"host": b"shop.example", b"cookie": cookies.encode()}
-    return await served.site.respond(Request("GET", target, headers), False)
+    return await respond(served.site, Request("GET", target, headers), False)
 
 
 def cookies_of(response):

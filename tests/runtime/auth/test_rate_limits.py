@@ -12,10 +12,10 @@ from somac.manifest import Manifest
 from somart.core.base import limits
 from somart.core.http.access.rate_limiter import RateLimited, RateLimiter
 from somart.core.http.messages.message import Request
-from somart.core.http.servers.websocket import SocketAccess
 from somart.core.model.rate_limits import RateLimit
 from somart.core.txn.transaction import Transaction
 from tests.runtime.auth.served_programs import Served
+from tests.support.exchanges import attempt, socket_of
 
 API = """
 cell type Login { email: String, password: String }
@@ -109,13 +109,13 @@ def test_a_handler_that_is_served_by_name_is_limited_on_every_path():
     assert served.ask("POST", "/f", '{"n": "x"}').status == 422
     paths = ("/f/1", "/signal/f?n=1", "/A/f/1", "/f?n=1")
     assert [served.ask("GET", path).status for path in paths] == [200, 200, 429, 429]
-    assert served.site.attempt(Request("GET", "/f?n=1"), "127.0.0.1") is None
+    assert attempt(served.site, Request("GET", "/f?n=1"), sender="127.0.0.1") is None
 
 
 def test_websocket_handshakes_and_messages_count(api):
     async def session():
         request = Request("GET", "/", {b"authorization": b"Bearer ann", b"upgrade": b"websocket"})
-        access = SocketAccess(api.site, request, "192.0.2.1", False)
+        access = socket_of(api.site, request, "192.0.2.1", False)
         await access.admit()
         replies = [await access.handle_message("hi") for _ in range(4)]
         with pytest.raises(RateLimited):

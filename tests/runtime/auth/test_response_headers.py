@@ -8,6 +8,7 @@ from somart.core.http.messages.message import Request, RequestRejected
 from somart.core.http.messages.trusted_proxies import TrustedProxies
 from tests.runtime.auth.served_programs import Served
 from tests.runtime.auth.token_settings import manifest_of
+from tests.support.exchanges import sent_by
 
 PROGRAM = """cell Api CELL {
     on login() [POST "/login", public] { sign_in("ann") }
@@ -162,9 +163,9 @@ def test_a_limit_rejects_requests_whose_client_a_proxy_hides(listed, peer, heade
     proxies, request = TrustedProxies(listed), Request("GET", "/", dict([header]))
     if counted is None:
         with pytest.raises(RequestRejected, match="set X-Forwarded-For"):
-            proxies.limited_caller(request, peer)
+            proxies.limited_caller(sent_by(request, sender=peer))
     else:
-        assert proxies.limited_caller(request, peer) == counted
+        assert proxies.limited_caller(sent_by(request, sender=peer)) == counted
 
 
 @pytest.mark.parametrize(
@@ -188,9 +189,9 @@ def test_a_proxy_that_adds_no_header_is_told_from_a_direct_client(peer, sent, is
     request = Request("GET", "/", headers, http10=version == b"1.0")
     if is_proxy:
         with pytest.raises(RequestRejected, match="set X-Forwarded-For"):
-            TrustedProxies().limited_caller(request, peer)
+            TrustedProxies().limited_caller(sent_by(request, sender=peer))
     else:
-        assert TrustedProxies().limited_caller(request, peer) == peer
+        assert TrustedProxies().limited_caller(sent_by(request, sender=peer)) == peer
 
 
 @pytest.mark.parametrize(

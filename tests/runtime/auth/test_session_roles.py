@@ -11,6 +11,7 @@ from tests.runtime.auth.served_programs import Served
 from tests.runtime.auth.token_settings import manifest_of
 from tests.runtime.http.socket_nodes import HANDSHAKE, read_until
 from tests.support.clusters import Cluster, build
+from tests.support.exchanges import attempt, respond
 from tests.support.nodes import ServedNode
 from tests.support.waiting import wait_until
 
@@ -140,10 +141,10 @@ def test_the_roles_are_read_in_the_transaction_of_the_request():
     served = Served(PROGRAM)
     headers = {b"cookie": login(served, "ann")["Cookie"].encode()}
     grant(served, "ann", "admin")
-    assert trio.run(served.site.respond, Request("GET", "/vault", headers), False).status == 200
+    assert trio.run(respond, served.site, Request("GET", "/vault", headers), False).status == 200
 
     async def inline():
-        return served.site.attempt(Request("GET", "/vault", headers))
+        return attempt(served.site, Request("GET", "/vault", headers))
 
     assert trio.run(inline) is not None
     grant(served, "ann")

@@ -11,6 +11,7 @@ from trio.testing import MockClock
 from somac.manifest import parse_manifest
 from somart import SomaError
 from somart.core import parts
+from somart.core.http.access.exchange import Exchange
 from somart.core.http.auth import passwords
 from somart.core.http.messages.incoming_body import IncomingBody
 from somart.core.http.messages.message import Request
@@ -91,9 +92,8 @@ class Client:
 
     async def send(self, method, path, credential="", incoming=None):
         headers = {b"sec-fetch-site": b"same-origin", **self.credentials[credential]}
-        request = Request(method, path, headers)
-        request.incoming = incoming
-        return await self.served.site.respond(request, False)
+        exchange = Exchange(Request(method, path, headers), incoming=incoming)
+        return await self.served.site.respond(exchange)
 
     async def expire(self):
         self.now += YEAR

@@ -19,6 +19,7 @@ from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from somart.core.txn.transaction import drive
 from somart.core.values.each_steps import Steps
+from tests.support.exchanges import respond
 from tests.support.programs import compile_text
 
 Start = Callable[..., App]
@@ -209,7 +210,7 @@ def ask(app: App, target: str, body: object, key: str = "") -> Response:
     site.open()
     headers = {b"idempotency-key": key.encode()} if key else {}
     request = Request("POST", target, headers, json.dumps(body).encode())
-    response: Response = trio.run(site.respond, request, True)
+    response: Response = trio.run(respond, site, request, True)
     return response
 
 

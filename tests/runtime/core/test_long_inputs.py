@@ -27,6 +27,7 @@ from somart.core.txn.transaction import CURRENT
 from tests.compiler.typecheck.argument_trials import compiled
 from tests.compiler.typecheck.offline_builtins import offline_folder
 from tests.runtime.core.long_inputs import ALL_INPUTS, WITH_ADDRESSES, cases, request_body, served
+from tests.support.exchanges import respond
 
 LENGTH = 3000
 TOOL = 3  # an id of `sys.monitoring` that neither coverage nor a debugger takes
@@ -122,7 +123,7 @@ async def post(site, handler, name):
     content_type, body = request_body(name, LENGTH)
     request = Request("POST", f"/{handler}", {b"content-type": content_type.encode()}, body)
     with counting() as counter:
-        response = await site.respond(request, local=False)
+        response = await respond(site, request, local=False)
     return response.status, counter
 
 

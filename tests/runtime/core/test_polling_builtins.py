@@ -255,10 +255,10 @@ def test_others_are_served_while_a_large_body_is_validated(monkeypatch, last_id,
                 assert (await server.client().ask("POST", "/many", body))[0] == status
 
             nursery.start_soon(upload)
-            while not server.site._validating.locked():
+            while not server.site.admission._validating.locked():
                 await trio.lowlevel.checkpoint()
             assert await server.client().json("GET", "/ping") == {"result": 1}
-            assert server.site._validating.locked()
+            assert server.site.admission._validating.locked()
 
     run(test)
 

@@ -19,6 +19,7 @@ from somart.core.http.messages.limits import ServeLimits
 from somart.core.http.messages.message import Request
 from somart.core.txn.event_hub import Event, EventHub
 from tests.runtime.http.serve_cells import Harness, run, serving
+from tests.support.exchanges import respond
 from tests.support.nodes import Node
 from tests.support.programs import compile_text
 from tests.support.waiting import wait_until
@@ -187,7 +188,7 @@ def test_a_download_of_large_rows_has_small_pages():
     async def test():
         async with small_node() as server:
             await server.client().ask("POST", "/fill")
-            response = await server.site.respond(Request("GET", "/rows"), True)
+            response = await respond(server.site, Request("GET", "/rows"), True)
             chunks = []
             while chunk := await response.next_chunk():
                 chunks.append(chunk)

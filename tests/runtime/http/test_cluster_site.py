@@ -29,6 +29,7 @@ from somart.core.http.servers.application import SiteOptions
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from tests.runtime.http.serve_cells import PROGRAM, run, serving
+from tests.support.exchanges import respond
 
 
 @pytest.mark.parametrize(
@@ -93,7 +94,7 @@ def answer(node: Standing, *, local: bool = True, path: str, **headers: str) -> 
             site = Site(app, cell, SiteOptions(), ServerLog(requests=False), node=node)
             site.open()
             named = {k.replace("_", "-").encode(): v.encode() for k, v in headers.items()}
-            return await site.respond(Request("GET", path, named), local)
+            return await respond(site, Request("GET", path, named), local)
 
     return trio.run(ask)
 

@@ -15,6 +15,7 @@ from somart.core.http.servers import socket_streams
 from somart.core.http.servers.application import SiteOptions
 from somart.core.operations.access_log import ServerLog
 from tests.runtime.http.serve_cells import Client, Harness, opening_of_a_bus, run, serving
+from tests.support.exchanges import respond
 
 GET = b"GET /add/1/2 HTTP/1.1\r\nHost: here\r\n\r\n"
 THREE = b'{"result": 3}'
@@ -350,7 +351,7 @@ def test_health_ready_and_status_page() -> None:
             client = server.client()
             assert await client.json("GET", "/__soma/health") == {"status": "ok"}
             assert (await client.ask("GET", "/__soma/ready"))[0] == 200
-            server.site.ready = False
+            server.site.startup.stop()
             assert (await client.ask("GET", "/__soma/ready"))[0] == 503
             assert (await client.ask("GET", "/__soma/health"))[0] == 200
             token = f"{TOKEN_HEADER}: {dashboard_token()}"
@@ -369,14 +370,14 @@ def test_the_dashboard_is_local_only() -> None:
 
         async with serving() as server:
             assert (
-                await server.site.respond(Request("GET", "/__soma/"), local=False)
+                await respond(server.site, Request("GET", "/__soma/"), local=False)
             ).status == 403
-            health = await server.site.respond(Request("GET", "/__soma/health"), local=False)
+            health = await respond(server.site, Request("GET", "/__soma/health"), local=False)
             assert health.status == 200
         everywhere = SiteOptions(page_everywhere=True)
         async with serving(everywhere) as server:
             assert (
-                await server.site.respond(Request("GET", "/__soma/"), local=False)
+                await respond(server.site, Request("GET", "/__soma/"), local=False)
             ).status == 200
 
     run(test)

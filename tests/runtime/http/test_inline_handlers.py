@@ -19,6 +19,7 @@ from somart.core.http.servers import socket_poller
 from somart.core.operations.access_log import ServerLog
 from somart.core.storage.interface import Conflict
 from tests.runtime.http.serve_cells import Client, Harness, run, serving
+from tests.support.exchanges import attempt, respond
 
 CLIENTS = 20
 
@@ -274,9 +275,9 @@ def test_a_request_does_not_inherit_the_previous_trace() -> None:
         async with serving() as server:
             site = server.site
             header = b"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-            await site.respond(Request("GET", "/add/1/2", {b"traceparent": header}), True)
+            await respond(site, Request("GET", "/add/1/2", {b"traceparent": header}), True)
             assert trace_context.CURRENT.get() is not None
-            assert site.attempt(Request("GET", "/add/1/2")) is not None
+            assert attempt(site, Request("GET", "/add/1/2")) is not None
             assert trace_context.CURRENT.get() is None
 
     run(test, quiet=QUIET)

@@ -9,6 +9,7 @@ import trio
 from somart import SomaError, StandaloneEngine
 from somart.core.executor import call_queue
 from somart.core.http.messages.limits import ServeLimits
+from somart.core.http.messages.message import Caller
 from tests.runtime.http.serve_cells import Harness, run, serving
 from tests.support.programs import compile_text
 
@@ -61,7 +62,7 @@ def test_calls_beyond_the_limits_get_503(monkeypatch):
             assert (queue.running, queue.queued) == (1, 6)
             assert (await server.client().ask("GET", "/__soma/health"))[0] == 200
             with pytest.raises(SomaError, match="overloaded"):  # as for a WebSocket message
-                await server.site.invoke_queued("add", [], "")
+                await server.site.calls.invoke_queued(server.site.cell, "add", [], "", Caller())
             responses = [await client.answer() for client in clients]
             rejected = [
                 (s, h["retry-after"], json.loads(b)["definite"])

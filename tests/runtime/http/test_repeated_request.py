@@ -1,14 +1,26 @@
-"""A request that reuses the head of the previous one skips its constructor."""
+"""A request that repeats the head of the previous one is not parsed again."""
 
-from somart.core.http.messages.message import Request
+import pytest
+from msgspec.structs import asdict
+
+from somart.core.http.messages.limits import DEFAULT_LIMITS
+from somart.core.http.messages.request_parser import RequestParser
+
+HEAD = b"POST /a?b=1 HTTP/1.1\r\nHost: h\r\nCookie: c\r\nContent-Length: 3\r\n\r\n"
 
 
-def test_it_starts_with_the_fields_of_a_new_request(monkeypatch):
-    def fields(request):
-        names = set(Request.__slots__) - {"fast_path"}
-        return {name: getattr(request, name) for name in names if hasattr(request, name)}
+def last_request(*bodies):
+    parser = RequestParser(DEFAULT_LIMITS, None, "192.0.2.1", True)
+    for body in bodies:
+        parser.feed(HEAD + body)
+        request = parser.requests.pop()
+    return request
 
-    previous = Request("POST", "/a?b=1", {b"cookie": b"c"}, b"old")
-    monkeypatch.setattr("time.time", lambda: previous.received_at + 60)
-    new = Request("POST", "/a?b=1", {b"cookie": b"c"}, b"new")
-    assert fields(previous.again(b"new")) == fields(new)
+
+def test_it_has_the_fields_of_a_new_request():
+    assert asdict(last_request(b"old", b"new")) == asdict(last_request(b"new"))
+
+
+def test_a_request_cannot_be_changed():
+    with pytest.raises(AttributeError, match="immutable"):
+        last_request(b"old").body = b"new"

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from somart.core.http.messages.body_parsing import parse_json_body
 from somart.core.http.messages.message import Request, RequestRejected, Response
-from somart.core.http.routes.routing import HandlerCall, Router, StaticFile, SystemPage
+from somart.core.http.routes.routing import HandlerRoute, Router, StaticFile, SystemPage
 from somart.core.model.program_spec import HandlerInfo
 from somart.core.validation.dispatcher import visible_handlers
 from somart.core.validation.handler_signature import ValidationError
@@ -34,6 +34,21 @@ class Info:
         return len(self.params) - len(self.defaults)
 
 
+@dataclass(frozen=True)
+class HandlerCall:
+    handler: str
+    args: list
+    cell: str = "Shop"
+
+
+def routed(router, request):
+    """Return a route, or the call with its arguments if it leads to a handler."""
+    found = router.route(request)
+    if isinstance(found, HandlerRoute):
+        return HandlerCall(found.handler, found.bind(request), found.cell)
+    return found
+
+
 def router_of(cell, handlers, others=()):
     """Return a router for the handlers that the dispatcher publishes."""
     own = visible_handlers({info.name: info for info in handlers}, True)
@@ -52,7 +67,7 @@ def with_request(*params: str) -> Router:
 
 
 def route(method: str, target: str, body: bytes = b"", router: Router = PLAIN) -> Any:
-    return router.route(Request(method, target, {}, body))
+    return routed(router, Request(method, target, {}, body))
 
 
 @pytest.mark.parametrize(
@@ -179,7 +194,7 @@ def test_an_unknown_signal_is_not_found() -> None:
 )
 def test_the_type_of_a_body_is_respected(body: bytes, content_type: str, wanted: Any) -> None:
     headers = {b"content-type": content_type.encode()} if content_type else {}
-    found = PLAIN.route(Request("POST", "/one", headers, body))
+    found = routed(PLAIN, Request("POST", "/one", headers, body))
     assert found == HandlerCall("one", [wanted])
 
 
@@ -197,7 +212,7 @@ def test_the_type_of_a_body_is_respected(body: bytes, content_type: str, wanted:
 )
 def test_broken_bodies_are_rejected(body: bytes, content_type: str, status: int) -> None:
     with pytest.raises(RequestRejected) as refused:
-        PLAIN.route(Request("POST", "/one", {b"content-type": content_type.encode()}, body))
+        routed(PLAIN, Request("POST", "/one", {b"content-type": content_type.encode()}, body))
     assert refused.value.status == status
     assert not refused.value.closes
 
@@ -205,10 +220,10 @@ def test_broken_bodies_are_rejected(body: bytes, content_type: str, status: int)
 def test_a_compressed_body_is_not_text() -> None:
     headers = {b"content-type": b"application/json", b"content-encoding": b"gzip"}
     with pytest.raises(RequestRejected) as refused:
-        PLAIN.route(Request("POST", "/one", headers, gzip.compress(b'{"v": 1}')))
+        routed(PLAIN, Request("POST", "/one", headers, gzip.compress(b'{"v": 1}')))
     assert refused.value.status == 415
     assert refused.value.headers == (("Accept-Encoding", "identity"),)
-    plain = PLAIN.route(Request("POST", "/one", headers, b'{"v": 1}'))  # not actually compressed
+    plain = routed(PLAIN, Request("POST", "/one", headers, b'{"v": 1}'))  # not actually compressed
     assert plain == HandlerCall("one", [1])
 
 
@@ -222,7 +237,7 @@ def test_a_form_with_files() -> None:
     body = b"".join(b"--x\r\n%b\r\n" % part for part in parts) + b"--x--\r\n"
     headers = {b"content-type": b"multipart/form-data; boundary=x"}
     router = Router("Shop", [Info("save", ("title", "file"), ("String", "List<Map>"))])
-    call = router.route(Request("POST", "/save", headers, body))
+    call = routed(router, Request("POST", "/save", headers, body))
     title, files = call.args
     assert title == 'tea & "milk"=1'
     assert files[0] == {"name": "a b.txt", "type": "text/plain", "bytes": 6, "text": "hello\n"}
@@ -374,7 +389,7 @@ def test_arguments_of_other_cells_are_checked_as_well() -> None:
 
 def test_a_catch_all_handler_shadows_other_cells() -> None:
     catching = Router(
-        "Web", [Info("request", ("m", "p", "b"))], others=[("Store", Info("all", ()))]
+        "Shop", [Info("request", ("m", "p", "b"))], others=[("Store", Info("all", ()))]
     )
     assert route("GET", "/Store/all", router=catching) == HandlerCall(
         "request", ["GET", "/Store/all", ""]
@@ -382,7 +397,9 @@ def test_a_catch_all_handler_shadows_other_cells() -> None:
 
 
 def test_pages_and_files_come_before_handlers() -> None:
-    router = Router("C", [Info("static", ()), Info("signal", ()), Info("request", ("m", "p", "b"))])
+    router = Router(
+        "Shop", [Info("static", ()), Info("signal", ()), Info("request", ("m", "p", "b"))]
+    )
     assert route("GET", "/static/a%20b.css?v=1", router=router) == StaticFile("a b.css")
     assert route("GET", "/__soma", router=router) == SystemPage("")
     assert route("GET", "/__soma/", router=router) == SystemPage("")

@@ -152,14 +152,14 @@ def test_requests_wait_only_for_a_short_start():
             site = Site(app, type(app.Shop), SiteOptions(), ServerLog())
             with app.startup.busy("old nodes run", 0), trio.fail_after(1):
                 with pytest.raises(SomaError, match="not ready: old nodes run"):
-                    await site.invoke("show", [])
-                assert site.unready_reason() == "old nodes run"
+                    await site.calls.invoke(site.cell, "show", [])
+                assert site.startup.unready_reason() == "old nodes run"
             async with trio.open_nursery() as nursery:
                 with app.startup.busy("starting", limits.START_LONGEST_HOLD_SECONDS):
-                    nursery.start_soon(site.invoke, "fill", [])
+                    nursery.start_soon(site.calls.invoke, site.cell, "fill", [])
                     await wait_all_tasks_blocked()
                 site.open()
-            assert await site.invoke("show", []) == STORED
+            assert await site.calls.invoke(site.cell, "show", []) == STORED
             stopped = Site(app, type(app.Shop), SiteOptions(), ServerLog())
             stopped.stop()
             with pytest.raises(SomaError, match="stopped before it was ready"):

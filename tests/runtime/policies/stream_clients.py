@@ -5,6 +5,8 @@ from contextlib import asynccontextmanager
 
 import trio
 
+from somart.core.http.access.evidence import Evidence
+from somart.core.http.access.exchange import Exchange
 from somart.core.http.auth.credentials import credentials_of
 from somart.core.http.messages.message import Request, TokenIdentity
 from somart.core.http.servers.application import SiteOptions, served_cell
@@ -57,7 +59,8 @@ class Clients:
         self.site.open()
 
     async def stream(self, target, user, last_id=""):
-        response = await self.site.respond(_request(target, user), False)
+        exchange = Exchange(Request("GET", target), evidence=_evidence_of(user))
+        response = await self.site.respond(exchange)
         assert response.status == 200, response.body
         client = StreamClient()
         self._nursery.start_soon(EventStream(self.site, client, response, False, last_id).run, b"")
@@ -67,7 +70,8 @@ class Clients:
     async def socket(self, user, message):
         """Return the events of a WebSocket that has sent a message, as a list that grows."""
         await self.site.app.events.catch_up()
-        access, events = SocketAccess(self.site, _request("/", user), "", False), []
+        access, events = SocketAccess(self.site, Request("GET", "/")), []
+        access._exchange.evidence = _evidence_of(user)
 
         async def listen(task_status):
             with access.subscribed() as feed:
@@ -87,7 +91,5 @@ async def clients_of(app):
         nursery.cancel_scope.cancel()
 
 
-def _request(target, user):
-    request = Request("GET", target)
-    request.bearer = TokenIdentity(user, (), float("inf"))
-    return request
+def _evidence_of(user):
+    return Evidence(TokenIdentity(user, (), float("inf")))

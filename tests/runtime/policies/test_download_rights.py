@@ -9,6 +9,7 @@ from somart import SomaError
 from somart.core.context.call_context import SYSTEM
 from somart.core.http.messages.message import Request
 from tests.runtime.auth.served_programs import Served
+from tests.support.exchanges import respond
 
 PROGRAM = """
 cell type Row { team: String }
@@ -46,7 +47,7 @@ def served():
 @pytest.mark.parametrize("team", ["usual", "rare", "other"])
 def test_a_download_fails_if_rows_like_those_sent_are_hidden(served, path, team):
     async def download():
-        response = await served.site.respond(Request("GET", path, {}), False)
+        response = await respond(served.site, Request("GET", path, {}), False)
         lines = (await response.next_chunk()).count(b"\n")
         assert 3 < lines < 1400
         await served.app.invoke("A", "close", [team], caller=SYSTEM)
@@ -63,7 +64,7 @@ def test_a_download_fails_if_rows_like_those_sent_are_hidden(served, path, team)
 
 def test_a_download_fails_although_the_right_is_back_by_its_end(served):
     async def download():
-        response = await served.site.respond(Request("GET", "/rows", {}), False)
+        response = await respond(served.site, Request("GET", "/rows", {}), False)
         await response.next_chunk()
         await served.app.invoke("A", "close", ["rare"], caller=SYSTEM)
         while await response.next_chunk():

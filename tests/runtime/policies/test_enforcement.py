@@ -8,6 +8,7 @@ import trio
 from somart import SomaError
 from somart.core.context.call_context import SYSTEM, Identity
 from somart.core.executor.app import App
+from somart.core.http.access.exchange import Exchange
 from somart.core.http.messages.message import Request
 from somart.core.http.servers.websocket import SocketAccess
 from somart.core.policies.slot_policy import Denial, Forbidden
@@ -17,6 +18,7 @@ from somart.core.values.json_codec import from_json, to_json
 from somart.data_commands.row_import import import_rows
 from somart.testing import TestApp
 from tests.runtime.policies.policy_programs import Service
+from tests.support.exchanges import respond
 
 PROGRAM = """
 cell type Doc { team: String, title: String, size: Int }
@@ -189,8 +191,8 @@ def opening(service, user, target):
 @pytest.mark.parametrize("user", ["ann", "eve", None])
 def test_listeners_receive_only_rows_that_they_may_read(service, user):
     async def main():
-        stream = await service.site.respond(opening(service, user, "/news"), False)
-        socket = SocketAccess(service.site, opening(service, user, "/"), "", False)
+        stream = await respond(service.site, opening(service, user, "/news"), False)
+        socket = SocketAccess(service.site, opening(service, user, "/"))
         assert await socket.handle_message("") == str(int(user == "ann"))
         with service.app.events.subscribe() as feed:
             for kind in range(9):
@@ -206,13 +208,13 @@ def test_listeners_receive_only_rows_that_they_may_read(service, user):
 
 def test_a_stream_is_checked_again_with_the_rights_of_its_client(service):
     async def main():
-        request, info = opening(service, "joe", "/watch/1"), service.app.ready("A", "watch").info
+        exchange = Exchange(opening(service, "joe", "/watch/1"))
         await service.app.invoke("A", "enrol", ["joe", "red"])
-        assert (await service.site.respond(request, False)).stream
-        assert await service.site.streams._dry_run(info, request, "", None, False)
+        assert (await service.site.respond(exchange)).stream
+        assert await service.site.streams._dry_run(exchange, exchange.route, False)
         await service.app.invoke("A", "enrol", ["joe", "blue"])
         with pytest.raises(SomaError, match="none"):
-            await service.site.streams._dry_run(info, request, "", None, False)
+            await service.site.streams._dry_run(exchange, exchange.route, False)
 
     trio.run(main)
 

@@ -14,6 +14,7 @@ from somart.core.http.servers.application import SiteOptions, served_cell
 from somart.core.http.servers.asgi_adapter import Application, HostedResponse
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
+from tests.support.exchanges import respond
 from tests.support.faces import add_faces
 
 
@@ -41,7 +42,7 @@ async def _converse(app: App, requests: list[dict[str, Any]], folder: Path) -> N
     for wanted in requests:
         body = wanted.get("body", "").encode()
         request = Request(wanted["method"], wanted["path"], {}, body)
-        response = await site.respond(request, local=True)
+        response = await respond(site, request, local=True)
         if response.application is not None:
             response.status, response.body = await collect_response(response.application, request)
         _compare(wanted, response)

@@ -13,6 +13,7 @@ from somart.core.http.servers.application import SiteOptions
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
 from tests.backends.postgres import lossy_peers
+from tests.support.exchanges import respond
 from tests.system.model.history_recorder import (
     ABORTED,
     CONFLICTED,
@@ -43,7 +44,7 @@ class ForwardingCluster(PostgresCluster):
         log = ServerLog(requests=False, stream=StringIO())
         site = self._sites[app] = Site(app, app.spec.cells[0], SiteOptions(), log, member)
         await member.link_peers(site, ("127.0.0.1", 0))
-        receive = site.forwarding._receive
+        receive = site.calls.forwarding._receive
 
         def receive_or_hold(*message):
             if node in self._held:
@@ -51,18 +52,18 @@ class ForwardingCluster(PostgresCluster):
             else:
                 receive(*message)
 
-        site.forwarding._receive = receive_or_hold
+        site.calls.forwarding._receive = receive_or_hold
         site.open()
 
     async def run(self, scenario, program):
         history = await super().run(scenario, program)
-        results = (site.forwarding._results for site in self._sites.values())
+        results = (site.calls.forwarding._results for site in self._sites.values())
         history.forwarded = sum(results, Counter())
         return history
 
     async def invoke(self, request, app):
         target = f"/{request.handler}/{request.number}/{request.k}/{request.v}"
-        response = await self._sites[app].respond(Request("POST", target), True)
+        response = await respond(self._sites[app], Request("POST", target), True)
         if response.status == 409 and b"violates the rule" in response.body:
             return violated(request)
         return STATUSES.get(response.status, ERROR), json.loads(response.body)

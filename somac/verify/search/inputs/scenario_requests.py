@@ -14,8 +14,8 @@ from somart.core.executor.app import App
 from somart.core.http.messages.message import Request, RequestRejected, Response
 from somart.core.http.routes.response_builder import error_reply, reply
 from somart.core.http.routes.result_encoding import encoding_result
-from somart.core.http.routes.routing import GuardedRoute, HandlerCall
-from somart.core.http.servers.site_routing import make_route_table, make_router
+from somart.core.http.routes.routing import HandlerRoute
+from somart.core.http.routes.site_routing import make_route_table, make_router
 from somart.core.txn.cell import Cell
 from somart.core.validation.dispatcher import Dispatcher
 from somart.core.validation.handler_signature import ValidationError
@@ -37,7 +37,6 @@ class ModelServer:
         self._app = app
         self._call_as = call_as
         self._run = run
-        self._served = dispatcher.served
         self._router = make_router(dispatcher, routes)
         self._browser = Browser(app.spec)
 
@@ -58,10 +57,10 @@ class ModelServer:
     def _respond(self, request: Request, user: str | None) -> Response:
         """Route a request, and call its handler as `user`. Only sign-in is checked."""
         route = self._router.route(request)
-        if not isinstance(route, HandlerCall | GuardedRoute):
+        if not isinstance(route, HandlerRoute):
             return Response(404)
-        args = (route.call() if isinstance(route, GuardedRoute) else route).args
-        cell = self._app.cells[route.cell or self._served]
+        args = route.bind(request)
+        cell = self._app.cells[route.cell]
         info = cell.soma_handlers[route.handler]
         if info.access and (info.access.user or info.access.roles) and not user:
             return Response(401)

@@ -1,4 +1,5 @@
 """Decides who may call, how often, and what a stream may show.
 
-Read `admission` first, then `authenticator` and `rate_limiter`.
+Read `admission` first, with `exchange`, then `credential_check`, `session_confirmation` and
+`authenticator`.
 """

@@ -11,12 +11,13 @@ import re
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
+from msgspec.structs import replace
+
 from ...context.call_context import KEY_OPERATOR_ROLE, OPERATOR_ROLE, READ_ONLY_OPERATOR
-from ...model.program_spec import HandlerInfo
+from ...model.program_spec import AccessPolicy, HandlerInfo
 from ...storage.rows import TableEntry
 from ...txn.sessions import Session, SessionToken
 from ...txn.transaction import SESSION
@@ -34,6 +35,8 @@ from ..messages.message import Caller as Caller
 from ..messages.message import Headers, Request, RequestRejected, Response, TokenIdentity
 from ..messages.trusted_proxies import TrustedProxies
 from ..routes.request_value import cookies_of, value_of
+lazy from .evidence import Evidence
+lazy from .exchange import Exchange
 
 _READING = frozenset({"GET", "HEAD"})
 _OWN_PAGES = frozenset({b"same-origin", b"none"})
@@ -65,7 +68,7 @@ class Authenticator:
         credentials: Credentials,
         origins: CorsPolicy,
         proxies: TrustedProxies,
-        is_revoked: Callable[[Request, Session], bool],
+        is_revoked: Callable[[Evidence, Session], bool],
         claims: Type,
         handlers: Sequence[AuthenticatingHandler] = (),
         reads_url: bool = False,
@@ -90,39 +93,24 @@ class Authenticator:
         self._proxied = bool(proxies)
         self._is_revoked = is_revoked
 
-    def admit(
-        self, info: HandlerInfo, request: Request, sender: str, dashboard: bool = False
-    ) -> Caller:
-        """Return the caller. Raises RequestRejected: 401 if unknown, 403 without the role.
+    def admit(self, info: HandlerInfo, exchange: Exchange, dashboard: bool = False) -> Caller:
+        """Set and return the caller. Raises RequestRejected: 401 if unknown, 403 without the role.
 
-        For the `dashboard`, the caller need not have the claims that the program declares, and a
-        provider's roles count only through `operator_role`.
+        For the `dashboard`, the caller need not have the claims that the program declares.
         """
-        if dashboard:
-            caller = self.identify(info, request, sender)
-            if request.bearer is not None and not request.bearer.is_own:
-                roles = [OPERATOR_ROLE] if request.bearer.is_operator else []
-                if request.bearer.is_read_only_operator:
-                    roles.append(READ_ONLY_OPERATOR)
-                caller = caller._replace(roles=tuple(roles))
-            elif KEY_OPERATOR_ROLE in caller.roles and self._by_key(request) is not None:
-                caller = caller._replace(roles=(*caller.roles, OPERATOR_ROLE))
-        else:
-            caller = self.typed_caller(info, request, sender)
-        unaccepted = (request.identified or NOBODY).problem
-        if not caller.proof and (unaccepted or self._token_for(info, request) is not None):
-            detail = f"invalid token: {request.token_error or unaccepted or caller.problem}"
-            message = "the token is invalid or has expired"
-            sent = request.headers.get(b"authorization", b"").lower()
-            if sent.startswith(b"basic ") and any(handler.is_basic for handler in self.handlers):
-                message = "the user name or password is wrong"
-            raise self._unauthorized(message, detail, invalid=True)
-        if request.user not in (None, caller.user):  # a stream, also with optional authentication
+        request, evidence = exchange.request, exchange.evidence
+        caller = self._operator(info, exchange) if dashboard else self.typed_caller(info, exchange)
+        if not caller.proof:
+            unaccepted = "" if evidence.verdict is None else evidence.verdict.caller.problem
+            if unaccepted or self._token_for(info, request) is not None:
+                raise self._invalid(request, evidence.token_error or unaccepted or caller.problem)
+        # A stream or an upload is admitted repeatedly, and must not go on anonymously.
+        if exchange.caller is not None and exchange.caller.user not in (None, caller.user):
             raise self._unauthorized("the session has ended", caller.problem)
-        request.user = caller.user
-        denied = denial(
-            info, Principal(caller.user, caller.roles, partial(self._is_signed, request))
-        )
+        if info.access is not None and self._credentials.webhooks:
+            caller = caller._replace(signers=self._signers(info.access, exchange))
+        exchange.caller = caller
+        denied = denial(info, Principal(caller.user, caller.roles, caller.is_signed_by))
         if denied is None:
             return caller
         wanted = " or ".join(denied.names)
@@ -143,6 +131,26 @@ class Authenticator:
         reason = f"authentication required: log in, or send {self._expected_header()} …"
         raise self._unauthorized(reason, caller.problem, _key_of(request.headers) is not None)
 
+    def _operator(self, info: HandlerInfo, exchange: Exchange) -> Caller:
+        """Return a dashboard's caller. A provider's roles count only through `operator_role`."""
+        caller, bearer = self.identify(info, exchange), exchange.evidence.bearer
+        if bearer is not None and not bearer.is_own:
+            roles = [OPERATOR_ROLE] if bearer.is_operator else []
+            if bearer.is_read_only_operator:
+                roles.append(READ_ONLY_OPERATOR)
+            return caller._replace(roles=tuple(roles))
+        if KEY_OPERATOR_ROLE in caller.roles and self._by_key(exchange.request) is not None:
+            return caller._replace(roles=(*caller.roles, OPERATOR_ROLE))
+        return caller
+
+    def _invalid(self, request: Request, problem: str) -> RequestRejected:
+        """Return the 401 for a token or password that identifies nobody."""
+        message = "the token is invalid or has expired"
+        sent = request.headers.get(b"authorization", b"").lower()
+        if sent.startswith(b"basic ") and any(handler.is_basic for handler in self.handlers):
+            message = "the user name or password is wrong"
+        return self._unauthorized(message, f"invalid token: {problem}", invalid=True)
+
     def _expected_header(self) -> str:
         """Return the start of a header that this program accepts as a credential."""
         names = {handler.source: handler.name for handler in reversed(self.handlers)}
@@ -150,9 +158,9 @@ class Authenticator:
             return f"{names[HEADER]}:"
         return f"Authorization: {self._scheme}"
 
-    def typed_caller(self, info: HandlerInfo, request: Request, sender: str) -> Caller:
+    def typed_caller(self, info: HandlerInfo, exchange: Exchange) -> Caller:
         """Return the caller with the claims that the program sees, or nobody if they do not fit."""
-        caller = self.identify(info, request, sender)
+        caller = self.identify(info, exchange)
         if not self._has_typed_claims or caller.user is None:
             return caller
         try:
@@ -172,57 +180,76 @@ class Authenticator:
         more = "".join(f', {name}="{value}"' for name, value in parameters.items() if value)
         return (("WWW-Authenticate", f'{self._scheme} realm="{self._program}"{more}'),)
 
-    def _is_signed(self, request: Request, senders: Sequence[str]) -> bool:
-        if opens_socket(request):
-            return False  # a signature of the handshake says nothing about the messages
-        if request.transfer_caller is not None and not set(senders).isdisjoint(request.signers):
-            return True  # its timestamp may be too old by now
+    def _signers(self, access: AccessPolicy, exchange: Exchange) -> frozenset[str]:
+        """Return those of the senders that an access rule names who have signed the request."""
+        request, transfer = exchange.request, exchange.evidence.transfer
+        senders = [*group for group in access.signer_groups]
+        # A signature of a handshake says nothing about the messages.
+        if not senders or opens_socket(request):
+            return frozenset()
+        if transfer is not None and transfer.signers:
+            return transfer.signers  # their timestamp may be too old by now
         headers = {n.decode("latin-1"): v.decode("latin-1") for n, v in request.headers.items()}
         webhooks = self._credentials.webhooks
         known = [name for name in senders if name in webhooks]
-        signers = [name for name in known if webhooks[name].signed(headers, request.body)]
-        request.signers = tuple({*request.signers, *signers})
-        return bool(signers)
+        return frozenset(name for name in known if webhooks[name].signed(headers, request.body))
 
-    def address(self, request: Request, sender: str) -> str:
+    def address(self, request: Request) -> str:
         """Return the client's address: the one a trusted proxy reports, else the peer's."""
-        return self._proxies.caller(request, sender) if self._proxied else sender
+        return self._proxies.caller(request) if self._proxied else request.sender
 
     # --- identifying the caller ------------------------------------------------------------------
 
-    async def verify_token(self, info: HandlerInfo, request: Request) -> None:
+    async def verify_token(self, info: HandlerInfo, exchange: Exchange) -> None:
         """Verify the request's bearer token for `admit`. Raises RequestRejected (503)."""
         if info.identifies_caller and self._takes_bearer:
-            _adopt_browser_token(info, request, self._token_pattern)
-            if not self.recall_token(info, request):
-                await self._verify(request)
+            exchange.request = _with_browser_token(info, exchange.request, self._token_pattern)
+            await self._verify(exchange)
 
-    async def _verify(self, request: Request) -> None:
-        tokens, token = self._credentials.tokens, self._token_for(None, request)
-        if tokens is not None and token is not None and request.bearer is None:
-            found = tokens.recall(token) or await tokens.verify(token)
-            if isinstance(found, str):
-                request.token_error = found
+    async def _verify(self, exchange: Exchange) -> None:
+        tokens, token = self._credentials.tokens, self._token_for(None, exchange.request)
+        if tokens is not None and token is not None and exchange.evidence.bearer is None:
+            verified = tokens.recall(token) or await tokens.verify(token)
+            if isinstance(verified, str):
+                exchange.evidence = replace(exchange.evidence, token_error=verified)
             else:
-                request.bearer = found
+                exchange.evidence = replace(exchange.evidence, bearer=verified)
 
-    async def revocable(self, request: Request, sender: str) -> list[Session]:
+    def _recalls(self, token: str, exchange: Exchange) -> bool:
+        """Return whether a token is known to be valid, and then add it to the evidence."""
+        if exchange.evidence.bearer is not None:
+            return True
+        tokens = self._credentials.tokens
+        if tokens is None or (bearer := tokens.recall(token)) is None:
+            return False
+        exchange.evidence = replace(exchange.evidence, bearer=bearer)
+        return True
+
+    def recall_token(self, info: HandlerInfo, exchange: Exchange) -> bool:
+        """Return whether `admit` needs neither `verify_token` nor an `[authenticate]` handler."""
+        request = exchange.request
+        if (token := self._token_for(info, request)) is not None:
+            return self._recalls(token, exchange)
+        if self._takes_bearer and _may_have_browser_token(request):
+            return False
+        return not (self.handlers and self.needs_handler(info, exchange))
+
+    async def revocable(self, exchange: Exchange) -> list[Session]:
         """Return what `sign_out()` revokes, also in a handler that ignores who calls it."""
         with suppress(RequestRejected):  # such a handler does not depend on the provider
-            await self._verify(request)
-        return self.sessions(request, sender)
+            await self._verify(exchange)
+        return self.sessions(exchange)
 
-    def recall_revocable(self, request: Request, sender: str) -> list[Session] | None:
+    def recall_revocable(self, exchange: Exchange) -> list[Session] | None:
         """Return what `revocable` would, or None if that or the response may have to wait."""
-        tokens, token = self._credentials.tokens, self._token_for(None, request)
-        if tokens and token and request.bearer is None:
-            request.bearer = tokens.recall(token)
-        is_unverified = token is not None and request.bearer is None
-        return None if self.has_providers or is_unverified else self.sessions(request, sender)
+        token = self._token_for(None, exchange.request)
+        if self.has_providers or (token is not None and not self._recalls(token, exchange)):
+            return None
+        return self.sessions(exchange)
 
-    def sessions(self, request: Request, sender: str) -> list[Session]:
+    def sessions(self, exchange: Exchange) -> list[Session]:
         """Return the sessions of the verified token and the cookie. The first one is the caller."""
-        bearer, cookie = request.bearer, self.session_token(request, sender)
+        bearer, cookie = exchange.evidence.bearer, self.session_token(exchange)
         return ([_session_of(bearer)] if bearer else []) + ([cookie.session] if cookie else [])
 
     def may_be_revoked(self, request: Request) -> bool:
@@ -232,23 +259,13 @@ class Authenticator:
         """
         if self.has_providers and request.method != "GET":
             return True
-        has_token = self._token_for(None, request) is not None or "access_token=" in request.query
-        return has_token or self.may_have_session(request)
+        return self.may_have_session(request) or self._token_for(None, request) is not None
 
-    def recall_token(self, info: HandlerInfo, request: Request) -> bool:
-        """Return whether `admit` needs no `verify_token`: there is no token, or it is known."""
-        tokens, token = self._credentials.tokens, self._token_for(info, request)
-        if tokens and token and request.bearer is None:
-            request.bearer = tokens.recall(token)
-        if self.needs_handler(info, request):
-            return False
-        return "access_token=" not in request.query if token is None else request.bearer is not None
-
-    def needs_handler(self, info: HandlerInfo, request: Request) -> bool:
+    def needs_handler(self, info: HandlerInfo, exchange: Exchange) -> bool:
         """Return whether the `[authenticate]` handlers must run: no valid token or key precedes."""
         if not (self.handlers and info.identifies_caller):
             return False
-        return request.bearer is None and self._by_key(request) is None
+        return exchange.evidence.bearer is None and self._by_key(exchange.request) is None
 
     def _by_key(self, request: Request) -> Caller | None:
         keys = self._credentials.keys
@@ -267,41 +284,42 @@ class Authenticator:
         scheme, _, token = request.headers.get(_AUTHORIZATION, b"").decode("latin-1").partition(" ")
         return token.strip() if scheme.lower() in tokens.schemes else None
 
-    def identify(self, info: HandlerInfo, request: Request, sender: str) -> Caller:
+    def identify(self, info: HandlerInfo, exchange: Exchange) -> Caller:
         """Return the user that a token, an API key, a handler or a session proves, or nobody."""
-        bearer = request.bearer
-        if bearer is not None:
+        request, evidence = exchange.request, exchange.evidence
+        if (bearer := evidence.bearer) is not None:
             has_expired = (self._credentials.clock or time.time)() >= bearer.expires
-            if has_expired and request.transfer_caller is None:
+            if has_expired and evidence.transfer is None:
                 return Caller(problem="it has expired")
-            if self._is_revoked(request, _session_of(bearer)):
+            if self._is_revoked(evidence, _session_of(bearer)):
                 return Caller(problem="sign_out has revoked it")
             caller = Caller(bearer.user, bearer.roles, _BY_TOKEN, claims=bearer.claims)
-            return self._with_current_roles(caller, request) if bearer.is_own else caller
-        caller = self._by_key(request) or request.identified or NOBODY
-        if caller.user is not None:
-            return caller
-        token = self.session_token(request, sender)
+            return self._with_current_roles(caller, evidence) if bearer.is_own else caller
+        if (key_holder := self._by_key(request)) is not None:
+            return key_holder
+        if evidence.verdict is not None and evidence.verdict.caller.user is not None:
+            return evidence.verdict.caller
+        token = self.session_token(exchange)
         if token is None:
             if self.may_have_session(request):
                 return Caller(problem="the session cookie is invalid or has expired")
             return Caller(problem="the API key is unknown") if _key_of(request.headers) else NOBODY
         session = token.session
-        if self._is_revoked(request, session):
+        if self._is_revoked(evidence, session):
             return Caller(problem="sign_out has revoked the session")
         reason = self.csrf_reason(info, request)
         if reason:
             return Caller(rejection=reason)
         claims = parse_json(session.claims) if session.claims else None
         caller = Caller(session.user, session.roles, token=token, claims=claims)
-        return self._with_current_roles(caller, request)
+        return self._with_current_roles(caller, evidence)
 
-    def _with_current_roles(self, caller: Caller, request: Request) -> Caller:
+    def _with_current_roles(self, caller: Caller, evidence: Evidence) -> Caller:
         if not self._reads_roles:
             return caller
-        if request.roles is None:
+        if evidence.roles is None:
             return Caller(problem="the [session_roles] handler has not accepted it")
-        return caller._replace(roles=request.roles)
+        return caller._replace(roles=evidence.roles)
 
     def csrf_reason(self, info: HandlerInfo, request: Request) -> str:
         """Return why another site may have triggered this request, or "" if none can have."""
@@ -316,65 +334,62 @@ class Authenticator:
 
     # --- sessions --------------------------------------------------------------------------------
 
-    def cookie_name(self, request: Request, sender: str) -> str:
+    def cookie_name(self, request: Request) -> str:
         """Return the name of the session cookie.
 
         Cookies are shared by all ports of a host, so the default includes the program's name. Over
         HTTPS the `__Host-` prefix keeps other hosts of the domain from setting it.
         """
-        return ("__Host-" if self._proxies.secure(request, sender) else "") + self._cookie_name
+        return ("__Host-" if self._proxies.secure(request) else "") + self._cookie_name
 
     def may_have_session(self, request: Request) -> bool:
         """Return whether the request has a session cookie, without verifying it."""
         return self._cookie_name.encode() in request.headers.get(b"cookie", b"")
 
-    def session_token(self, request: Request, sender: str) -> SessionToken | None:
+    def session_token(self, exchange: Exchange) -> SessionToken | None:
         """Return the request's signed and unexpired session, whether revoked or not."""
+        request, transfer = exchange.request, exchange.evidence.transfer
         if not self.may_have_session(request):
             return None
-        if request.transfer_caller is not None and request.transfer_caller.token is not None:
-            return request.transfer_caller.token
-        token = cookies_of(request).get(self.cookie_name(request, sender))
+        if transfer is not None and transfer.token is not None:
+            return transfer.token
+        token = cookies_of(request).get(self.cookie_name(request))
         return None if token is None else self._credentials.sessions.read(token)
 
-    def other_cookies(self, request: Request, sender: str) -> dict[str, str]:
+    def other_cookies(self, request: Request) -> dict[str, str]:
         """Return the cookies of a request without the session cookie."""
-        own = self.cookie_name(request, sender)
+        own = self.cookie_name(request)
         return {name: value for name, value in cookies_of(request).items() if name != own}
 
     def sign(
-        self,
-        response: Response,
-        signed: Mapping[Any, TableEntry | None],
-        request: Request,
-        sender: str,
+        self, response: Response, signed: Mapping[Any, TableEntry | None], request: Request
     ) -> None:
         """Set or clear the session cookie, if the handler has signed a user in or out."""
         if SESSION not in signed:
             return
         if (entry := signed[SESSION]) is not None:
-            response.headers += self.session_cookie(request, sender, entry.value)
+            response.headers += self.session_cookie(request, entry.value)
             return
         if not _SENT_BY_BROWSERS.isdisjoint(request.headers):
             # The open page enters the back/forward cache only after `Clear-Site-Data` has acted.
             # Chromium discards it if a cookie has changed, but a deletion alone is not enough for
             # the page to which the login has redirected.
-            response.headers += (cookie_header(self.cookie_name(request, sender), "", 1),)
-        response.headers += self.session_cookie(request, sender, None)
+            response.headers += (cookie_header(self.cookie_name(request), "", 1),)
+        response.headers += self.session_cookie(request, None)
         response.headers += (("Clear-Site-Data", '"cache"'),)
 
-    def renewal(self, caller: Caller, request: Request, sender: str) -> Headers:
+    def renewal(self, caller: Caller, exchange: Exchange) -> Headers:
         """Return the header that renews the caller's session cookie, if that is stale."""
         token = caller.token
         # The session may have been revoked while the handler ran.
-        if token and token.stale and not self._is_revoked(request, token.session):
-            return self.session_cookie(request, sender, token.session)
+        if token and token.stale and not self._is_revoked(exchange.evidence, token.session):
+            return self.session_cookie(exchange.request, token.session)
         return ()
 
-    def session_cookie(self, request: Request, sender: str, session: Session | None) -> Headers:
+    def session_cookie(self, request: Request, session: Session | None) -> Headers:
         """Return the header that sets or clears the session. Raises ValueError if too long."""
         signer = self._credentials.sessions
-        name = self.cookie_name(request, sender)
+        name = self.cookie_name(request)
         token = "" if session is None else signer.token(session)
         age = 0 if session is None else max(0, round(signer.seconds_left(session)))
         return (cookie_header(name, token, age),)
@@ -382,15 +397,15 @@ class Authenticator:
     # --- the request as a value ------------------------------------------------------------------
 
     def value(
-        self, caller: Caller, request: Request, path: str, sender: str, via: str = HTTP
+        self, caller: Caller, request: Request, path: str, via: str = HTTP
     ) -> dict[str, Value]:
         """Return the value of a parameter `req: Request`."""
         fields = value_of(request, path, via, caller.proof)
         if fields["cookies"]:
-            fields["cookies"].pop(self.cookie_name(request, sender), None)
-        fields["ip"] = self._proxies.caller(request, sender)
+            fields["cookies"].pop(self.cookie_name(request), None)
+        fields["ip"] = self._proxies.caller(request)
         if self._reads_url:
-            fields["url"] = self._proxies.url(request, path, sender)
+            fields["url"] = self._proxies.url(request, path)
         fields["user"], fields["roles"] = caller.user, list(caller.roles)
         fields["claims"] = caller.claims or {}
         return fields
@@ -418,26 +433,31 @@ def _session_of(bearer: TokenIdentity) -> Session:
     return Session(bearer.user, bearer.roles, bearer.id, 0, bearer.generation)
 
 
-def _adopt_browser_token(info: HandlerInfo, request: Request, pattern: str) -> None:
+def _may_have_browser_token(request: Request) -> bool:
+    return "access_token=" in request.target or _PROTOCOLS in request.headers
+
+
+def _with_browser_token(info: HandlerInfo, request: Request, pattern: str) -> Request:
     """Move the token of an `EventSource` or `WebSocket`, which cannot set headers, into its header.
 
     Neither the handler nor the log sees it afterwards.
     """
-    headers = request.headers  # shared with other requests, so it is copied
+    headers = request.headers
     if _AUTHORIZATION in headers or request.method != "GET":
-        return
+        return request
     in_query = re.compile(rf"(?:^|&)access_token=({pattern})(?=&|$)", re.ASCII)
     in_protocols = re.compile(rf"(?i)(?<=\bbearer) *, *({pattern})".encode())
     if offered := in_protocols.search(headers.get(_PROTOCOLS, b"")):
         others = in_protocols.sub(b"", headers[_PROTOCOLS])
-        request.headers = {**headers, _PROTOCOLS: others, _AUTHORIZATION: b"Bearer " + offered[1]}
-        return
+        moved = {_PROTOCOLS: others, _AUTHORIZATION: b"Bearer " + offered[1]}
+        return replace(request, headers={**headers, **moved})
     is_stream = _UPGRADE in headers or b"text/event-stream" in headers.get(b"accept", b"")
-    found = in_query.search(request.query)
-    if found and is_stream and "access_token" not in info.params:
-        request.headers = {**headers, _AUTHORIZATION: b"Bearer " + unquote_to_bytes(found[1])}
-        request.query = in_query.sub("", request.query).lstrip("&")
-        request.target = f"{request.path}?{request.query}".removesuffix("?")
+    sent = in_query.search(request.query)
+    if not (sent and is_stream) or "access_token" in info.params:
+        return request
+    query = in_query.sub("", request.query).lstrip("&")
+    headers = {**headers, _AUTHORIZATION: b"Bearer " + unquote_to_bytes(sent[1])}
+    return replace(request, target=f"{request.path}?{query}".removesuffix("?"), headers=headers)
 
 
 def _key_of(headers: Mapping[bytes, bytes]) -> tuple[bytes, str] | None:

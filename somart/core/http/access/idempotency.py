@@ -34,10 +34,10 @@ from ...validation.forms import Form
 from ...values import Value
 from ...values.file_references import reference_of
 from ...values.json_codec import to_json
-from ..messages.message import JSON_TYPE, Request, RequestRejected, Response
+from ..messages.browser_requests import may_have_key
+from ..messages.message import JSON_TYPE, Caller, Request, RequestRejected, Response
 from ..routes.response_builder import reply
 from ..routes.streamed_body import StreamedResponse
-from .authenticator import Caller
 from .old_data import BareKey
 lazy from ...policies.registry import Policies
 lazy from ...txn.program import ProgramSpec
@@ -84,6 +84,11 @@ class RequestIdentity(NamedTuple):
     caller: Caller | None = None
     old_fingerprints: tuple[str, ...] = ()
     """What a node with one of `[auth] old_secrets` has stored."""
+
+
+def has_key(request: Request) -> bool:
+    """Return whether a request has an `Idempotency-Key`, or may be a form with a `_key`."""
+    return HEADER in request.headers or may_have_key(request)
 
 
 def identify_request(

@@ -33,6 +33,10 @@ class RateLimited(RequestRejected):
         self.seconds = seconds
 
 
+class CounterUnavailable(SomaError):
+    """A limit cannot be checked, which says nothing about the caller."""
+
+
 @dataclass(slots=True)
 class _Allowance:
     """A node's last reservation for a key, of which `left` requests are unused."""
@@ -56,29 +60,6 @@ class RateLimiter:
         self._queue_seconds = queue_seconds
         self._allowances: OrderedDict[CounterId, _Allowance] = OrderedDict()
         self._row_locks: WeakValueDictionary[str, trio.Lock] = WeakValueDictionary()
-
-    @asynccontextmanager
-    async def counting(
-        self, info: HandlerInfo, address: Callable[[], str]
-    ) -> AsyncIterator[Charges]:
-        """Count a call by its address, and by its other keys as the block learns them.
-
-        If the block rejects the call earlier, the other limits count it under its address too.
-        """
-        charges = Charges(self, info.rate_limits, address)
-        try:
-            await charges.by_address()
-            yield charges
-        except RateLimited, Overloaded:  # the handler has not run
-            await charges.refund()
-            raise
-        except (RequestRejected, ValidationError, SomaError) as error:
-            status = error_status(error) if isinstance(error, SomaError) else 400
-            if status == 503:  # an outage must not lock users out
-                await charges.refund()
-            elif status < 500:
-                await charges.without_keys()
-            raise
 
     def key_of(
         self, limit: RateLimit, value_of: Callable[[str], Value], caller: Caller
@@ -136,7 +117,7 @@ class RateLimiter:
         with trio.move_on_after(self._queue_seconds) as waiting:
             await lock.acquire()
         if waiting.cancelled_caught:
-            raise SomaError("the counter of a rate limit is busy", UNAVAILABLE)
+            raise CounterUnavailable("the counter of a rate limit is busy", UNAVAILABLE)
         try:
             yield
         finally:
@@ -161,7 +142,8 @@ class RateLimiter:
         try:
             return await self._run(reserve, counter, rate, now, previous, not limit.only_failures)
         except SomaError as error:  # whatever became of the count, the handler has not run
-            raise SomaError(f"a rate limit cannot be checked: {error}", UNAVAILABLE) from error
+            reason = f"a rate limit cannot be checked: {error}"
+            raise CounterUnavailable(reason, UNAVAILABLE) from error
 
     async def _run[T](self, operation: Callable[..., T], *args: object) -> T:
         """Apply an operation to the table of counters, in a transaction of its own."""
@@ -206,8 +188,19 @@ class Charges:
         if self._missing_address is not None:  # the handler must not run uncounted
             raise self._missing_address
 
-    async def without_keys(self) -> None:
-        await self._charge(lambda _: True)
+    async def settle(self, error: Exception) -> None:
+        """Finish counting a call that has failed.
+
+        If it was rejected before all its keys were known, the other limits count its address.
+        """
+        if isinstance(error, RateLimited | Overloaded):  # the handler has not run
+            await self.refund()
+        elif isinstance(error, RequestRejected | ValidationError | SomaError):
+            status = error_status(error) if isinstance(error, SomaError) else 400
+            if status == 503:  # an outage must not lock users out
+                await self.refund()
+            elif status < 500:
+                await self._charge(lambda _: True)
 
     async def refund(self) -> None:
         """Take the call back from the limits that count only failures."""

@@ -12,7 +12,7 @@ from ...validation.mismatch import TypeMismatch
 from ...values import Value
 from ...values.json_codec import parse_json
 from ..auth.credential_cache import CredentialCache
-from ..messages.message import Request
+from ..messages.message import TokenIdentity
 lazy from ...executor.app import App
 
 Roles = tuple[str, ...]
@@ -38,9 +38,8 @@ class SessionRoles:
         self._caller_type = app.codecs.of(self.ready.info.types[0])
         self._sessions: CredentialCache[KnownSession] = CredentialCache()
 
-    def known(self, request: Request, session: Session) -> KnownSession | None:
+    def known(self, bearer: TokenIdentity | None, session: Session) -> KnownSession | None:
         """Return what is known of a request's session, or None if a provider states its roles."""
-        bearer = request.bearer
         if bearer is not None and not bearer.is_own:
             return None
         if (known := self._sessions.get(str(session.id))) is None:

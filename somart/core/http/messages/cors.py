@@ -86,6 +86,12 @@ class CorsPolicy:
         reason = f"origin {page} may not call this node: [serve] cors does not list it"
         raise RequestRejected(403, reason, closes=False)
 
+    def check_socket(self, handshake: Request) -> None:
+        """Raise RequestRejected for a WebSocket from a disallowed origin, whose messages write."""
+        origin, host = handshake.headers.get(b"origin"), handshake.headers.get(b"host", b"")
+        if origin is not None and not self.allows(origin.decode("latin-1"), host.decode("latin-1")):
+            raise RequestRejected(403, "this origin may not open a WebSocket")
+
     def headers_for(self, request: Request, response: Response) -> Headers:
         """Return the response's headers with those that let an allowed origin read all of it.
 

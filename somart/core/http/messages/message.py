@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from email.utils import formatdate
 from functools import lru_cache
 from http import HTTPStatus
 from typing import Any, NamedTuple, Protocol
 
+from msgspec import Struct
+
 from ...model.header_syntax import CONTROL_CHARACTER, FRAMING, BadHeader, check_header
-from .request_head_cache import FastPath
-lazy from ...context.call_context import CallContext
-lazy from ...context.trace_context import TraceContext, TraceSpan
-lazy from ...executor.call_queue import Permit
 lazy from ...txn.sessions import SessionToken
 lazy from ...validation.forms import Form
 lazy from .asgi_types import Application
@@ -84,136 +82,42 @@ class Caller(NamedTuple):
     """Why the credentials identify nobody, for the log."""
     has_effects: bool = False
     """Whether an `[authenticate, effects]` handler has run, which must not happen twice."""
+    signers: frozenset[str] = frozenset()
+    """The webhook senders whose signatures have been verified."""
+
+    def is_signed_by(self, senders: Iterable[str]) -> bool:
+        return not self.signers.isdisjoint(senders)
 
 
-class Request:
-    """A received request.
+class Request(Struct, frozen=True, eq=False):
+    """A request as it has arrived. What the node learns about it is in an `Exchange`.
 
     * `target`: the URL as sent. The names in `headers` are lowercase.
-    * `route`: the cached result of routing.
+    * `sender`: the address of the connection's peer. `is_local`: whether that is this machine.
     * `secure`: whether it is known to have arrived over HTTPS.
     * `root`: the path under which an ASGI server has mounted the program.
-    * `trace` and `span`: its trace context, and its span if spans are recorded.
-    * `entity`: the entity whose state its handler read or changed.
-    * `revoked`: on a remote store, False once its session has been found not to be revoked.
-    * `roles`: what the `[session_roles]` handler gives its session, or None if that is unknown.
-    * `bearer`: the identity in its bearer token, once that has been verified.
-    * `token_error`: why its bearer token is invalid. `user`: the user that was admitted.
-    * `identified`: the caller according to the `[authenticate]` handlers, which need not run
-      again before `identified_until`, or to hash its `checked_passwords` again.
-    * `transfer_caller`: the caller that was admitted to an upload or download. From then on,
-      nothing expires that was valid when the request was `received_at`.
-    * `signers`: the webhook senders whose signatures have been verified.
-    * `secured`: completes the response of a guarded call that runs inline.
-    * `fast_path`: shared by the connection's requests that have the same head.
-    * `incoming`: its `IncomingBody`, while that has yet to be read.
-    * `upload`: the form that was read from such a body instead of `body`.
-    * `local` and `permit`: the arguments of `ProgramSite.respond`, which sets them.
-    * `charges`: its `Charges`, which are only set if its handler has rate limits.
+    * `upload`: a form that was parsed as it arrived, in place of `body`.
     """
 
-    secure, root, is_forwarded = False, "", False
-    identified_until: float
-    checked_passwords: dict[tuple[str, str], bool]
-    charges: Any
-    local: bool
-    permit: Permit
+    method: str
+    target: str
+    headers: Mapping[bytes, bytes] = frozendict()
+    body: bytes = b""
+    keep_alive: bool = True
+    http10: bool = False
+    sender: str = ""
+    is_local: bool = False
+    secure: bool = False
+    root: str = ""
+    upload: Form | None = None
 
-    __slots__ = (
-        "bearer",
-        "body",
-        "call",
-        "charges",
-        "checked_passwords",
-        "entity",
-        "fast_path",
-        "headers",
-        "http10",
-        "identified",
-        "identified_until",
-        "incoming",
-        "keep_alive",
-        "local",
-        "method",
-        "path",
-        "permit",
-        "postponed",
-        "query",
-        "received_at",
-        "revoked",
-        "roles",
-        "route",
-        "secured",
-        "signers",
-        "span",
-        "target",
-        "token_error",
-        "trace",
-        "transfer_caller",
-        "unconfirmed",
-        "upload",
-        "user",
-    )
+    @property
+    def path(self) -> str:
+        return self.target.partition("?")[0]
 
-    def __init__(
-        self,
-        method: str,
-        target: str,
-        headers: dict[bytes, bytes] | None = None,
-        body: bytes = b"",
-        keep_alive: bool = True,
-        http10: bool = False,
-    ) -> None:
-        self.method = method
-        self.target = target
-        self.path, _, self.query = target.partition("?")
-        self.headers = headers if headers is not None else {}
-        self.body = body
-        self.keep_alive = keep_alive
-        self.http10 = http10
-        self.route: object = None
-        self.trace: TraceContext | None = None
-        self.span: TraceSpan | None = None
-        self.call: CallContext | None = None
-        self.entity: str | None = None
-        self.unconfirmed: Any = None
-        """The session whose revocation the handler's transaction has yet to read."""
-        self.postponed: Any = None
-        """The routed and authorized call, while it waits for its turn or its data."""
-        self.revoked = True
-        self.roles: tuple[str, ...] | None = None
-        self.received_at = time.time()
-        self.transfer_caller: Caller | None = None
-        self.signers: tuple[str, ...] = ()
-        self.bearer: TokenIdentity | None = None
-        self.token_error: str | None = None
-        self.user: str | None = None
-        self.identified: Caller | None = None
-        self.secured: Callable[[Request, Response], Response] | None = None
-        self.incoming: Any = None
-        self.upload: Form | None = None
-        self.fast_path = FastPath()
-
-    def again(self, body: bytes) -> Request:
-        """Return a new request with the same head and a different body."""
-        new = Request.__new__(Request)
-        new.method = self.method
-        new.target = self.target
-        new.path = self.path
-        new.query = self.query
-        new.headers = self.headers
-        new.body = body
-        new.keep_alive = self.keep_alive
-        new.http10 = self.http10
-        new.route = new.trace = new.span = new.entity = new.bearer = new.secured = new.call = None
-        new.token_error = new.user = new.roles = new.identified = None
-        new.unconfirmed = new.postponed = new.incoming = new.upload = None
-        new.revoked = True
-        new.received_at = time.time()
-        new.transfer_caller = None
-        new.signers = ()
-        new.fast_path = self.fast_path
-        return new
+    @property
+    def query(self) -> str:
+        return self.target.partition("?")[2]
 
 
 @dataclass(slots=True)

@@ -1,7 +1,7 @@
 """Parsing of forms with files (multipart/form-data, RFC 7578), using python-multipart."""
 
 from base64 import b64encode
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Mapping
 from io import BytesIO
 from typing import Any, Protocol
 
@@ -203,7 +203,7 @@ def raw_file_value(request: Request, size: int, content: Value) -> dict[str, Val
     return file_value(_file_name(request.headers) or b"", kind, size, content)
 
 
-def _file_name(headers: dict[bytes, bytes]) -> bytes | None:
+def _file_name(headers: Mapping[bytes, bytes]) -> bytes | None:
     """Return the name in `Content-Disposition`. The library ignores a `filename*`."""
     header = headers.get(b"content-disposition", b"")
     extended = extended_file_name(header.decode(errors="replace"))

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from io import BytesIO
 
 import httptools
+from msgspec.structs import replace
 
 from .incoming_body import IncomingBody, too_large
 from .limits import ServeLimits
@@ -37,7 +38,7 @@ class RequestParser:
 
     After `feed`, `requests` holds the complete requests in order. If the data after them is
     invalid, `rejection` is set and further input is ignored. A request whose body `defer` claims
-    is there as soon as its head is complete, and its body goes to `Request.incoming`.
+    is there as soon as its head is complete, and its body goes to its entry in `incoming`.
     """
 
     __slots__ = (
@@ -50,25 +51,37 @@ class RequestParser:
         "_http10",
         "_in_head",
         "_incoming",
+        "_is_local",
         "_known",
         "_limits",
         "_misses",
         "_parser",
+        "_sender",
         "_size",
         "_target",
         "_wire",
         "expects_continue",
+        "incoming",
         "receiving",
         "rejection",
         "requests",
         "upgrade",
     )
 
-    def __init__(self, limits: ServeLimits, defer: DeferredLimit | None = None) -> None:
+    def __init__(
+        self,
+        limits: ServeLimits,
+        defer: DeferredLimit | None = None,
+        sender: str = "",
+        is_local: bool = False,
+    ) -> None:
+        self._sender = sender
+        self._is_local = is_local
         self._defer = defer
         self._limits = limits
         self._parser = httptools.HttpRequestParser(self)
         self.requests: deque[Request] = deque()
+        self.incoming: dict[Request, IncomingBody] = {}
         self.rejection: RequestRejected | None = None
         self.receiving = False
         self.expects_continue = False
@@ -125,7 +138,7 @@ class RequestParser:
 
     def unfinished(self) -> Request:
         """Return the headers that have arrived of a request that is being rejected."""
-        return Request("GET", "/", self._headers)
+        return Request("GET", "/", self._headers, sender=self._sender)
 
     def request_line(self) -> tuple[str, str]:
         """Return the method and target of a request that is being rejected, or `-` for both."""
@@ -146,7 +159,7 @@ class RequestParser:
         if request.method == "CONNECT" or not (chunked or length.strip(b"0")):
             self.upgrade = True  # handled as an ordinary request, then the connection closes
             return
-        self.requests.pop()
+        self.incoming.pop(self.requests.pop(), None)
         closes = b"close" in request.headers.get(b"connection", b"").lower()
         retained = {n: v for n, v in request.headers.items() if n not in _OFFER}
         lines = [b"%b: %b\r\n" % header for header in retained.items()]
@@ -174,7 +187,7 @@ class RequestParser:
         known = self._known.get(data[:end])
         if known is None or len(data) != end + known[1]:
             return False
-        self.requests.append(known[0].again(data[end:]))
+        self.requests.append(replace(known[0], body=data[end:]))
         self._misses = 0
         return True
 
@@ -184,7 +197,7 @@ class RequestParser:
         headers = request.headers
         if (
             request.keep_alive
-            and request.incoming is None
+            and request not in self.incoming
             and not request.http10
             and not headers.keys() & _SPECIAL
             and len(head) <= _KNOWN_HEAD_BYTES
@@ -195,7 +208,7 @@ class RequestParser:
         ):
             if len(self._known) >= _KNOWN_HEADS:
                 del self._known[next(iter(self._known))]
-            self._known[head] = request.again(b""), len(request.body)
+            self._known[head] = replace(request, body=b""), len(request.body)
 
     def _bound_unfinished(self, received: int) -> None:
         """Enforce the limits on the bytes received for an incomplete message."""
@@ -258,13 +271,14 @@ class RequestParser:
             raise too_large(most) if most else RequestRejected(413, "request body too large")
         if most is not None:
             self.requests.append(request := self._head())
-            self._incoming = request.incoming = IncomingBody(most)
+            self._incoming = self.incoming[request] = IncomingBody(most)
 
     def _head(self, body: bytes = b"") -> Request:
         parser = self._parser
         method, target = parser.get_method().decode("ascii"), self._target.decode("ascii")
+        keep_alive, http10 = parser.should_keep_alive(), self._http10
         return Request(
-            method, target, self._headers, body, parser.should_keep_alive(), self._http10
+            method, target, self._headers, body, keep_alive, http10, self._sender, self._is_local
         )
 
     def _check_encoding(self, encoding: bytes) -> None:

@@ -52,11 +52,11 @@ class TrustedProxies:
     def __bool__(self) -> bool:
         return bool(self._networks)
 
-    def caller(self, request: Request, sender: str) -> str:
-        """Return the client's address. `sender` is the address of the connection's peer."""
-        if not (self._networks and self._is_proxy(sender)):
-            return _normalized(sender)
-        client = _parse_address(sender)
+    def caller(self, request: Request) -> str:
+        """Return the client's address."""
+        if not (self._networks and self._is_proxy(request.sender)):
+            return _normalized(request.sender)
+        client = _parse_address(request.sender)
         forwarded = request.headers.get(b"x-forwarded-for", b"").decode("latin-1")
         for word in reversed(forwarded.split(",")):
             before = _parse_address(word)
@@ -67,19 +67,20 @@ class TrustedProxies:
                 break
         return str(client)
 
-    def limited_caller(self, request: Request, sender: str) -> str:
+    def limited_caller(self, request: Request) -> str:
         """Return `caller` for a rate limit. Raises RequestRejected if a proxy hides the client.
 
         All its clients would share one limit, so that any of them could lock the others out.
         """
-        if not self._hides_client(request, sender):
-            return self.caller(request, sender)
+        if not self._hides_client(request):
+            return self.caller(request)
         remedy = "let it set X-Forwarded-For"
-        if not self._is_proxy(sender):
+        if not self._is_proxy(request.sender):
             remedy += f", and add it to {VARIABLE} or to `[serve] trusted_proxies`"
         if self._log_once is not None:
+            proxy = printable(_normalized(request.sender))
             self._log_once(
-                f"error: a rate limit cannot tell the clients of {printable(_normalized(sender))}"
+                f"error: a rate limit cannot tell the clients of {proxy}"
                 " apart, so the calls that it counts by address fail:"
                 f" if that is your proxy, {remedy}"
             )
@@ -87,9 +88,9 @@ class TrustedProxies:
         reason = f"this route needs the client's address, which a proxy hides: {remedy}"
         raise RequestRejected(500, reason, closes=False)
 
-    def _hides_client(self, request: Request, sender: str) -> bool:
+    def _hides_client(self, request: Request) -> bool:
         """Return whether `caller` would give the address of a proxy in front of this node."""
-        peer = _parse_address(sender)
+        peer = _parse_address(request.sender)
         if peer is None or not _is_proxied(request, peer):
             return False
         forwarded = request.headers.get(b"x-forwarded-for", b"").decode("latin-1")
@@ -102,23 +103,23 @@ class TrustedProxies:
             return False  # the development server of a front end
         return peer not in clients  # else an ASGI server has put the client in the proxy's place
 
-    def secure(self, request: Request, sender: str) -> bool:
+    def secure(self, request: Request) -> bool:
         """Return whether the client uses HTTPS, according to a trusted proxy or a hosting server.
 
         The node itself does not serve HTTPS.
         """
         if request.secure:
             return True
-        if not (self._networks and self._is_proxy(sender)):
+        if not (self._networks and self._is_proxy(request.sender)):
             return False
         return _last(request, b"x-forwarded-proto").lower() == b"https"
 
-    def url(self, request: Request, path: str, sender: str) -> str:
+    def url(self, request: Request, path: str) -> str:
         """Return the absolute URL that the client has requested."""
         host, is_secure = request.headers.get(b"host", b""), request.secure
-        if self._networks and self._is_proxy(sender):
+        if self._networks and self._is_proxy(request.sender):
             host = _last(request, b"x-forwarded-host") or host
-            is_secure = self.secure(request, sender)
+            is_secure = self.secure(request)
         query = f"?{request.query}" if request.query else ""
         return f"{'https' if is_secure else 'http'}://{_authority(host)}{request.root}{path}{query}"
 

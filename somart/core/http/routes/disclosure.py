@@ -30,29 +30,29 @@ class Disclosure:
         self._token = dashboard_token()
         self._is_built = spec.folder is not None
 
-    def shows_dashboard(self, request: Request, local: bool) -> bool:
+    def shows_dashboard(self, request: Request) -> bool:
         """Return whether a client may view the node's state without being an operator."""
-        return _is_direct(request, local) and (self._token is None or self._has_token(request))
+        return _is_direct(request) and (self._token is None or self._has_token(request))
 
-    def shows_metrics(self, request: Request, local: bool) -> bool:
+    def shows_metrics(self, request: Request) -> bool:
         """Return whether a client may read the metrics, which hold no data and need no token."""
-        return local and not is_forwarded(request) and not (self._token and request.http10)
+        return (
+            request.is_local and not is_forwarded(request) and not (self._token and request.http10)
+        )
 
-    def shows_errors(self, request: Request, local: bool) -> bool:
+    def shows_errors(self, request: Request) -> bool:
         """Return whether a client may see the details of failures."""
         if request.http10:  # as nginx sends by default, and no development tool does
             return False
-        return (
-            self.shows_dashboard(request, local) if self._is_built else _is_direct(request, local)
-        )
+        return self.shows_dashboard(request) if self._is_built else _is_direct(request)
 
-    def error_fields(self, error: SomaError, request: Request, local: bool) -> dict[str, Value]:
+    def error_fields(self, error: SomaError, request: Request) -> dict[str, Value]:
         """Return the fields that replace an error's message, if any.
 
         If they have a `request_id`, the log must get the message under that id.
         """
         status = error_status(error)
-        if status >= 500 and error.value is None and not self.shows_errors(request, local):
+        if status >= 500 and error.value is None and not self.shows_errors(request):
             message = _FIXED_TEXTS.get(status, "internal server error")
         elif reworded := client_message(error):
             return {"error": reworded}  # the request's line in the log has the original
@@ -62,11 +62,11 @@ class Disclosure:
             return {"error": message}
         return {"error": message, "request_id": secrets.token_hex(8)}
 
-    def socket_error(self, error: SomaError, request: Request, local: bool) -> dict[str, Value]:
+    def socket_error(self, error: SomaError, request: Request) -> dict[str, Value]:
         """Return what `error_fields` does for a WebSocket client, which gets no status or value."""
         if error.value is not None:
             return {"error": reason_of(error)}
-        return self.error_fields(error, request, local)
+        return self.error_fields(error, request)
 
     def dashboard_cookie(self, request: Request) -> Headers:
         """Return the header with which a browser keeps the token that it has sent."""
@@ -94,8 +94,8 @@ class Disclosure:
         return self._token is not None and sent.isascii() and hmac.compare_digest(sent, self._token)
 
 
-def _is_direct(request: Request, local: bool) -> bool:
-    return local and not is_forwarded(request) and _is_local_host(request)
+def _is_direct(request: Request) -> bool:
+    return request.is_local and not is_forwarded(request) and _is_local_host(request)
 
 
 def _is_local_host(request: Request) -> bool:

@@ -1,9 +1,11 @@
 """Routing of requests to handlers, and binding of their arguments. No I/O."""
 
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
+
+from msgspec import Struct
 
 from ...errors import wrong_arity
 from ...model.parameter_sources import BODY, FIELD
@@ -64,15 +66,6 @@ _CONSOLE = ("", "state", "events", "act", "command", "slots", "data", "rows", "l
 _SYSTEM_PAGES = (*_CONSOLE, "health", "ready", "cluster", "metrics", DOCUMENT, DOCS)
 
 
-@dataclass(slots=True)  # not frozen: that would double the cost of creating one per request
-class HandlerCall:
-    """A handler call with its arguments. An empty `cell` means the served cell."""
-
-    handler: str
-    args: list[Value]
-    cell: str = ""
-
-
 @dataclass(frozen=True, slots=True)
 class StaticFile:
     """A file under `static/`. The name is percent-decoded but not yet checked for traversal."""
@@ -90,22 +83,19 @@ class SystemPage:
     name: str
 
 
-@dataclass(frozen=True, slots=True)
-class GuardedRoute:
-    """A call of a handler that has a route, requires authentication or takes the request.
+class HandlerRoute(Struct, frozen=True):
+    """The handler that a path names. Nothing else of the request has been parsed.
 
-    Only the path has been parsed. `call` parses the rest once the caller is authorized, and raises
-    the same exceptions as `Router.route`. `is_open` means that the caller need not be identified.
+    `bind` returns the arguments, or raises RequestRejected, ValidationError or SomaError.
     """
 
+    cell: str
     handler: str
-    call: Callable[[], HandlerCall]
-    cell: str = ""
-    is_open: bool = False
+    bind: Callable[[Request], list[Value]]
     parameters: RouteParameters | None = None
 
 
-Route = HandlerCall | GuardedRoute | StaticFile | SystemPage | Response
+Route = HandlerRoute | StaticFile | SystemPage | Response
 
 
 class Router:
@@ -114,8 +104,7 @@ class Router:
     * `codecs`: those of the program's types.
     * `others`: the handlers of other cells with their cells' names. They are served at
       `/Cell/handler`, as the served cell's handlers also are.
-    * `guarded`: the (cell, handler) pairs that need authentication before the call, mapped to
-      whether the handler also takes the request.
+    * `reads_request`: the (cell, handler) pairs that take the request as a parameter.
     * `signed`: the pairs that take their arguments only from the body.
     * `unsafe`: the pairs that may write or send, which a GET must not call by name.
     * `table`: the program's declared routes, if it has any.
@@ -127,7 +116,7 @@ class Router:
         handlers: Iterable[HandlerLike],
         codecs: Codecs = NO_TYPES,
         others: Iterable[tuple[str, HandlerLike]] = (),
-        guarded: Mapping[tuple[str, str], bool] | None = None,
+        reads_request: Container[tuple[str, str]] = (),
         signed: Container[tuple[str, str]] = (),
         unsafe: Container[tuple[str, str]] = (),
         table: RouteTable | None = None,
@@ -138,14 +127,12 @@ class Router:
         self._cell = cell
         self._signed = signed
         self._unsafe = unsafe
-        self._below_watched = guarded or {}
-        self._watched = {n: whole for (c, n), whole in self._below_watched.items() if c == cell}
+        self._reads_request = reads_request
         by_name = {info.name: info for info in handlers}
         self._request = by_name.pop(CATCH_ALL, None)
         self._handlers = {name: HandlerContract(info, codecs) for name, info in by_name.items()}
         self.public = list(self._handlers)
-        paths = {f"/{name}": self._handlers[name] for name in self.public}
-        self._direct = {path: one for path, one in paths.items() if one.name not in self._watched}
+        self._by_path = {f"/{name}": contract for name, contract in self._handlers.items()}
         self._below = {(cell, name): self._handlers[name] for name in self.public}
         for other, info in others:
             if other != cell:
@@ -169,8 +156,7 @@ class Router:
     def route(self, request: Request) -> Route:
         """Return the first route that matches. HEAD is routed like GET.
 
-        Raises RequestRejected for an unacceptable request (such as 400 or 405), and ValidationError
-        or SomaError for wrong arguments.
+        Raises RequestRejected for an unacceptable request, such as 400 or 405.
         """
         method = request.method
         if method == "OPTIONS":
@@ -184,30 +170,22 @@ class Router:
             return _system(path, request)
         if self._table is not None:
             return self._route_declared(self._table, path, request)
-        handler = self._direct.get(path)
-        if handler is not None:
-            self._check_method(self._cell, handler, request)
-            return self._call_handler(handler, [], request)
+        if (handler := self._by_path.get(path)) is not None:
+            return self._by_name(self._cell, handler, (), request)
         return self._route_path(path, request)
 
-    def _check_method(self, cell: str, handler: HandlerContract, request: Request) -> None:
-        """Raise RequestRejected if a GET or a HEAD names a signal that may write or send."""
+    def _by_name(
+        self, cell: str, handler: HandlerContract, words: Sequence[str], request: Request
+    ) -> HandlerRoute:
+        """Return the route to a signal. Raises RequestRejected if a GET would write or send."""
         if request.method in READING and (cell, handler.name) in self._unsafe:
             reason = f"'{handler.name}' has side effects, so it does not take a GET: use POST"
             raise RequestRejected(405, reason, closes=False, headers=ALLOW_WRITING)
+        return HandlerRoute(cell, handler.name, partial(self._bind_signal, cell, handler, words))
 
     def _allow(self, request: Request) -> Headers:
         allowed = "" if self._table is None else self._table.allowed(request.path)
         return (("Allow", allowed or METHODS),)
-
-    def direct(self, request: Request) -> HandlerContract | None:
-        """Return the unguarded handler at exactly this path, or None. Raises RequestRejected."""
-        if request.method in _UNSERVED or self._table is not None:
-            return None
-        handler = self._direct.get(path_of(request))
-        if handler is not None:
-            self._check_method(self._cell, handler, request)
-        return handler
 
     def _route_declared(self, table: RouteTable, path: str, request: Request) -> Route:
         """Route a request in a program with routes, where no handler is served at its name."""
@@ -218,25 +196,22 @@ class Router:
         match = None if path.startswith("/__soma/") else table.find(request.method, path)
         # A route that begins with a variable does not hide the runtime's paths.
         if match and not ((is_static or is_docs) and match.endpoint.route.path.startswith("/{")):
-            cell, handler = match.endpoint.cell, match.endpoint.parameters.contract
-            is_open = (cell, handler.name) not in self._below_watched
-            call = partial(self._call_route, match, request)
-            return GuardedRoute(handler.name, call, cell, is_open, match.endpoint.parameters)
+            cell, parameters = match.endpoint.cell, match.endpoint.parameters
+            bind = partial(self._bind_declared, match)
+            return HandlerRoute(cell, parameters.contract.name, bind, parameters)
         if is_static:
             return _static(path, request.method)
         if self._request is not None:
-            return self._route_request(path, request, self._request)
+            return self._catch_all(path, self._request)
         return _system(path[1:], request) if is_docs else table.unmatched(request, path)
 
-    def _call_route(self, match: RouteMatch, request: Request) -> HandlerCall:
+    def _bind_declared(self, match: RouteMatch, request: Request) -> list[Value]:
         """Bind a route's arguments. Query fields and a body that it does not take are ignored."""
-        cell, parameters = match.endpoint.cell, match.endpoint.parameters
+        parameters = match.endpoint.parameters
         bind = self._bind_route if parameters.form is None else _bind_form
         if parameters.head:
-            args = parameters.arguments(request, partial(bind, match, request))
-        else:
-            args = bind(match, request)
-        return HandlerCall(parameters.contract.name, args, cell)
+            return parameters.arguments(request, partial(bind, match, request))
+        return bind(match, request)
 
     def _bind_route(self, match: RouteMatch, request: Request) -> list[Value]:
         """Bind the parameters in the path and the body, and those without a declared source."""
@@ -264,14 +239,13 @@ class Router:
                     content = _with_query(parameters, left, request, content)
                 if isinstance(content, Form) and "grant_type" in content:
                     content = token_form(content, handler, request)
-                if isinstance(content, Form) and self._below_watched.get((cell, handler.name)):
+                if isinstance(content, Form) and (cell, handler.name) in self._reads_request:
                     content = _without_files(handler, content)
             with nullcontext() if is_small else _bounded_validation():
                 return handler.route_arguments(match.variables, query, content, source)
 
-    def _route_request(self, path: str, request: Request, handler: HandlerLike) -> Route:
-        call = partial(self._call_request, path, request, handler)
-        return GuardedRoute(CATCH_ALL, call) if CATCH_ALL in self._watched else call()
+    def _catch_all(self, path: str, handler: HandlerLike) -> HandlerRoute:
+        return HandlerRoute(self._cell, CATCH_ALL, partial(self._bind_catch_all, path, handler))
 
     def _route_path(self, path: str, request: Request) -> Route:
         if path.startswith("/static/"):
@@ -286,18 +260,14 @@ class Router:
         segments = [part for part in path.split("/") if part]
         handler = self._handlers.get(decode_percent(segments[0])) if segments else None
         if handler is not None:
-            self._check_method(self._cell, handler, request)
             words = [decode_percent(segment) for segment in segments[1:]]
-            if handler.name not in self._watched:
-                return self._call_handler(handler, words, request)
-            call = partial(self._call_guarded, self._cell, handler, words, request)
-            return GuardedRoute(handler.name, call)
+            return self._by_name(self._cell, handler, words, request)
         if self._request is not None:
-            return self._route_request(path, request, self._request)
-        found = self._call_qualified(segments, request)
-        if found is None and path in (f"/{DOCUMENT}", f"/{DOCS}"):
+            return self._catch_all(path, self._request)
+        route = self._qualified(segments, request)
+        if route is None and path in (f"/{DOCUMENT}", f"/{DOCS}"):
             return _system(path[1:], request)
-        return found or self.not_found(request)
+        return route or self.not_found(request)
 
     def not_found(self, request: Request) -> Response:
         """Return a 404 response that lists the served signals."""
@@ -307,29 +277,34 @@ class Router:
             body |= {"available": [", ".join([*self.public, *others])], "hint": HOW_TO_SERVE}
         return Response(404, to_json(body).encode())
 
-    def _signal(self, handler: HandlerContract, request: Request) -> Route:
-        self._check_method(self._cell, handler, request)
-        name = handler.name
-        if name not in self._watched:
-            return HandlerCall(name, handler.arguments((), parse_query(request.query), None))
-        if (self._cell, name) in self._signed:
-            return GuardedRoute(name, partial(self._call_guarded, self._cell, handler, [], request))
-        query = _own_query(handler, request) if self._watched[name] else parse_query(request.query)
-        return GuardedRoute(name, lambda: HandlerCall(name, handler.arguments((), query, None)))
+    def _signal(self, handler: HandlerContract, request: Request) -> HandlerRoute:
+        """Route `/signal/NAME`, which takes its arguments from the query unless it is signed."""
+        route, key = self._by_name(self._cell, handler, (), request), (self._cell, handler.name)
+        if key in self._signed:
+            return route
+        is_shared = key in self._reads_request
+        query = _own_query(handler, request) if is_shared else parse_query(request.query)
+        return HandlerRoute(*key, lambda _: handler.arguments((), query, None))
 
-    def _call_handler(
-        self, handler: HandlerContract, words: list[str], request: Request
-    ) -> HandlerCall:
-        return HandlerCall(handler.name, self.arguments(handler, words, request))
+    def _qualified(self, segments: list[str], request: Request) -> HandlerRoute | None:
+        """Route `/Cell/handler`, after no path of the served cell has matched."""
+        if len(segments) < 2:
+            return None
+        cell, name, *words = [decode_percent(part) for part in segments]
+        handler = self._below.get((cell, name))
+        return None if handler is None else self._by_name(cell, handler, words, request)
 
-    def arguments(
-        self, handler: HandlerContract, words: Sequence[str], request: Request
+    def _bind_signal(
+        self, cell: str, handler: HandlerContract, words: Sequence[str], request: Request
     ) -> list[Value]:
-        """Bind a handler's arguments from the path segments `words`, the query and the body.
-
-        Raises RequestRejected or ValidationError.
-        """
-        query = parse_query(request.query) if request.query else ()
+        """Bind a signal's arguments from the path segments `words`, the query and the body."""
+        key = cell, handler.name
+        if key in self._signed:
+            _reject_unsigned(words or _own_query(handler, request))
+            request = _signed_part(request)
+        if key in self._reads_request:
+            return _bind_beside_request(handler, words, request)
+        query = parse_query(request.query) if "?" in request.target else ()
         content: Value | Form | None = None
         with handler.reading():
             if request.method in _WITH_CONTENT:
@@ -337,55 +312,9 @@ class Router:
                 content = _content(handler, left, request)
             return _bind(handler, words, query, content, request)
 
-    def _call_qualified(
-        self, segments: list[str], request: Request
-    ) -> HandlerCall | GuardedRoute | None:
-        """Route `/Cell/handler`, after no path of the served cell has matched."""
-        if len(segments) < 2:
-            return None
-        cell, name, *words = [decode_percent(part) for part in segments]
-        handler = self._below.get((cell, name))
-        if handler is None:
-            return None
-        self._check_method(cell, handler, request)
-        if (cell, name) in self._below_watched:
-            return GuardedRoute(
-                name, partial(self._call_guarded, cell, handler, words, request), cell
-            )
-        call = self._call_handler(handler, words, request)
-        call.cell = cell
-        return call
-
-    def _call_guarded(
-        self, cell: str, handler: HandlerContract, words: list[str], request: Request
-    ) -> HandlerCall:
-        if (cell, handler.name) in self._signed:
-            _reject_unsigned(words or _own_query(handler, request))
-            request = _signed_part(request)
-        if self._below_watched[cell, handler.name]:
-            return self._call_with_request(handler, words, request)
-        return self._call_handler(handler, words, request)
-
-    def _call_with_request(
-        self, handler: HandlerContract, words: list[str], request: Request
-    ) -> HandlerCall:
-        """Bind the arguments of a handler that takes the request.
-
-        An unused body or extra query fields are allowed, since the handler can read them itself.
-        """
-        _reject_fields_in_query(handler.record_fields, request)
-        query = _own_query(handler, request)
-        named = {name for name, _ in query}
-        left = [name for name in handler.params[len(words) :] if name not in named]
-        with handler.reading():
-            content = (
-                _content_for(handler, left, request) if request.method in _WITH_CONTENT else None
-            )
-            return HandlerCall(handler.name, _bind(handler, words, query, content, request))
-
-    def _call_request(self, path: str, request: Request, handler: HandlerLike) -> HandlerCall:
-        if self._watched.get(CATCH_ALL) and not handler.params:
-            return HandlerCall(handler.name, [])  # its only input is the request
+    def _bind_catch_all(self, path: str, handler: HandlerLike, request: Request) -> list[Value]:
+        if (self._cell, CATCH_ALL) in self._reads_request and not handler.params:
+            return []  # its only input is the request
         method = "GET" if request.method == "HEAD" else request.method
         if (self._cell, CATCH_ALL) in self._signed:
             _reject_unsigned(request.query if len(handler.params) == 4 else "")
@@ -398,7 +327,23 @@ class Router:
             args.append(dict(parse_query(request.query)))
         if len(args) != len(handler.params):
             raise wrong_arity(handler.name, len(handler.params), len(args))
-        return HandlerCall(handler.name, args)
+        return args
+
+
+def _bind_beside_request(
+    handler: HandlerContract, words: Sequence[str], request: Request
+) -> list[Value]:
+    """Bind the other arguments of a signal that takes the request.
+
+    An unused body or extra query fields are allowed, since the handler can read them itself.
+    """
+    _reject_fields_in_query(handler.record_fields, request)
+    query = _own_query(handler, request)
+    named = {name for name, _ in query}
+    left = [name for name in handler.params[len(words) :] if name not in named]
+    with handler.reading():
+        content = _content_for(handler, left, request) if request.method in _WITH_CONTENT else None
+        return _bind(handler, words, query, content, request)
 
 
 def _bind_form(match: RouteMatch, request: Request) -> list[Value]:

@@ -12,6 +12,8 @@ _FOLDER = StaticFolder(Path(__file__).parent)
 
 def ui_asset(request: Request) -> Response | None:
     """Return the response to a request for one of the two files, and None for any other."""
+    if not request.target.startswith(_PREFIX):
+        return None
     if request.path not in _ASSETS or request.method not in ("GET", "HEAD"):
         return None
     return _FOLDER.respond(request.path.removeprefix(_PREFIX), request)

@@ -1,4 +1,5 @@
 """The application, and the servers that do its I/O on trio.
 
-Read `application` first, with `site_routing` and `site_errors`, then `connection` and `server`.
+Read `application` first, with `call_runner` and `site_errors`, then `connection`, `inline_calls`
+and `server`.
 """

@@ -1,6 +1,6 @@
 """What a browser gets in place of a JSON error: its form again, the login page, or a message."""
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import quote
@@ -15,19 +15,21 @@ from ...validation.form_values import form_record
 from ...validation.handler_signature import HandlerContract, ValidationError
 from ...values import Value
 from ...values.markup import is_markup
-from ..access.admission import Admission
 from ..messages.body_parsing import parse_query
 from ..messages.browser_requests import is_from_browser, submitted_fields
-from ..messages.message import READING, Caller, Request, RequestRejected, Response
+from ..messages.message import READING, Request, RequestRejected, Response
 from ..routes.rejection_pages import Submission, error_page
-from ..routes.routing import GuardedRoute, HandlerCall, path_of
-from .site_routing import SiteRouting
-from .uploads import Uploads
+from ..routes.response_builder import reply
+from ..routes.routing import HandlerRoute, path_of
+from ..routes.site_routing import NO_HANDLER, SiteRouting
 lazy from ...executor.app import App
+lazy from ...executor.call_queue import CallQueue
+lazy from ..access.credential_check import CredentialCheck
+lazy from ..access.exchange import Exchange
+lazy from .call_runner import CallRunner
+lazy from .uploads import Uploads
 
-Draw = Callable[[HandlerCall, Request, Caller], Awaitable[Response]]
-"""Runs a read-only handler for a caller, and returns its response."""
-Report = Callable[[SomaError, Request], None]
+Report = Callable[[SomaError, "Exchange"], None]
 
 ERROR = "error"
 """The parameter of a `rejected_to` handler that gets the fields of the rejection."""
@@ -40,13 +42,19 @@ class BrowserErrors:
         self,
         app: App,
         routing: SiteRouting,
-        admission: Admission,
+        credentials: CredentialCheck,
         uploads: Uploads,
-        draw: Draw,
+        calls: CallRunner,
+        queue: CallQueue,
         report: Report,
     ) -> None:
-        self._codecs, self._routing, self._admission = app.codecs, routing, admission
-        self._uploads, self._draw, self._report = uploads, draw, report
+        self._codecs = app.codecs
+        self._routing = routing
+        self._credentials = credentials
+        self._uploads = uploads
+        self._calls = calls
+        self._queue = queue
+        self._report = report
         self._redraws = {
             f"{cell.soma_name}.{route}": routing.handlers[cell.soma_name, name]
             for cell in app.spec.live
@@ -54,50 +62,51 @@ class BrowserErrors:
         }
         self._login = next((x.soma_login_page for x in app.spec.live if x.soma_login_page), "")
 
-    def may_replace(self, request: Request) -> bool:
+    def may_replace(self, exchange: Exchange) -> bool:
         """Return whether an error of this request may become a page."""
-        has_pages = self._login or self._routing.handler_of(request) in self._redraws
-        return bool(has_pages) and is_from_browser(request)
+        has_pages = self._login or exchange.handler.name in self._redraws
+        return bool(has_pages) and is_from_browser(exchange.request)
 
     async def respond(
-        self, request: Request, sender: str, error: Exception, default: Response, details: Value
+        self, exchange: Exchange, error: Exception, default: Response, details: Value
     ) -> Response | None:
         """Return what replaces the `default` response, if anything does.
 
         `details` are the fields that an error handler would get.
         """
-        info, is_reading = self._routing.info_of(request), request.method in READING
-        if info is None or (isinstance(error, SomaError) and is_markup(error.value)):
+        request, handler = exchange.request, exchange.handler
+        info, is_reading = handler.info, request.method in READING
+        if handler is NO_HANDLER or (isinstance(error, SomaError) and is_markup(error.value)):
             return None
-        if not is_reading and self._admission.gate.csrf_reason(info, request):
+        if not is_reading and self._credentials.gate.csrf_reason(info, request):
             return None  # a page of ours must neither show nor send what another site has chosen
-        redraw = self._redraws.get(self._routing.handler_of(request) or "")
+        redraw = self._redraws.get(handler.name)
         may_log_in = bool(self._login) and b"authorization" not in request.headers
         needs_login = may_log_in and _needs_login(info, error, default.status)
         if needs_login and is_reading:
             return self._login_redirect(request, default)
         if redraw is None and not needs_login:
             return None
-        await self._uploads.read_texts(request)
+        await self._uploads.read_texts(exchange)
         message = status_message(default.status)
         if isinstance(error, SomaError) and not needs_login:
             message = customer_message(error)
         page = None
         if redraw is not None and default.status < 500 and not needs_login:
             details = {**details, "message": message}
-            page = await self._redrawn(info, redraw, request, sender, error, details)
+            page = await self._redrawn(redraw, exchange, error, details)
         if page is None:
-            submission = Submission.of(submitted_fields(request), info, self._codecs)
+            submission = Submission.of(submitted_fields(exchange.request), info, self._codecs)
             login = request.root + self._login if needs_login else ""
             page = error_page(message, submission, request.root, login)
         headers = default.headers + page.headers
         return replace(default, body=page.body, content_type=page.content_type, headers=headers)
 
-    def for_unknown_address(self, request: Request, default: Response) -> Response:
+    def for_unknown_address(self, exchange: Exchange, default: Response) -> Response:
         """Return a page in place of the 404 for an address that no route has."""
-        if default.status != 404 or self._routing.info_of(request) is not None:
+        if default.status != 404 or exchange.handler is not NO_HANDLER:
             return default
-        page = error_page("There is no such page.", Submission([], True), request.root)
+        page = error_page("There is no such page.", Submission([], True), exchange.request.root)
         headers = default.headers + page.headers
         return replace(default, body=page.body, content_type=page.content_type, headers=headers)
 
@@ -110,45 +119,41 @@ class BrowserErrors:
         return Response(303, b"", "", headers, error=default.error)
 
     async def _redrawn(
-        self,
-        info: HandlerInfo,
-        redraw: HandlerInfo,
-        request: Request,
-        sender: str,
-        error: Exception,
-        details: Value,
+        self, redraw: HandlerInfo, exchange: Exchange, error: Exception, details: Value
     ) -> Response | None:
         """Return the page of a `rejected_to` handler, or None if it has none for this caller."""
         if isinstance(error, RequestRejected) and error.closes:  # the body may be incomplete
             return None
+        gate, info, route = self._credentials.gate, exchange.handler.info, exchange.route
+        assert isinstance(route, HandlerRoute)
         try:
             # No `[authenticate]` handler runs here: after a 429, that would test a password.
-            await self._admission.gate.verify_token(info, request)
-            await self._admission.confirm_session(request, sender)
-            caller = self._admission.gate.admit(info, request, sender)
+            await gate.verify_token(info, exchange)
+            await self._credentials.confirm_session(exchange)
+            caller, request = gate.admit(info, exchange), exchange.request
             if redraw.route is not None:
-                self._admission.gate.admit(redraw, request, sender)
-            route = self._routing.route(request)
-            assert isinstance(route, GuardedRoute)
+                gate.admit(redraw, exchange)
             values = {ERROR: details, **self._arguments(route, info, redraw, request)}
             for name in redraw.requests:
-                values[name] = self._admission.gate.value(caller, request, path_of(request), sender)
+                values[name] = gate.value(caller, request, path_of(request))
             args = self._with_errors(redraw, values, request, error, details["message"])
-            page = await self._draw(HandlerCall(redraw.name, args, route.cell), request, caller)
+            self._queue.release(exchange.permit)  # else rejections could fill the queue
+            by = caller.user or ""
+            page = reply(await self._calls.invoke_queued(route.cell, redraw.name, args, by, caller))
         except RequestRejected, ValidationError:
             return None
         except Exception as failure:  # from the program or the store
-            self._report(as_soma_error(failure), request)
+            self._report(as_soma_error(failure), exchange)
             return None
         return page if page.status < 300 and page.content_type.startswith("text/html") else None
 
     def _arguments(
-        self, route: GuardedRoute, info: HandlerInfo, redraw: HandlerInfo, request: Request
+        self, route: HandlerRoute, info: HandlerInfo, redraw: HandlerInfo, request: Request
     ) -> dict[str, Value]:
         """Return the route's arguments by name. If its body is invalid, the URL may suffice."""
         given, table = info.given, self._routing.table
         with suppress(ValidationError):
-            return dict(zip(given.params, route.call().args, strict=True))
+            return dict(zip(given.params, route.bind(request), strict=True))
         match = None if table is None else table.find(request.method, path_of(request))
         assert match is not None
         typed = zip(given.params, given.types, strict=False)

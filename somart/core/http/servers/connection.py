@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Sequence
 from functools import partial
 from typing import Protocol
 lazy from collections import OrderedDict
@@ -15,6 +14,7 @@ from ...base.limits import LIGHT_BYTES
 from ...errors import SomaError, type_error
 from ...executor.call_queue import Permit
 from ...storage.interface import DURABLE, Conflict
+from ..access.exchange import Driver, Exchange
 from ..messages.asgi_types import Application
 from ..messages.incoming_body import no_room
 from ..messages.message import (
@@ -34,25 +34,24 @@ from .body_receiver import CONTINUE, BodyReceiver
 from .socket_streams import HOLD, LEAVE, LINGER_SECONDS, MORE, Disconnected, Pipe
 from .sse import EventStream
 lazy from ...base.byte_budget import Lease
-lazy from ...executor.app import BoundHandler
 lazy from ...executor.transaction_loop import Ended
-lazy from ...values import Value
-lazy from ..access.authenticator import Caller
 lazy from ..messages.limits import ServeLimits
-lazy from .application import Postpone, ProgramSite
+lazy from .application import ProgramSite
 lazy from .commit_waiter import CommitWaiter
+lazy from .inline_calls import InlineCall, InlineCalls
 
 _LATE_LINGER_SECONDS = 1.0
 """A shorter linger time for a client that has already timed out."""
 
-Exchange = tuple[Request, Response, float]
-"""A request, its response and the time when processing started."""
+Responded = tuple[Exchange, Response, float]
+"""An exchange, its response and the time when processing started."""
 
 
 class ConnectionHost(Protocol):
     """What the connections of a server share. `now` is a coarse clock for their deadlines."""
 
     site: ProgramSite
+    inline: InlineCalls
     limits: ServeLimits
     commit_waiter: CommitWaiter
     streams: set[HttpConnection]
@@ -61,9 +60,7 @@ class ConnectionHost(Protocol):
     stopping: bool
     now: float
 
-    def log_request(
-        self, request: Request, response: Response, started: float, sender: str
-    ) -> None:
+    def log_request(self, exchange: Exchange, response: Response, started: float) -> None:
         """Record a finished request."""
 
 
@@ -77,6 +74,7 @@ class HttpConnection:
     """
 
     __slots__ = (
+        "_attempted",
         "_done",
         "_ended",
         "_fault",
@@ -97,14 +95,16 @@ class HttpConnection:
     def __init__(self, server: ConnectionHost, pipe: Pipe) -> None:
         self._server = server
         self._pipe = pipe
-        self._parser = RequestParser(server.limits, server.site.uploads.deferred_limit)
+        defer = server.site.uploads.deferred_limit
+        self._parser = RequestParser(server.limits, defer, pipe.address, pipe.local)
         self._ended = False
         self._fault: Exception | None = None
         self._fresh = True  # no request has been received yet
-        self._running: tuple[Request, Ended, float] | None = None
+        self._running: tuple[Exchange, Ended, float] | None = None
+        self._attempted: Exchange | None = None  # of the first request, if it was begun inline
         self._permit = Permit(server.limits.queue_seconds, pipe.has_ended)
         self._postponed = False  # the request is queued, or its data is being fetched
-        self._done: Exchange | None = None
+        self._done: Responded | None = None
         self._unsent: bytes | memoryview = b""
         self._lease: Lease | None = None  # only for a request or response that is not light
         self.scope = trio.CancelScope()
@@ -127,12 +127,14 @@ class HttpConnection:
             self._running, self._postponed = None, False
             self._server.site.queue.release(self._permit)
             self._done, self._unsent = None, b""
+            self._attempted = None
             self._parser.requests.clear()
+            self._parser.incoming.clear()
             self._abandon(RequestRejected(400, "the connection has closed"))
 
     def _lease_for(self, request: Request) -> Lease:
         if self._lease is None:
-            self._lease = self._server.site.lease_for(request, self._pipe.address)
+            self._lease = self._server.site.lease_for(request)
         return self._lease
 
     def _release(self) -> None:
@@ -249,10 +251,10 @@ class HttpConnection:
             self._fresh = False
             self.idle = False
             self.deadline = math.inf
-            is_alone = len(parser.requests) == 1 and parser.between
+            is_alone = len(parser.requests) == 1 and parser.between and not parser.incoming
             if is_alone and self._pipe.is_inline and self._lease is None:  # a large body may pause
                 self._permit.began = time.perf_counter()
-                return self._begin(parser.requests[0], self._postpone)
+                return self._begin(parser.requests[0])
             return LEAVE
         if parser.receiving and self.idle:
             self.idle = False
@@ -260,53 +262,61 @@ class HttpConnection:
         self._hold_body()
         return LEAVE if parser.expects_continue or parser.rejection else MORE
 
-    def _begin(self, request: Request, postpone: Postpone | None) -> int:
-        """Run the handler inline if that requires no waiting."""
-        server = self._server
-        if not request.keep_alive or server.stopping or self in server.evicted:
+    def _begin(self, request: Request) -> int:
+        """Admit a request inline, and run its handler, as far as that requires no waiting."""
+        if not request.keep_alive:
+            return LEAVE
+        exchange = self._attempted = Exchange(request, self._permit, Driver.INLINE)
+        if (call := self._server.inline.admit(exchange)) is None:
+            return LEAVE
+        return self._start(call, may_postpone=True)
+
+    def _start(self, call: InlineCall, may_postpone: bool) -> int:
+        server, exchange = self._server, call[0]
+        if server.stopping or self in server.evicted:
             return LEAVE
         started, alone = self._permit.began, server.commit_waiter.is_alone(self)
-        ended = server.site.attempt(request, self._pipe.address, postpone)
-        if ended is None:
+        if may_postpone and self._postpone(call):
             return HOLD if self._postponed else LEAVE
+        if (ended := server.inline.start(call)) is None:
+            return LEAVE
         self._parser.requests.clear()
+        self._attempted = None
         ticket = ended[2]
         settled, failure = ticket == DURABLE, None
         if alone and ticket > DURABLE:  # lower tickets wait for other nodes
             settled, failure = server.commit_waiter.at_once(ticket)
         if settled:
-            response = server.site.finish_attempt(
-                request, ended, failure, self._pipe.address, self._pipe.local
-            )
-            return self._finish((request, response, started))
-        self._running = (request, ended, started)
+            return self._finish((exchange, server.inline.finish(exchange, ended, failure), started))
+        self._running = (exchange, ended, started)
         server.commit_waiter.add(ticket, self)
         return HOLD
 
-    def _postpone(self, ready: BoundHandler, args: Sequence[Value], caller: Caller | None) -> bool:
+    def _postpone(self, call: InlineCall) -> bool:
         """Return whether a call cannot start now. Unless it is `_postponed`, the task takes it."""
         site, permit = self._server.site, self._permit
+        exchange, ready, _ = call
         if permit.queue is None and not site.queue.try_acquire(permit, ready):
-            then = partial(self._resume, self._postpone)
-            self._postponed = site.queue.enqueue(permit, ready, then)
+            self._postponed = site.queue.enqueue(permit, ready, partial(self._resume, call, True))
             return True
-        if site.forwarding is not None and site.forwarding.is_remote(ready, args, permit):
+        forwarding, args = site.calls.forwarding, exchange.args or ()
+        if forwarding is not None and forwarding.is_remote(ready, args, permit):
             return True
         if site.app.loop.prefetcher is not None:
-            self._postponed = site.app.prefetch(ready, args, self._on_fetched, caller)
+            self._postponed = self._server.inline.prefetch(call, partial(self._on_fetched, call))
         return self._postponed
 
-    def _on_fetched(self) -> None:
-        self._resume(None)
+    def _on_fetched(self, call: InlineCall) -> None:
+        self._resume(call, may_postpone=False)
 
-    def _resume(self, postpone: Postpone | None) -> bool:
-        """Attempt a postponed call again. Return False if it is left to the task."""
+    def _resume(self, call: InlineCall, may_postpone: bool) -> bool:
+        """Start a postponed call. Return False if it is left to the task."""
         if not self._postponed:
             return True  # the connection has closed
         self._postponed, step = False, LEAVE
         try:
             if self._permit.queue is not None and not self._permit.rejection():
-                step = self._begin(self._parser.requests[0], postpone)
+                step = self._start(call, may_postpone)
         except Exception as error:
             self._fault = error
         if step is not HOLD:
@@ -317,38 +327,37 @@ class HttpConnection:
         """Send the pending response, now that its commit is durable or has failed."""
         if self._running is None:
             return  # the connection has closed
-        (request, ended, started), self._running = self._running, None
+        (exchange, ended, started), self._running = self._running, None
         if isinstance(failure, Conflict):  # the task retries it, since a retry may wait
             self._server.site.app.count_conflict(ended, failure)
             if self._permit.on_conflict is not None:
                 self._permit.on_conflict(failure)
-            self._parser.requests.append(request)
+            self._parser.requests.append(exchange.request)
+            self._attempted = exchange
             self._pipe.release(LEAVE)
             return
         try:
-            response = self._server.site.finish_attempt(
-                request, ended, failure, self._pipe.address, self._pipe.local
-            )
-            step = self._finish((request, response, started))
+            response = self._server.inline.finish(exchange, ended, failure)
+            step = self._finish((exchange, response, started))
         except Exception as error:
             self._fault = error
             step = LEAVE
         self._pipe.release(step)
 
-    def _finish(self, responded: Exchange) -> int:
+    def _finish(self, responded: Responded) -> int:
         """Send as much as possible without blocking, and leave the rest to the task."""
-        request, response, started = responded
+        exchange, response, started = responded
         server = self._server
         server.site.queue.release(self._permit)
         waits = response.stream is not None or response.application or response.shaped
         if waits or response.close or server.stopping:
-            self._done = request, self._within_budget(request, response), started
+            self._done = exchange, self._within_budget(exchange, response), started
             return LEAVE
         if len(response.body) > LIGHT_BYTES:
-            response = self._within_budget(request, response)
-        data = _encode_response(request, response, True)
+            response = self._within_budget(exchange, response)
+        data = _encode_response(exchange.request, response, True)
         sent = self._pipe.try_send(data)
-        server.log_request(request, response, started, self._pipe.address)
+        server.log_request(exchange, response, started)
         if sent < len(data):
             self._unsent = memoryview(data)[sent:]
             return LEAVE
@@ -357,10 +366,12 @@ class HttpConnection:
         self._idle()
         return MORE
 
-    def _within_budget(self, request: Request, response: Response) -> Response:
+    def _within_budget(self, exchange: Exchange, response: Response) -> Response:
         if len(response.body) <= LIGHT_BYTES and response.stream is None:
             return response
-        return self._server.site.within_budget(request, response, self._lease_for(request))
+        return self._server.site.within_budget(
+            exchange, response, self._lease_for(exchange.request)
+        )
 
     # --- in the task -----------------------------------------------------------------------------
 
@@ -383,71 +394,73 @@ class HttpConnection:
         ends = (last or self._parser.upgrade) and not self._parser.requests
         keep_alive = request.keep_alive and not ends
         pipe, started = self._pipe, self._permit.began or time.perf_counter()
-        if (body := request.incoming) is not None:
+        exchange, self._attempted = self._attempted or Exchange(request, self._permit), None
+        body = exchange.incoming = self._parser.incoming.pop(request, None)
+        if body is not None:
             body.pull = BodyReceiver(self._parser, pipe, self._server.limits, body).pull
             body.lease = self._lease_for(request)
-        response = await self._server.site.respond(request, pipe.local, pipe.address, self._permit)
+        response = await self._server.site.respond(exchange)
         if body is not None:
             body.close()
             if not body.is_complete:  # nothing of it remains while the connection lingers
                 response.close = True
                 self._release()
-        response = self._within_budget(request, response)
-        return await self._deliver((request, response, started), keep_alive)
+        response = self._within_budget(exchange, response)
+        return await self._deliver((exchange, response, started), keep_alive)
 
-    async def _deliver(self, responded: Exchange, keep_alive: bool) -> bool:
+    async def _deliver(self, responded: Responded, keep_alive: bool) -> bool:
         """Send a response of any kind. Return False if the connection must be closed."""
-        request, response, started = responded
-        server = self._server
+        exchange, response, started = responded
+        server, request = self._server, exchange.request
         if response.shaped is not None:
-            response = self._within_budget(request, await response.shaped())
+            response = self._within_budget(exchange, await response.shaped())
         if type(response) is FileResponse and response.is_sent_for(request.method):
-            response = await server.site.checked_download(request, response, self._pipe.local)
+            response = await server.site.checked_download(exchange, response)
             if type(response) is FileResponse:
                 keep_alive = keep_alive and not server.stopping
-                return await self._send_body((request, response, started), keep_alive)
+                return await self._send_body((exchange, response, started), keep_alive)
         is_stream = response.stream is not None and request.method != "HEAD"
         if is_stream and len(server.streams) >= server.limits.streams:
             response = rejection_reply(503, "too many event streams", headers=RETRY_LATER)
-            server.site.add_common_headers(request, response)
+            server.site.add_common_headers(exchange, response)
             keep_alive = False
         elif is_stream:
             server.streams.add(self)
             server.evicted.discard(self)
             if isinstance(response, StreamedResponse):
-                await self._send_body((request, response, started), False)
+                await self._send_body((exchange, response, started), False)
             else:
-                server.log_request(request, response, started, self._pipe.address)
+                server.log_request(exchange, response, started)
                 await self._stream(request, response)
             return False
         keep_alive = keep_alive and not server.stopping and not response.close
         if response.application is not None:
             return await self._host(response.application, responded, keep_alive)
         await self._send(_encode_response(request, response, keep_alive))
-        server.log_request(request, response, started, self._pipe.address)
+        server.log_request(exchange, response, started)
         if response.close:
             await self._linger()
         return keep_alive
 
     async def _send_body(
-        self, responded: tuple[Request, StreamedResponse, float], keep_alive: bool
+        self, responded: tuple[Exchange, StreamedResponse, float], keep_alive: bool
     ) -> bool:
         """Send a streamed response, and log it with all of its work."""
-        request, response, started = responded
-        hosting = HostedResponse(request, self._send, keep_alive, response.headers)
+        exchange, response, started = responded
+        hosting = HostedResponse(exchange.request, self._send, keep_alive, response.headers)
         try:
             await response.send(response.next_chunk, hosting.send, self._server.site.log.line)
         finally:
-            response.count_reads(request.call)
-            self._server.log_request(request, response, started, self._pipe.address)
+            response.count_reads(exchange.call)
+            self._server.log_request(exchange, response, started)
         return hosting.complete and hosting.keep_alive
 
-    async def _host(self, application: Application, responded: Exchange, keep_alive: bool) -> bool:
-        request, response, started = responded
-        hosting = HostedResponse(request, self._send, keep_alive, response.headers)
+    async def _host(self, application: Application, responded: Responded, keep_alive: bool) -> bool:
+        exchange, response, started = responded
+        hosting = HostedResponse(exchange.request, self._send, keep_alive, response.headers)
         await hosting.run(application)
         response.status = hosting.status
-        self._server.log_request(request, response, started, self._pipe.address)
+        self._server.log_request(exchange, response, started)
         return hosting.complete and hosting.keep_alive
 
     async def _stream(self, request: Request, response: Response) -> None:
@@ -470,7 +483,7 @@ class HttpConnection:
         self._abandon(rejection)
         status = rejection.status
         response = rejection_reply(status, rejection.reason, headers=rejection.headers)
-        self._server.site.add_common_headers(self._parser.unfinished(), response)
+        self._server.site.add_common_headers(Exchange(self._parser.unfinished()), response)
         if not rejection.silent:
             self._server.site.log.request(*self._parser.request_line(), status, 0.0, None)
         with trio.move_on_after(self._server.limits.reap_seconds * 4):

@@ -14,6 +14,7 @@ from ...base.secret_text import MASK
 from ...context.trace_context import ERROR_TYPE, TraceSpan, method_attributes
 from ...executor.call_queue import CONNECTIONS, Overloaded
 from ...values.masking import mask
+from ..access.exchange import Exchange
 from ..messages.limits import ServeLimits
 from ..messages.message import Request, Response, encode
 from ..messages.request_parser import RequestParser
@@ -22,6 +23,7 @@ from .application import ProgramSite
 from .batch_listener import BatchListener
 from .commit_waiter import CommitWaiter
 from .connection import HttpConnection
+from .inline_calls import InlineCalls
 from .listener_drain import block_new_connections
 from .socket_poller import Poller, make_poller, pipe_for
 from .socket_streams import Disconnected, Pipe
@@ -37,6 +39,7 @@ class HttpServer:
 
     def __init__(self, site: ProgramSite, limits: ServeLimits) -> None:
         self.site = site
+        self.inline = InlineCalls(site)
         self.limits = limits
         self.stopping = False
         self.now = 0.0
@@ -54,19 +57,17 @@ class HttpServer:
         self._all_gone = trio.Event()
         self._reaper = trio.lowlevel.ParkingLot()
 
-    def log_request(
-        self, request: Request, response: Response, started: float, sender: str
-    ) -> None:
+    def log_request(self, exchange: Exchange, response: Response, started: float) -> None:
         """End the request's span and log the request. `--verbose` adds the response body."""
-        log = self.site.log
-        if request.span is not None:
-            self._end(request.span, request, response, sender)
+        log, request = self.site.log, exchange.request
+        if exchange.span is not None:
+            self._end(exchange.span, exchange, response)
         if log.requests:
             seconds = time.perf_counter() - started
-            fields = self._fields(request, response) if log.structured else None
-            status, error, call = response.status, response.error, request.call
+            fields = self._fields(exchange, response) if log.structured else None
+            status, error, call = response.status, response.error, exchange.call
             log.request(
-                request.method, request.target, status, seconds, error, fields, call, request.user
+                request.method, request.target, status, seconds, error, fields, call, exchange.user
             )
             if response.location is not None and not log.structured:
                 log.location(response.location, status)
@@ -74,38 +75,38 @@ class HttpServer:
         if log.verbose and response.error is not None:
             log.detail("error", log.shown_request(request.target, response.error)[1] or "")
         elif log.verbose:
-            is_secret = request.call is not None and request.call.has_secrets
+            is_secret = exchange.call is not None and exchange.call.has_secrets
             body = response.body.decode("utf-8", "replace")
             log.detail("response body", MASK if is_secret else mask(body))
 
-    def _end(self, span: TraceSpan, request: Request, response: Response, sender: str) -> None:
+    def _end(self, span: TraceSpan, exchange: Exchange, response: Response) -> None:
         """End a request's span, with attributes named per OpenTelemetry's HTTP conventions."""
-        route = self.site.routing.route_of(request)
-        handler = self.site.routing.handler_of(request) if route is None else route.path
+        request, route = exchange.request, exchange.handler.info.route
+        handler = (exchange.handler.name or None) if route is None else route.path
         name, attributes = method_attributes(request.method)
         target, error = self.site.log.shown_request(request.target, response.error)
         path, _, query = target.partition("?")
         attributes |= {
             "http.response.status_code": response.status,
             "http.route": handler,
-            "url.scheme": "https" if self.site.proxies.secure(request, sender) else "http",
+            "url.scheme": "https" if self.site.proxies.secure(request) else "http",
             "url.path": path,
             "url.query": query or None,
-            "network.peer.address": sender or None,
-            "soma.entity": request.entity,
+            "network.peer.address": request.sender or None,
+            "soma.entity": exchange.entity,
             ERROR_TYPE: str(response.status) if response.status >= 500 else None,
         }
         span.end(f"{name} {handler}" if handler else name, attributes, error)
 
-    def _fields(self, request: Request, response: Response) -> dict[str, object]:
+    def _fields(self, exchange: Exchange, response: Response) -> dict[str, object]:
         """Return the extra fields for a request's JSON log record."""
         location, *callers = (response.location or "").split("\n")
         return {
-            "handler": self.site.routing.handler_of(request),
-            "entity": request.entity,
-            "rows_read": request.call and request.call.rows_read,
-            "round_trips": request.call and request.call.round_trips,
-            "trace": None if request.trace is None else request.trace.id,
+            "handler": exchange.handler.name or None,
+            "entity": exchange.entity,
+            "rows_read": exchange.call and exchange.call.rows_read,
+            "round_trips": exchange.call and exchange.call.round_trips,
+            "trace": None if exchange.trace is None else exchange.trace.id,
             "place": location or None,
             "callers": callers or None,
         }
@@ -235,12 +236,12 @@ class HttpServer:
         """Serve one request beyond the connection limit: a probe gets its response, others 503."""
         request = await self._receive_reserved(pipe)
         if request is not None and request.path in _PROBES:
-            response = await self.site.respond(request, pipe.local, pipe.address)
+            response = await self.site.respond(Exchange(request))
         else:
             self._report_rejection()
             response = rejection_reply(503, "too many connections", headers=RETRY_LATER)
             if request is not None:
-                self.site.add_common_headers(request, response)
+                self.site.add_common_headers(Exchange(request), response)
         with suppress(Disconnected), trio.move_on_after(_TURN_AWAY_SECONDS):
             await pipe.send(encode(response, request, False))
 
@@ -251,7 +252,7 @@ class HttpServer:
             oldest = next(iter(self._reserved))
             del self._reserved[oldest]
             oldest.cancel()
-        parser = RequestParser(replace(self.limits, body_bytes=0))
+        parser = RequestParser(replace(self.limits, body_bytes=0), None, pipe.address, pipe.local)
         with suppress(Disconnected), trio.move_on_after(self.limits.probe_seconds) as scope:
             self._reserved[scope] = None
             try:

@@ -12,23 +12,23 @@ from ...executor.call_queue import ShedCall
 from ...model.error_location import callers, locate
 from ...txn.outcomes.call_metrics import is_rejection
 from ...txn.outcomes.failure_reports import report_failure
-from ...txn.program import ProgramSpec
 from ...validation.blamed_fields import blamed_inputs
-from ...validation.codecs import Codecs
 from ...validation.handler_signature import FieldError, ValidationError
 from ...values import Value
 from ..access.authenticator import Authenticator
-from ..messages.message import Request, RequestRejected, Response
+from ..messages.message import RequestRejected, Response
 from ..messages.site_log import SiteLog
 from ..routes.disclosure import Disclosure
 from ..routes.error_handler import error_details, shape_error
 from ..routes.navigation import continue_page, is_navigation
 from ..routes.response_builder import error_reply, rejection_reply, validation_reply
 from .browser_errors import BrowserErrors
-from .site_routing import SiteRouting
+lazy from ...executor.app import App
+lazy from ..access.exchange import Exchange
+lazy from ..routes.site_routing import SiteRouting
 
-Invoke = Callable[[str, Sequence[Value], str], Awaitable[Value]]
-"""Runs a handler, given its name, its arguments and its cell."""
+Invoke = Callable[[str, str, Sequence[Value]], Awaitable[Value]]
+"""Runs a handler, given its cell, its name and its arguments."""
 
 
 class SiteErrors:
@@ -36,8 +36,7 @@ class SiteErrors:
 
     def __init__(
         self,
-        spec: ProgramSpec,
-        codecs: Codecs,
+        app: App,
         routing: SiteRouting,
         gate: Authenticator,
         log: SiteLog,
@@ -45,56 +44,53 @@ class SiteErrors:
         opened: trio.Event,
         pages: BrowserErrors,
     ) -> None:
-        self._spec = spec
-        self._codecs = codecs
+        self._spec = app.spec
+        self._codecs = app.codecs
         self.pages = pages
-        self._routing = routing
         self._gate = gate
         self._log = log
         self._invoke = invoke
         self._opened = opened
-        self.disclosure = Disclosure(spec)
+        self.disclosure = Disclosure(app.spec)
         shaping = (key for key, info in routing.handlers.items() if info.error_handler)
         self._handler = next(shaping, None)
         self.has_handler = self._handler is not None
 
-    async def respond(
-        self, request: Request, error: Exception, local: bool, sender: str = ""
-    ) -> Response:
+    async def respond(self, exchange: Exchange, error: Exception) -> Response:
         """Report an error, and return its response without the common headers."""
-        response, shown = self.default_response(error, request, local)
-        if isinstance(error, RequestRejected) and self._is_cross_site_link(request, error):
+        response, shown = self.default_response(error, exchange)
+        request = exchange.request
+        if isinstance(error, RequestRejected) and self._is_cross_site_link(exchange, error):
             return continue_page(request, error.reason)
-        if self.pages.may_replace(request):
-            trace_context.CURRENT.set(request.trace)
-            details = error_details(request, error, response, shown, self._blamed(error, request))
-            if page := await self.pages.respond(request, sender, error, response, details):
+        if self.pages.may_replace(exchange):
+            trace_context.CURRENT.set(exchange.trace)
+            details = error_details(request, error, response, shown, self._blamed(error, exchange))
+            if page := await self.pages.respond(exchange, error, response, details):
                 return page
         is_for_program = self._opened.is_set() and not request.path.startswith("/__soma")
         if self.has_handler and is_for_program:
-            trace_context.CURRENT.set(request.trace)
-            response = await self.shape(request, error, response, shown)
-        elif is_for_program and self.pages.may_replace(request):
-            response = self.pages.for_unknown_address(request, response)
+            trace_context.CURRENT.set(exchange.trace)
+            response = await self.shape(exchange, error, response, shown)
+        elif is_for_program and self.pages.may_replace(exchange):
+            response = self.pages.for_unknown_address(exchange, response)
         return response
 
-    async def shed(self, request: Request, sender: str, error: SomaError) -> Response:
+    async def shed(self, exchange: Exchange, error: SomaError) -> Response:
         """Return the response to a request that the node has no capacity for. No handler runs."""
         response = error_reply(error)
-        if not self.pages.may_replace(request):
+        if not self.pages.may_replace(exchange):
             return response
-        return await self.pages.respond(request, sender, error, response, {}) or response
+        return await self.pages.respond(exchange, error, response, {}) or response
 
-    def _is_cross_site_link(self, request: Request, rejected: RequestRejected) -> bool:
+    def _is_cross_site_link(self, exchange: Exchange, rejected: RequestRejected) -> bool:
         """Return whether a user's session was ignored because another site linked to `effects`."""
-        info = self._routing.info_of(request)
-        if info is None or not is_navigation(request):
-            return False
-        return info.effects and rejected.reason == self._gate.csrf_reason(info, request)
+        info, request = exchange.handler.info, exchange.request
+        is_link = info.effects and is_navigation(request)
+        return is_link and rejected.reason == self._gate.csrf_reason(info, request)
 
     async def shape(
         self,
-        request: Request,
+        exchange: Exchange,
         error: Exception,
         default: Response,
         shown: dict[str, Value],
@@ -103,10 +99,11 @@ class SiteErrors:
         if self._handler is None:
             return default
         cell, name = self._handler
-        details = error_details(request, error, default, shown, self._blamed(error, request))
+        blamed = self._blamed(error, exchange)
+        details = error_details(exchange.request, error, default, shown, blamed)
         try:
             return await shape_error(
-                lambda value: self._invoke(name, [value], cell), error, default, details
+                lambda value: self._invoke(cell, name, [value]), error, default, details
             )
         except Exception as failure:
             self._log.error(f"error handler '{name}' failed: {printable(str(failure))}")
@@ -115,20 +112,20 @@ class SiteErrors:
             return default
 
     def default_response(
-        self, error: Exception, request: Request, local: bool
+        self, error: Exception, exchange: Exchange
     ) -> tuple[Response, dict[str, Value]]:
         """Return the response to an error, and the fields that replace its message there."""
         if isinstance(error, RequestRejected):
-            self._log.denial(request.path, error.detail)
+            self._log.denial(exchange.request.path, error.detail)
             return rejection_reply(error.status, error.reason, error.closes, error.headers), {}
         if isinstance(error, ValidationError):
             return validation_reply(error), {}
         if isinstance(error, reentrant_calls.CallDepthExceeded):
             return rejection_reply(508, "too many nested requests to this server"), {}
         failure = as_soma_error(error)
-        shown = self.disclosure.error_fields(failure, request, local)
-        self.report(failure, request, shown)
-        fields = [field.as_value(with_details=True) for field in self._blamed(failure, request)]
+        shown = self.disclosure.error_fields(failure, exchange.request)
+        self.report(failure, exchange, shown)
+        fields = [field.as_value(with_details=True) for field in self._blamed(failure, exchange)]
         has_own_body = failure.value is not None and type(failure.value) is not str
         added = {**shown, "fields": fields} if fields and not has_own_body else shown
         response = error_reply(failure, added, self._spec.to_wire)
@@ -137,16 +134,14 @@ class SiteErrors:
         response.location = self.location(failure)
         return response, shown
 
-    def _blamed(self, error: Exception, request: Request) -> list[FieldError]:
+    def _blamed(self, error: Exception, exchange: Exchange) -> list[FieldError]:
         """Return the inputs of a request that its rejection names."""
         if not (isinstance(error, SomaError) and error.blamed):
             return []
-        cell, _, name = (self._routing.handler_of(request) or "").rpartition(".")
-        info = self._routing.handlers.get((cell, name))
-        return [] if info is None else blamed_inputs(error.blamed, info, self._codecs)
+        return blamed_inputs(error.blamed, exchange.handler.info, self._codecs)
 
     def report(
-        self, error: SomaError, request: Request, shown: dict[str, Value], subject: str = ""
+        self, error: SomaError, exchange: Exchange, shown: dict[str, Value], subject: str = ""
     ) -> None:
         """Log what the `shown` fields withhold, and tell error trackers of a failure."""
         request_id, source_map = shown.get("request_id"), self._spec.source_map
@@ -154,7 +149,8 @@ class SiteErrors:
         if request_id is None and not is_failure:
             return
         # A path may hold a user's data, and would split one failure into many.
-        handler, route = self._routing.handler_of(request), self._routing.route_of(request)
+        request, handler = exchange.request, exchange.handler.name or None
+        route = exchange.handler.info.route
         subject = subject or f"{request.method} {route.path if route else handler or 'page'}"
         if request_id is not None:
             at = locate(error, source_map)
@@ -164,14 +160,14 @@ class SiteErrors:
                 error,
                 source_map,
                 subject,
-                request.span,
+                exchange.span,
                 route=subject,
                 handler=handler,
-                user=request.user,
+                user=exchange.user,
                 request_id=request_id,
                 client_request_id=request.headers.get(b"x-request-id", b"").decode("latin-1")
                 or None,
-                trace_id=None if request.trace is None else request.trace.id,
+                trace_id=None if exchange.trace is None else exchange.trace.id,
             )
 
     def location(self, error: SomaError) -> str | None:

@@ -1,32 +1,34 @@
 """Reads a request's body after its authentication, and streams its files into the store."""
 
 import re
-from collections.abc import AsyncIterator, Callable, Container, Mapping
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Awaitable, Callable, Container
+from contextlib import suppress
 from io import BytesIO
 
 import trio
+from msgspec.structs import replace
 
 from ...base import limits
-from ...errors import SomaError
 from ...executor.file_transfer import BATCH_BYTES, FileScope, FileTooLarge, FileWriter
 from ...model.parameter_sources import BODY, HEADER
 from ...model.program_spec import HandlerInfo
 from ...validation.forms import Form, outer_name
-from ...validation.handler_signature import ValidationError
 from ...values import Value
 from ...values.json_codec import parse_if_json
-from ..access.admission import Admission
+from ..access.admission import Admission, complete
+from ..access.exchange import Driver, Exchange, Wait
 from ..access.idempotency import HEADER as IDEMPOTENCY_KEY
 from ..messages.body_parsing import FORM, MULTIPART, media_type, reject_coding
 from ..messages.incoming_body import IncomingBody, too_large
 from ..messages.message import JSON_TYPE, Request, RequestRejected, Response
 from ..messages.stopped_clock import clock_stopped_at
 from ..routes.route_parameters import RouteParameters
-from ..routes.routing import GuardedRoute, Router
+from ..routes.routing import HandlerRoute
 from ..routes.streamed_body import keep_for_download
 lazy from ...executor.app import App
+lazy from ..access.authenticator import Authenticator
 lazy from ..messages.multipart import FormReader, raw_file_value
+lazy from ..routes.site_routing import SiteRouting
 
 _LARGE_FORM_BYTES = 1024 * 1024
 
@@ -37,18 +39,21 @@ class Uploads:
     def __init__(
         self,
         app: App,
-        cell: str,
-        handlers: Mapping[tuple[str, str], HandlerInfo],
-        router: Router,
+        routing: SiteRouting,
         admission: Admission,
+        gate: Authenticator,
+        wait_until_open: Wait,
         most: int,
     ) -> None:
-        self._app, self._cell, self._handlers = app, cell, handlers
-        self._router, self._admission, self._most = router, admission, most
+        self._app = app
+        self._routing = routing
+        self._admission = admission
+        self._wait_until_open = wait_until_open
+        self._most = most
+        handlers = routing.handlers
         self._has_limits = any(info.route and info.route.max_body for info in handlers.values())
         self._authenticates_body = any(
-            handlers[declared.cell, declared.handler].requests
-            for declared in admission.gate.handlers
+            handlers[declared.cell, declared.handler].requests for declared in gate.handlers
         )
 
     def deferred_limit(self, head: Callable[[], Request], is_costly: bool) -> int | None:
@@ -59,16 +64,12 @@ class Uploads:
         if not (is_costly or self._has_limits):
             return None
         try:
-            route = self._router.route(head())
-        except (
-            RequestRejected,
-            ValidationError,
-            SomaError,
-        ):  # `ProgramSite.respond` will report it
+            route = self._routing.route(head())
+        except RequestRejected:  # `ProgramSite.respond` will report it
             return None
-        if not isinstance(route, GuardedRoute):
+        if not isinstance(route, HandlerRoute):
             return None
-        info = self._handlers[route.cell or self._cell, route.handler]
+        info = self._routing.handlers[route.cell, route.handler]
         if info.route is not None and info.route.max_body:
             overrun = limits.FORM_OVERRUN_BYTES if _shows_errors(route.parameters, head()) else 0
             return info.route.max_body + overrun
@@ -77,7 +78,7 @@ class Uploads:
         may_be_rejected = info.access or info.rate_limits
         return self._most if may_be_rejected or self._is_large_form(route, info, head()) else None
 
-    def _is_large_form(self, route: GuardedRoute, info: HandlerInfo, head: Request) -> bool:
+    def _is_large_form(self, route: HandlerRoute, info: HandlerInfo, head: Request) -> bool:
         """Return whether to parse a form as it arrives, since nothing needs a copy of its body."""
         length = head.headers.get(b"content-length", b"").strip()
         return (
@@ -94,65 +95,78 @@ class Uploads:
         is_signed = access is not None and any(part.signed for part in (access, *access.also))
         return is_signed or self._authenticates_body
 
-    @asynccontextmanager
-    async def received(
-        self, route: GuardedRoute, info: HandlerInfo, request: Request, sender: str
-    ) -> AsyncIterator[list[Response]]:
-        """Authenticate a request and read its body. Its files exist at least during the block.
+    async def respond(
+        self, exchange: Exchange, run: Callable[[Exchange], Awaitable[Response]]
+    ) -> Response:
+        """Admit a routed request, read its body on the way, and `run` it.
 
-        If the block appends a download to the list that it gets, they last until that is sent.
-        Raises RequestRejected or SomaError.
+        Its files exist until then, or until a download has been sent. Raises like the steps.
         """
-        body: IncomingBody = request.incoming
-        parameters, scope = route.parameters, FileScope(self._app, self._app.files)
-        fields = info.route and info.route.max_body and parameters and parameters.files
+        admission, route, info = self._admission, exchange.route, exchange.handler.info
+        body, exchange.driver = exchange.incoming, Driver.UPLOAD
+        assert isinstance(route, HandlerRoute)
+        assert body is not None
+        scope = FileScope(self._app, self._app.files)
+        fields = info.route and info.route.max_body and route.parameters and route.parameters.files
         files = _ReceivedFiles(scope, fields) if self._app.files and fields else None
+        # A stranger's body stays unread, unless it may decide who the caller is.
         is_early = files is not None or not self._needs_body(info)
-        if is_early:
-            await self._admission.authenticate_call(info, request, sender)
-            request.transfer_caller = self._admission.gate.admit(info, request, sender)
-        request.incoming = None  # until here, `read_texts` can have it
-        began, responses = trio.current_time(), list[Response]()
+        last = admission.check_access if is_early else admission.limit_by_address
+        await complete(exchange, admission.between(admission.find_route, last))
+        exchange.evidence = replace(exchange.evidence, transfer=exchange.caller)
+        exchange.incoming = None  # until here, `read_texts` can have it
+        began = trio.current_time()
         async with scope:
-            if parameters is not None and files is not None:
-                await self._admission.wait_until_open()
-                await self._stream(request, body, parameters, files)
-            elif parameters is not None and self._is_large_form(route, info, request):
-                await self._read_held_form(request, body, parameters)
-            else:
-                request.body = await body.read_all(body.most)
-            if not is_early:
-                await self._admission.authenticate_call(info, request, sender)
-            elif trio.current_time() - began > limits.STREAM_ACCESS_SECONDS:
-                with clock_stopped_at(request.received_at):
-                    await self._admission.authenticate_call(info, request, sender)
-            yield responses
-            for response in responses:
-                keep_for_download(response, scope)
+            content = await self._read(exchange.request, body, route, info, files)
+            exchange.request = _with_content(exchange.request, content)
+            if not is_early or trio.current_time() - began > limits.STREAM_ACCESS_SECONDS:
+                steps = admission.between(admission.limit_by_address, admission.limit_by_user)
+                with clock_stopped_at(exchange.received_at if is_early else None):
+                    await complete(exchange, steps)
+            await complete(exchange, admission.between(after=admission.limit_by_user))
+            response = await run(exchange)
+            keep_for_download(response, scope)
+            return response
 
-    async def read_texts(self, request: Request) -> None:
+    async def _read(
+        self,
+        request: Request,
+        body: IncomingBody,
+        route: HandlerRoute,
+        info: HandlerInfo,
+        files: _ReceivedFiles | None,
+    ) -> bytes | Form:
+        if route.parameters is not None and files is not None:
+            await self._wait_until_open()
+            return await self._stream(request, body, route.parameters, files)
+        if route.parameters is not None and self._is_large_form(route, info, request):
+            return await self._read_held_form(request, body, route.parameters)
+        return await body.read_all(body.most)
+
+    async def read_texts(self, exchange: Exchange) -> None:
         """Read a form that was rejected before its body, so that a page can keep its texts."""
-        if (body := request.incoming) is None:
+        request, body = exchange.request, exchange.incoming
+        if body is None:
             return
-        request.incoming = None
+        exchange.incoming = None
         with suppress(RequestRejected):
             if media_type(request) != MULTIPART:
-                request.body = await body.read_all(min(body.most, self._most))
+                content = await body.read_all(min(body.most, self._most))
+                exchange.request = replace(request, body=content)
                 return
             reader = FormReader(request, (), _SkippedFiles())
             while reader.held <= self._most and (data := await body.read(reader.held)):
                 reader.feed(data)
-            request.upload = reader.finish()
+            exchange.request = replace(request, upload=reader.finish())
 
     async def _read_held_form(
         self, request: Request, body: IncomingBody, parameters: RouteParameters
-    ) -> None:
+    ) -> bytes | Form:
         """Parse a form as it arrives, with the outcome that reading it first would have."""
         if not (await body.peek()).startswith(b"-"):  # it may be empty, or JSON after all
-            request.body = await body.read_all(body.most)
-            return
+            return await body.read_all(body.most)
         try:
-            await self._read_form(request, body, parameters, None)
+            return await self._read_form(request, body, parameters, None)
         except RequestRejected:
             await body.discard()  # so that the connection can be used again
             raise
@@ -163,7 +177,7 @@ class Uploads:
         body: IncomingBody,
         parameters: RouteParameters,
         files: _ReceivedFiles | None,
-    ) -> None:
+    ) -> Form:
         reader = FormReader(request, parameters.contract.binary_fields, files)
         if files is not None and _shows_errors(parameters, request):
             reader.most = body.most - limits.FORM_OVERRUN_BYTES
@@ -174,7 +188,7 @@ class Uploads:
                     reason = f"the form's fields, apart from its files, exceed {self._most} bytes"
                     raise RequestRejected(413, reason)
                 await files.flush()
-        request.upload = reader.finish()
+        return reader.finish()
 
     async def _stream(
         self,
@@ -182,33 +196,37 @@ class Uploads:
         body: IncomingBody,
         parameters: RouteParameters,
         files: _ReceivedFiles,
-    ) -> None:
-        """Set the request's `upload`, or its `body` if that is neither a form nor a file."""
+    ) -> bytes | Form:
+        """Store a body's files, and return their form. Any other body is returned as it is."""
         if media_type(request) == MULTIPART:
-            await self._read_form(request, body, parameters, files)
-            return
+            return await self._read_form(request, body, parameters, files)
         field = None
         if not _is_browser_form(request):
             field = parameters.raw_file(parameters.query_fields(request))
         if field is None:
-            request.body = await body.read_all(self._most)
-            return
+            return await body.read_all(self._most)
         start = b""
         if media_type(request) == JSON_TYPE and b"content-disposition" not in request.headers:
             start = await _read_beyond(body, self._most)
             if _has_arguments(start, field, is_whole=len(start) <= self._most):
                 if len(start) > self._most:
                     raise too_large(self._most)
-                request.body = start
-                return
+                return start
         _check_is_whole(request, parameters)
         files.begin(field)
         files.write(start)
         while data := await body.read(len(start) + _unflushed(body)):
             files.write(data)
             await files.flush()
-        request.upload = Form({field: [raw_file_value(request, body.size, files.end(True))]})
+        form = Form({field: [raw_file_value(request, body.size, files.end(True))]})
         await files.flush()
+        return form
+
+
+def _with_content(head: Request, content: bytes | Form) -> Request:
+    return (
+        replace(head, upload=content) if isinstance(content, Form) else replace(head, body=content)
+    )
 
 
 def _unflushed(body: IncomingBody) -> int:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
 import trio
 from wsproto import ConnectionType, WSConnection
@@ -26,23 +27,24 @@ from ...base.listeners import RetryingListener
 from ...base.log_escaping import printable
 from ...context import trace_context
 from ...errors import SomaError, as_soma_error
-from ...model.program_spec import HandlerInfo
 from ...txn.event_hub import GAP, Event, Subscription
 from ...txn.sessions import CURRENT_SESSIONS
 from ...validation.handler_signature import ValidationError
 from ...values import Value
 from ...values.json_codec import json_or_text, to_json
-from ..access.authenticator import Caller
-from ..access.rate_limiter import Charges, RateLimited
+from ..access.admission import Step, complete
+from ..access.authenticator import NOBODY
+from ..access.exchange import Driver, Exchange
+from ..access.rate_limiter import CounterUnavailable, RateLimited
 from ..access.stream_access import StreamAccess
 from ..messages.limits import ServeLimits
 from ..messages.message import Request, RequestRejected, encode
 from ..routes.response_builder import is_stream, rejection_reply, stream_reply, validation_message
+from ..routes.routing import HandlerRoute
+from ..routes.site_routing import NO_HANDLER, SOCKET
 from .application import ProgramSite
 from .socket_poller import pipe_for
 from .socket_streams import Disconnected, Pipe, send_within
-
-HANDLER = "ws"
 
 
 def broadcast(event: Event) -> str:
@@ -52,24 +54,30 @@ def broadcast(event: Event) -> str:
     return f'{{"event":{to_json(event.name)},"data":{to_json(event.payload)}}}'
 
 
+class SocketDenied(RequestRejected):
+    """The client is not authorized, or no longer is."""
+
+
 class SocketAccess:
     """Authorizes a WebSocket client by its opening request, and dispatches its messages."""
 
-    def __init__(self, site: ProgramSite, request: Request, sender: str, local: bool) -> None:
+    def __init__(self, site: ProgramSite, request: Request) -> None:
         self._site = site
-        self._request = request
-        self._sender = sender
+        handler = site.routing.served.get((site.cell, SOCKET), NO_HANDLER)
+        # A limit by address alone does not tie a socket to its client's session.
+        is_guarded = bool(handler.info.identifies_caller or handler.info.access)
+        self._exchange = exchange = Exchange(request, driver=Driver.SOCKET)
+        exchange.route, exchange.handler = self._route(""), handler._replace(is_guarded=is_guarded)
         self._trace = trace_context.trace_of(request.headers)
-        self._check = site.streams.socket_check(HANDLER, request, sender)
-        self._local = local
+        self._check = site.streams.access_check(handler.info, exchange)
         self._exposure = site.app.spec.exposure
         self._stream: tuple[str, ...] | None = None
         """The channels in the last `sse(…)` that the handler returned, where none means all."""
         self._stream_access: StreamAccess | None = None
         self._feed: Subscription | None = None
         self.is_denied = False
-        self._admits = site.streams.event_filter(None, None, request, sender)
-        self._screen = site.streams.row_screen((site.cell, HANDLER), request, sender)
+        self._admits = site.streams.event_filter(None, None, exchange)
+        self._screen = site.streams.row_screen(exchange)
 
     @property
     def _channels(self) -> tuple[str, ...] | None:
@@ -86,7 +94,7 @@ class SocketAccess:
 
     def new_lease(self) -> Lease:
         """Return an empty lease for the client's messages in one direction."""
-        return self._site.lease_for(self._request, self._sender)
+        return self._site.lease_for(self._exchange.request)
 
     def _listen_on(self, channels: tuple[str, ...] | None) -> None:
         if self._feed is not None:
@@ -106,36 +114,58 @@ class SocketAccess:
         may_have_others = self._stream is not None
         return may_have_others and await self._admits(event)
 
-    async def admit(self) -> Caller:
-        """Admit the handshake, which the limits by address count. Raises RequestRejected."""
-        charges = Charges(self._site.rate_limiter, self._info.rate_limits, self._address)
+    def _route(self, message: str) -> HandlerRoute:
+        return HandlerRoute(self._site.cell, SOCKET, partial(self._bind, message))
+
+    def _bind(self, message: str, _handshake: Request) -> list[Value]:
+        contract = self._site.routing.contracts.of(self._exchange.handler.info)
+        with contract.reading():
+            return contract.texts([message])
+
+    async def admit(self) -> None:
+        """Admit the handshake, which only the limits by address count. Raises RequestRejected."""
+        site, admission, exchange = self._site, self._site.admission, self._exchange
+        await complete(exchange, admission.routing_steps)
         try:
-            await charges.by_address()
+            await site.startup.wait_until_open()
+        except SomaError as error:
+            raise RequestRejected(503, error.message, headers=(("Retry-After", "1"),)) from None
+        await site.app.events.catch_up()
+        try:
+            await complete(
+                exchange, admission.between(admission.find_route, admission.limit_by_address)
+            )
         except SomaError as error:
             raise RequestRejected(503, "service unavailable") from error
-        return await self._caller()
+        exchange.charges = None
+        await self._authorize(after=admission.limit_by_address)
 
-    async def _caller(self) -> Caller:
-        """Return the caller. Raises RequestRejected, also once its session or key is invalid."""
-        return await self._site.streams.admit(HANDLER, self._request, self._sender)
+    async def _authorize(self, after: Step) -> None:
+        """Run the steps up to the access rule. Raises RequestRejected or CounterUnavailable."""
+        admission = self._site.admission
+        try:
+            await complete(self._exchange, admission.between(after, admission.check_access))
+        except CounterUnavailable, RateLimited:
+            raise
+        except SomaError as error:
+            raise SocketDenied(503, error.public_message) from error
+        except RequestRejected as rejection:
+            self._site.log.denial(self._exchange.request.path, rejection.detail)
+            status, reason, headers = rejection.status, rejection.reason, rejection.headers
+            raise SocketDenied(status, reason, headers=headers) from rejection
 
-    @property
-    def _info(self) -> HandlerInfo:
-        return self._site.app.ready(self._site.cell, HANDLER).info
-
-    def _address(self) -> str:
-        return self._site.proxies.limited_caller(self._request, self._sender)
-
-    async def _counted_arguments(self, message: str, caller: Caller) -> list[Value]:
-        """Return a message's arguments. Raises ValidationError, RateLimited or SomaError."""
-        site, info = self._site, self._info
-        if not info.rate_limits:
-            return site.streams.arguments(HANDLER, message, caller, self._request, self._sender)
-        async with site.rate_limiter.counting(info, self._address) as charges:
-            await charges.by_user(caller)
-            args = site.streams.arguments(HANDLER, message, caller, self._request, self._sender)
-            await charges.by_arguments(info, args)
-            return args
+    async def _admit_message(self, message: str) -> None:
+        admission, exchange = self._site.admission, self._exchange
+        exchange.route, exchange.args = self._route(message), None
+        try:
+            await self._authorize(after=admission.find_route)
+            await complete(exchange, admission.between(after=admission.check_access))
+        except Exception as error:
+            if exchange.charges is not None:
+                await exchange.charges.settle(error)
+            raise
+        finally:
+            exchange.charges = None
 
     async def is_authorized(self, event: Event | None = None) -> bool:
         """Return whether the client is still authorized to receive events."""
@@ -159,36 +189,13 @@ class SocketAccess:
                 return shown
 
     async def handle_message(self, message: str) -> str | None:
-        """Handle a message and return the response, if any. Raises RequestRejected."""
-        caller = await self._caller()
-        # The handler may send an event to a channel that only its result subscribes to.
-        self._listen_on(None)
+        """Handle a message and return the response, if any. Raises SocketDenied."""
+        site, exchange = self._site, self._exchange
         try:
-            return await self._respond(message, caller)
-        finally:
-            self._listen_on(self._channels)
-
-    async def _respond(self, message: str, caller: Caller) -> str | None:
-        site = self._site
-        CURRENT_SESSIONS.set(site.gate.sessions(self._request, self._sender))
-        try:
-            args = await self._counted_arguments(message, caller)
-            with trace_context.start_span(
-                f"WS {site.cell}.{HANDLER}", trace_context.SERVER, self._trace
-            ):
-                by = caller.user or self._sender
-                result = await site.invoke_queued(HANDLER, args, by, caller)
-            if is_stream(result) and (stream := stream_reply(result)).progress is None:
-                access = site.streams.stream_access(
-                    self._info, stream, self._request, self._sender, message
-                )
-                self._stream, self._stream_access = stream.stream, access
-                self._admits = site.streams.event_filter(
-                    (site.cell, HANDLER), stream.stream, self._request, self._sender
-                )
-                await access.begin()
-                return to_json({"subscribed": list(stream.stream or ())})
-            return None if result is None else json_or_text(result)
+            await self._admit_message(message)
+            return await self._run_handler()
+        except SocketDenied:
+            raise
         except RateLimited as limited:
             return to_json({"error": limited.reason, "retry_after": limited.seconds})
         except ValidationError as invalid:
@@ -199,9 +206,32 @@ class SocketAccess:
             site.log.error(f"websocket: {printable(str(failure))}")
             if location is not None:
                 site.log.location(location)
-            shown = site.errors.disclosure.socket_error(failure, self._request, self._local)
-            site.errors.report(failure, self._request, shown, "websocket")
+            shown = site.errors.disclosure.socket_error(failure, exchange.request)
+            site.errors.report(failure, exchange, shown, "websocket")
             return to_json(shown) if shown else f'{{"error":{to_json(str(failure))}}}'
+
+    async def _run_handler(self) -> str | None:
+        site, exchange = self._site, self._exchange
+        caller = (exchange.caller if exchange.handler.is_guarded else None) or NOBODY
+        name = f"WS {exchange.handler.name}"
+        by, args = caller.user or exchange.request.sender, exchange.args or ()
+        CURRENT_SESSIONS.set(site.gate.sessions(exchange))
+        # The handler may send an event to a channel that only its result subscribes to.
+        self._listen_on(None)
+        try:
+            with trace_context.start_span(name, trace_context.SERVER, self._trace):
+                result = await site.calls.invoke_queued(site.cell, SOCKET, args, by, caller)
+            if is_stream(result) and (stream := stream_reply(result)).progress is None:
+                access = site.streams.stream_access(stream, exchange)
+                self._stream, self._stream_access = stream.stream, access
+                self._admits = site.streams.event_filter(
+                    exchange.handler.key, stream.stream, exchange
+                )
+                await access.begin()
+                return to_json({"subscribed": list(stream.stream or ())})
+            return None if result is None else json_or_text(result)
+        finally:
+            self._listen_on(self._channels)
 
 
 class _SocketClosed(Exception):
@@ -220,7 +250,7 @@ class SocketSession:
         self._size = 0
         self._unanswered_pings = 0
         self._sending = trio.Lock()
-        self._access = SocketAccess(site, Request("GET", "/"), pipe.address, pipe.local)
+        self._access = SocketAccess(site, Request("GET", "/", sender=pipe.address))
 
     async def run(self) -> None:
         """Run the connection from handshake to close. Client behavior never raises."""
@@ -245,19 +275,14 @@ class SocketSession:
             await self._pipe.linger()
             return None
         headers = {name.lower(): value for name, value in handshake.extra_headers}
-        origin = headers.get(b"origin")
-        known = None if origin is None else origin.decode("latin-1")
-        if not self._site.origins.allows(known, handshake.host):
-            await self._send_event(RejectConnection(status_code=403))
-            return None
         host = handshake.host.encode("latin-1", "replace")
         known_headers = {**headers, b"host": host, b"upgrade": b"websocket"}
         if handshake.subprotocols:
             known_headers[b"sec-websocket-protocol"] = ", ".join(handshake.subprotocols).encode()
-        request = Request("GET", handshake.target, known_headers)
-        self._access = SocketAccess(self._site, request, self._pipe.address, self._pipe.local)
+        sender, is_local = self._pipe.address, self._pipe.local
+        request = Request("GET", handshake.target, known_headers, sender=sender, is_local=is_local)
+        self._access = SocketAccess(self._site, request)
         try:
-            await self._wait_until_open()
             await self._access.admit()
         except RequestRejected as rejection:
             await self._reject(rejection)
@@ -265,13 +290,6 @@ class SocketSession:
         # A browser that offers subprotocols fails if the response picks none (RFC 6455, 4.2.2).
         chosen = next(iter(handshake.subprotocols), None)
         return AcceptConnection(subprotocol=chosen)
-
-    async def _wait_until_open(self) -> None:
-        try:
-            await self._site.wait_until_open()
-        except SomaError as error:
-            raise RequestRejected(503, error.message, headers=(("Retry-After", "1"),)) from None
-        await self._site.app.events.catch_up()
 
     async def _reject(self, rejection: RequestRejected) -> None:
         headers = [(name.encode(), value.encode()) for name, value in rejection.headers]

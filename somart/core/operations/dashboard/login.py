@@ -6,8 +6,11 @@ it without shared state, and revoking the key ends the login.
 
 import re
 
+from msgspec.structs import replace
+
 from ...http.messages.message import Headers, Request, RequestRejected
 from ...http.routes.request_value import cookies_of
+lazy from ...http.access.exchange import Exchange
 
 _SECONDS = 12 * 3600
 _KEY = re.compile(r"[\w.~+/=-]{1,3800}", re.ASCII)
@@ -18,23 +21,29 @@ def _cookie_name(program: str) -> str:
     return f"{re.sub('[^A-Za-z0-9_-]', '_', program)}_operator"
 
 
-def adopt_cookie(request: Request, program: str) -> bool:
+def adopt_cookie(exchange: Exchange, program: str) -> bool:
     """Let the cookie stand for a bearer token, and return whether it does."""
+    request = exchange.request
     has_token = request.headers.get(b"authorization", b"").lower().startswith(b"bearer ")
     key = cookies_of(request).get(_cookie_name(program), "")
     if has_token or not _KEY.fullmatch(key):
         return False
-    request.headers = {**request.headers, b"authorization": f"Bearer {key}".encode()}
+    _adopt(exchange, key)
     return True
 
 
-def adopt_body(request: Request) -> str:
+def adopt_body(exchange: Exchange) -> str:
     """Let the key in the body of a login stand for a bearer token. Raises RequestRejected."""
-    key = request.body.decode("latin-1").strip()
+    key = exchange.request.body.decode("latin-1").strip()
     if key and not _KEY.fullmatch(key):
         raise RequestRejected(401, "this is no API key", closes=False)
-    request.headers = {**request.headers, b"authorization": f"Bearer {key}".encode()}
+    _adopt(exchange, key)
     return key
+
+
+def _adopt(exchange: Exchange, key: str) -> None:
+    headers = {**exchange.request.headers, b"authorization": f"Bearer {key}".encode()}
+    exchange.request = replace(exchange.request, headers=headers)
 
 
 def login_cookie(request: Request, program: str, key: str) -> Headers:

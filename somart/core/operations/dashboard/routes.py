@@ -54,6 +54,7 @@ from .peer_reports import PeerReports
 from .proof_panels import on_stored_data, proofs_line
 from .signed_commands import SignedCommands, command_of
 lazy from ...executor.app import App
+lazy from ...http.access.exchange import Exchange
 lazy from ...txn.cell import Cell
 lazy from ..status.entity_view import describe_entity
 lazy from ..status.slot_browser import browse
@@ -100,7 +101,7 @@ class Dashboard:
         disclosure: Disclosure,
         cluster: Callable[[], Mapping[str, Any]],
         unready: Callable[[], str | None],
-        authenticate: Callable[[HandlerInfo, Request, str], Awaitable[None]],
+        authenticate: Callable[[HandlerInfo, Exchange], Awaitable[None]],
         log: ServerLog,
         everywhere: bool = False,
     ) -> None:
@@ -126,61 +127,61 @@ class Dashboard:
         """Sort the loaded entities by age now, so that the first view does not block requests."""
         machine_summaries(self._app, starting=True)
 
-    async def respond(self, name: str, request: Request, local: bool, sender: str) -> Response:
+    async def respond(self, name: str, exchange: Exchange) -> Response:
         """Handle a request to the route `name`. Raises RequestRejected."""
         if name == SUPPORT_PAGE:
             return support_page()
         if name == LOGIN:
-            return await self._log_in(request, sender)
-        is_own = name == PAGE or not _is_from_another_origin(request)
-        has_login = is_own and adopt_cookie(request, self._app.spec.name)
-        await self._identify(request, sender)
+            return await self._log_in(exchange)
+        is_own = name == PAGE or not _is_from_another_origin(exchange.request)
+        has_login = is_own and adopt_cookie(exchange, self._app.spec.name)
+        await self._identify(exchange)
         if name == ROWS:
-            return await self._handle_support(request, sender, has_login)
+            return await self._handle_support(exchange, has_login)
         if name == ACT:
-            return await self._handle_action(request, sender)
+            return await self._handle_action(exchange)
         if name == COMMAND:
-            return await self._handle_command(request, local, sender)
+            return await self._handle_command(exchange)
         if name == SLOTS:
-            return await self._browse(request, sender)
+            return await self._browse(exchange)
         if name == PAGE:
-            return await self._page(request, local, sender, has_login)
-        self._authorize(name, request, local, sender)
+            return await self._page(exchange, has_login)
+        self._authorize(name, exchange)
         if name == EVENTS:
-            return await self._events(partial(self._may_watch, request, local, sender))
+            return await self._events(partial(self._may_watch, exchange))
         if name == STATE:
             await self._refresh_peers()
             return _json_response(await self.state())
-        return _json_response(to_json(await self._details(name, request, sender)))
+        return _json_response(to_json(await self._details(name, exchange)))
 
-    async def _page(self, request: Request, local: bool, sender: str, has_login: bool) -> Response:
+    async def _page(self, exchange: Exchange, has_login: bool) -> Response:
         """Return the dashboard. A browser that may not see it gets the form for a key."""
         try:
-            self._authorize(PAGE, request, local, sender)
+            self._authorize(PAGE, exchange)
         except RequestRejected:
-            if b"text/html" not in request.headers.get(b"accept", b""):
+            if b"text/html" not in exchange.request.headers.get(b"accept", b""):
                 raise
             return support_page(403)
         viewer: Json = {"user": None, "may_write": False, "has_login": has_login}
         with suppress(RequestRejected):
-            caller = self._gate.admit(_READERS, request, sender, dashboard=True)
+            caller = self._gate.admit(_READERS, exchange, dashboard=True)
             viewer |= {"user": caller.user or OPERATOR, "may_write": OPERATOR_ROLE in caller.roles}
         await self._refresh_peers(hurried=True)
         page = dashboard_page(self._app.spec, self._served, await self.state(), to_json(viewer))
-        page.headers += self._disclosure.dashboard_cookie(request)
+        page.headers += self._disclosure.dashboard_cookie(exchange.request)
         return page
 
-    async def _details(self, name: str, request: Request, sender: str) -> Json:
+    async def _details(self, name: str, exchange: Exchange) -> Json:
         """Return an entity, or the jobs of a handler. Raises RequestRejected."""
         if name.startswith(ENTITY):
             wanted = decode_percent(name.removeprefix(ENTITY))
-            self._audit("entity view", request, sender, wanted)
+            self._audit("entity view", exchange, wanted)
             return {"found": await describe_entity(self._app, wanted)}
-        query = dict(parse_query(request.query))
+        query = dict(parse_query(exchange.request.query))
         handler, skipped = query.get("handler", ""), query.get("skip", "0")
         if not re.fullmatch("[0-9]{1,9}", skipped):
             raise RequestRejected(400, "skip must be a number", closes=False)
-        self._audit("job list", request, sender, handler)
+        self._audit("job list", exchange, handler)
         return await jobs_of_handler(self._app, handler, int(skipped))
 
     async def state(self) -> str:
@@ -208,66 +209,65 @@ class Dashboard:
 
     # --- authorization ----------------------------------------------------------------------------
 
-    async def _identify(self, request: Request, sender: str) -> None:
-        request.revoked = True  # unless the revocations can be read
+    async def _identify(self, exchange: Exchange) -> None:
         with suppress(SomaError):  # local clients need no session
-            await self._authenticate(_OPERATORS_ONLY, request, sender)
+            await self._authenticate(_OPERATORS_ONLY, exchange)
 
-    async def _log_in(self, request: Request, sender: str) -> Response:
+    async def _log_in(self, exchange: Exchange) -> Response:
         """Store the key in the body in a cookie, or clear that. Raises RequestRejected."""
-        if _is_from_another_origin(request):
+        if _is_from_another_origin(exchange.request):
             raise RequestRejected(403, "cross-origin logins are forbidden", closes=False)
-        if key := adopt_body(request):
-            await self._identify(request, sender)
-            if not self._gate.admit(_READERS, request, sender, dashboard=True).proof:
+        if key := adopt_body(exchange):
+            await self._identify(exchange)
+            if not self._gate.admit(_READERS, exchange, dashboard=True).proof:
                 raise RequestRejected(401, "the API key is unknown", closes=False)
-        cookie = login_cookie(request, self._app.spec.name, key)
+        cookie = login_cookie(exchange.request, self._app.spec.name, key)
         return Response(200, b"{}", headers=(*_NO_STORE, *cookie))
 
-    async def is_operator(self, request: Request, sender: str) -> bool:
+    async def is_operator(self, exchange: Exchange) -> bool:
         """Return whether a request has the credentials of an operator, who may be read-only."""
-        await self._identify(request, sender)
-        return self._admits(_READERS, request, sender)
+        await self._identify(exchange)
+        return self._admits(_READERS, exchange)
 
-    async def _may_watch(self, request: Request, local: bool, sender: str) -> bool:
+    async def _may_watch(self, exchange: Exchange) -> bool:
         try:
-            await self._identify(request, sender)
-            self._authorize(EVENTS, request, local, sender)
+            await self._identify(exchange)
+            self._authorize(EVENTS, exchange)
         except RequestRejected:
             return False
         return True
 
-    def _audit(self, action: str, request: Request, sender: str, subject: str) -> None:
+    def _audit(self, action: str, exchange: Exchange, subject: str) -> None:
         """Log who reads or changes stored data."""
-        user = self._gate.identify(_OPERATORS_ONLY, request, sender).user or "anonymous"
-        by = f"{user} from {self._gate.address(request, sender)}"
+        user = self._gate.identify(_OPERATORS_ONLY, exchange).user or "anonymous"
+        by = f"{user} from {self._gate.address(exchange.request)}"
         self._log.line(f"audit: {action} by {printable(by)}: {printable(subject)}")
 
-    def _authorize(self, name: str, request: Request, local: bool, sender: str) -> None:
+    def _authorize(self, name: str, exchange: Exchange) -> None:
         """Raise RequestRejected for unauthorized viewers and cross-origin data requests."""
-        if name != PAGE and _SAME_HOST.is_cross_origin(request):
+        if name != PAGE and _SAME_HOST.is_cross_origin(exchange.request):
             raise RequestRejected(
                 403, "cross-origin requests to the dashboard are forbidden", closes=False
             )
-        near = self._disclosure.shows_dashboard(request, local)
+        near = self._disclosure.shows_dashboard(exchange.request)
         access = _OPERATORS_ONLY if name == COMMAND else _READERS
-        if near or self._everywhere or self._admits(access, request, sender):
+        if near or self._everywhere or self._admits(access, exchange):
             return
         raise RequestRejected(403, self._disclosure.dashboard_denial, closes=False)
 
-    def _admits(self, access: HandlerInfo, request: Request, sender: str) -> bool:
+    def _admits(self, access: HandlerInfo, exchange: Exchange) -> bool:
         try:
-            self._gate.admit(access, request, sender, dashboard=True)
+            self._gate.admit(access, exchange, dashboard=True)
         except RequestRejected as rejection:
-            self._log.denial(request.path, rejection.detail)
+            self._log.denial(exchange.request.path, rejection.detail)
             return False
         return True
 
-    def _operator(self, access: HandlerInfo, request: Request, sender: str) -> Caller:
+    def _operator(self, access: HandlerInfo, exchange: Exchange) -> Caller:
         """Return the operator. Raises RequestRejected for anyone else, and for other origins."""
-        if _is_from_another_origin(request):
+        if _is_from_another_origin(exchange.request):
             raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
-        return self._gate.admit(access, request, sender, dashboard=True)
+        return self._gate.admit(access, exchange, dashboard=True)
 
     # --- event stream -----------------------------------------------------------------------------
 
@@ -305,15 +305,15 @@ class Dashboard:
 
     # --- operator actions -------------------------------------------------------------------------
 
-    async def _handle_command(self, request: Request, local: bool, sender: str) -> Response:
+    async def _handle_command(self, exchange: Exchange) -> Response:
         """Run a command of the `soma` program. One that changes anything must be signed."""
         if self.commands is None:
             raise RequestRejected(404, "this node takes commands on its bus", closes=False)
-        wanted = command_of(request)
-        if not await self.commands.is_signed(request):
+        wanted = command_of(exchange.request)
+        if not await self.commands.is_signed(exchange.request):
             if wanted.name in (*JOB_CHANGES, *PURGE_STEPS, *DATA_COMMANDS):
                 raise RequestRejected(403, "this command must be signed", closes=False)
-            self._authorize(COMMAND, request, local, sender)
+            self._authorize(COMMAND, exchange)
         if wanted.name == STATUS:
             await self._refresh_peers()
             status = {**self._cluster(), "deploy": deploy_status(self._app)}
@@ -325,45 +325,45 @@ class Dashboard:
             status["degraded"] = failing_work(self._app)
             return _json_response(to_json({"status": to_json(status)}))
         if wanted.name == LIST:
-            self._audit("job list", request, sender, "all jobs")
+            self._audit("job list", exchange, "all jobs")
         result = await self.commands.run(wanted)
         self._latest = (0.0, "")
         if isinstance(result, Done):
             return _json_response(to_json({"done": result.text, "rejected": result.refused}))
         return _json_response(to_json({"status": result.json}))
 
-    async def _browse(self, request: Request, sender: str) -> Response:
+    async def _browse(self, exchange: Exchange) -> Response:
         """Return a page of a slot. Raises RequestRejected unless the caller is an operator."""
-        self._operator(_READERS, request, sender)
-        query = dict(parse_query(request.query))
+        self._operator(_READERS, exchange)
+        query = dict(parse_query(exchange.request.query))
         try:
             page = await browse(self._app, query)
         except SomaError as error:
             return error_reply(error)
         after = f" after {query['after']}" if "after" in query else ""
-        self._audit("slot read", request, sender, f"{page['slot']}{after}")
+        self._audit("slot read", exchange, f"{page['slot']}{after}")
         return _json_response(to_json(page))
 
-    async def _handle_support(self, request: Request, sender: str, has_login: bool) -> Response:
+    async def _handle_support(self, exchange: Exchange, has_login: bool) -> Response:
         """Handle a request of the support page. Raises RequestRejected."""
 
         def audit(action: str, subject: str) -> None:
-            self._audit(action, request, sender, subject)
+            self._audit(action, exchange, subject)
 
-        caller = self._operator(_READERS, request, sender)
+        caller = self._operator(_READERS, exchange)
         may_write = OPERATOR_ROLE in caller.roles
         operator = support_api.Operator(caller.user or OPERATOR, may_write, audit, has_login)
         try:
-            status, content = await support_api.respond(self._app, operator, request.body)
+            status, content = await support_api.respond(self._app, operator, exchange.request.body)
         except SomaError as error:
             return error_reply(error, {"error": error.public_message})
         return _json_response(to_json(content), status)
 
-    async def _handle_action(self, request: Request, sender: str) -> Response:
+    async def _handle_action(self, exchange: Exchange) -> Response:
         """Perform an operator action. Raises RequestRejected unless the caller is an operator."""
-        caller = self._operator(_OPERATORS_ONLY, request, sender)
+        caller = self._operator(_OPERATORS_ONLY, exchange)
         try:
-            action = json.loads(request.body)
+            action = json.loads(exchange.request.body)
             wanted = {name: str(value) for name, value in action.items()}
             wanted |= {name: action[name] for name in ("roles", "claims") if name in action}
         except ValueError, AttributeError:

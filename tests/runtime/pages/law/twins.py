@@ -24,6 +24,7 @@ from somart.core.std.numbers import randomness
 from somart.core.txn.outbox.job_outbox import decode_job
 from somart.postgres.database_node import DatabaseSettings, store_of
 from tests.runtime.auth.served_programs import Answer
+from tests.support.exchanges import respond
 
 _SECRET = "only-for-the-law-of-pages-0123456789"
 _ENVIRONMENT = {"SESSION_SECRET": _SECRET, "PAY_WEBHOOK_SECRET": f"whsec_{_SECRET}"}
@@ -70,7 +71,7 @@ class Twin:
         named = {"host": "localhost", "origin": "http://localhost", "cookie": cookie, **headers}
         raw = {name.encode(): value.encode() for name, value in named.items() if value}
         request = Request(method, address, raw, body.encode())
-        response = await self._site.respond(request, False, "127.0.0.1")
+        response = await respond(self._site, request, False, "127.0.0.1")
         found = {name.lower(): value for name, value in response.headers}
         if "set-cookie" in found:
             name, _, value = found["set-cookie"].partition(";")[0].partition("=")

@@ -6,15 +6,18 @@ See design/serving.md.
 """
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from itertools import filterfalse
 
-from ...model.program_spec import HandlerInfo
 from ...values.media_types import essence
 from ...values.response_marker import SET_COOKIE
 from ..messages.browser_requests import KEY_FIELD
 from ..messages.message import JSON_TYPE, PRIVATE, Headers, Request, Response
 from ..messages.trusted_proxies import is_local_site
+lazy from ...txn.program import ProgramSpec
+lazy from ...validation.dispatcher import Dispatcher
+lazy from ..access.authenticator import Authenticator
+lazy from ..access.exchange import Exchange
 
 _CACHE_CONTROL = "cache-control"
 _UNSTORED = "private, no-store"
@@ -35,39 +38,39 @@ _DROPPED_COOKIE = (
 
 
 class ResponseHeaders:
-    """Completes the responses of one program.
-
-    * `declared`: the headers of each cell that requests can reach.
-    * `credential_headers`: those that its `[authenticate]` handlers read.
-    * `info_of`: returns the handler of a request, if it has one.
-    """
+    """Completes the responses of one program."""
 
     def __init__(
         self,
-        declared: Mapping[str, Headers],
-        credential_headers: Sequence[str],
-        info_of: Callable[[Request], HandlerInfo | None],
-        has_session: Callable[[Request], bool],
-        secures_cookies: bool,
+        spec: ProgramSpec,
+        dispatcher: Dispatcher,
+        gate: Authenticator,
         log: Callable[[str], None],
     ) -> None:
-        self._credential_headers = ("Cookie", "Authorization", "X-API-Key", *credential_headers)
-        self._info_of = info_of
-        self._has_session = has_session
-        self._declared = declared
-        self.are_declared = any(declared.values())
-        first, *others = declared.values() or [()]
+        self._credential_headers = (
+            "Cookie",
+            "Authorization",
+            "X-API-Key",
+            *gate.credential_headers,
+        )
+        self._has_session = gate.may_have_session
+        headers = spec.exposure.headers
+        self._declared: dict[str, Headers] = {
+            cell: tuple((name, value) for owner, name, value in headers if owner == cell)
+            for cell, _ in dispatcher.handlers
+        }
+        self._are_declared = any(self._declared.values())
+        first, *others = self._declared.values() or [()]
         self._common = tuple(header for header in first if all(header in own for own in others))
-        self._secures_cookies = secures_cookies
+        self._secures_cookies = spec.manifest.auth.get("secure_cookies", True) is not False
         self._log_once: Callable[[str], None] | None = log
 
-    def add_declared(self, cell: str, request: Request, response: Response) -> None:
-        """Add the headers that a response lacks. Without a `cell`, add those that all declare."""
-        declared = _missing(response, self._declared.get(cell, self._common))
-        info = self._info_of(request)
-        is_guarded = info is not None and info.access is not None
+    def _add_declared(self, exchange: Exchange, response: Response) -> None:
+        """Add the headers of the handler's cell. Without a handler, add those that all declare."""
+        declared = _missing(response, self._declared.get(exchange.handler.cell, self._common))
+        is_guarded = exchange.handler.info.access is not None
         is_error = response.status >= 400
-        has_user = request.user is not None
+        has_user = exchange.user is not None
         # A user's data keeps a mere lifetime, to which `_decide_caching` adds `private`.
         is_data = has_user and not is_error and essence(response.content_type) not in _PAGE_TYPES
         is_unfit = _demands_sharing if is_data else _allows_sharing
@@ -76,31 +79,33 @@ class ResponseHeaders:
             response.caching = PRIVATE
         response.headers += declared
 
-    def finish(self, request: Request, response: Response) -> None:
-        """Add the defaults, and keep a user's session and data from other users."""
+    def finish(self, exchange: Exchange, response: Response) -> None:
+        """Add the declared and default headers, and keep a user's data from other users."""
+        if self._are_declared and not exchange.request.target.startswith("/__soma"):
+            self._add_declared(exchange, response)
         is_data = response.content_type in _DATA_TYPES
         if is_data and not (response.headers or response.caching or response.renewal):
-            if request.user is not None:  # most responses need no more
+            if exchange.user is not None:  # most responses need no more
                 response.headers = _PRIVATE_HEADERS
             return
         is_page = essence(response.content_type) in _PAGE_TYPES
         if not is_data:
             response.headers += _missing(response, _protection(response, is_page))
-        self._decide_caching(request, response, is_page)
+        self._decide_caching(exchange, response, is_page)
         if self._secures_cookies and _value(response, SET_COOKIE):
-            self._secure_cookies(request, response)
+            self._secure_cookies(exchange.request, response)
 
-    def _decide_caching(self, request: Request, response: Response, is_page: bool) -> None:
+    def _decide_caching(self, exchange: Exchange, response: Response, is_page: bool) -> None:
         """Set `Cache-Control` and `Vary`, and renew the session."""
         private = _UNSTORED if is_page else PRIVATE
         # Scripts may fill even a static page with the data of the session's user.
-        is_for_user = request.user is not None or (is_page and self._has_session(request))
+        is_for_user = exchange.user is not None or (is_page and self._has_session(exchange.request))
         default = private if is_for_user else response.caching
         if default:
             response.headers += _missing(response, (("Cache-Control", default),))
         caching = _value(response, _CACHE_CONTROL)
         is_unstated = not (_IS_PRIVATE.search(caching) or _IS_SHARED.search(caching))
-        if request.user is not None and is_unstated:
+        if exchange.user is not None and is_unstated:
             _replace(response, "Cache-Control", f"private, {caching}")
         is_shared = not caching or any(map(_allows_sharing, response.headers))
         has_cookie = bool(_value(response, SET_COOKIE))
@@ -112,12 +117,11 @@ class ResponseHeaders:
             response.headers = tuple(filterfalse(_allows_sharing, response.headers))
             _replace(response, "Cache-Control", private if has_cookie or is_for_user else PRIVATE)
         elif is_page or any(map(_allows_sharing, response.headers)):
-            self._vary_by_caller(request, response)
+            self._vary_by_caller(exchange, response)
 
-    def _vary_by_caller(self, request: Request, response: Response) -> None:
+    def _vary_by_caller(self, exchange: Exchange, response: Response) -> None:
         """Let a cache reuse a response only for the same credentials, if they can matter."""
-        info = self._info_of(request)
-        if request.user is not None or (info is not None and info.identifies_caller):
+        if exchange.user is not None or exchange.handler.info.identifies_caller:
             names = (_value(response, "vary"), *self._credential_headers)
             # Some caches read only one such header.
             _replace(response, "Vary", ", ".join(filter(None, names)))
