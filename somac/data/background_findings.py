@@ -11,8 +11,9 @@ from somart.core.model.stored_types import (
     TypeName,
     parse_type,
 )
+from somart.core.schema.difference import Impact
 from somart.core.schema.model import Schema
-from somart.core.schema.type_changes import CONSTRAINS, LACKS, MISREADS, TypeChange, TypeChanges
+from somart.core.schema.type_changes import TypeChange, TypeChanges
 from somart.core.txn.program import ProgramSpec
 from somart.core.txn.sessions import calls_builtin
 from somart.core.values.each_steps import Loop, loops_of
@@ -87,7 +88,8 @@ def job_result_findings(versions: Versions) -> Iterator[MigrationFinding]:
             *TypeChanges(old, new).between(before[name], after[name], TypeChange("")),
             *TypeChanges(new, old).between(after[name], before[name], TypeChange("")),
         )
-        if any(change.harm in (MISREADS, LACKS, CONSTRAINS) or change.line for change in changes):
+        unreadable = Impact.MISREAD_DATA, Impact.UNSUPPORTED_VALUE, Impact.NEW_CONSTRAINT
+        if any(change.impact in unreadable or change.line for change in changes):
             text = f"`job_status` may return a result of `{name}` that only one version can read"
             yield warning(text, "results are kept for a day: give its jobs other `unique` keys")
 

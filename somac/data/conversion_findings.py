@@ -9,9 +9,10 @@ from somart.core.migrations.row_types import type_as_read
 from somart.core.model.migration_spec import ConversionSpec, MigrationSpec, stranding
 from somart.core.model.stored_types import StoredTypes, parse_type
 from somart.core.model.workflow_spec import is_generated
+from somart.core.schema.difference import Impact
 from somart.core.schema.model import SLOT, Schema
 from somart.core.schema.scale_changes import STOP
-from somart.core.schema.type_changes import MISNAMES, TypeChange, TypeChanges
+from somart.core.schema.type_changes import TypeChange, TypeChanges
 from somart.core.txn.cell import Cell
 
 from .findings import (
@@ -188,7 +189,7 @@ def _has_later_values(types: StoredTypes, step: ConversionSpec) -> bool:
     """Return whether a slot's type has gained values since a migration file was written."""
     later, written = parse_type(step.later or step.new), parse_type(step.new)
     changes = TypeChanges(types, types).between(later, written, TypeChange(""))
-    return any(change.harm != MISNAMES and not change.is_legacy for change in changes)
+    return any(x.impact != Impact.RENAMED_RECORD and not x.is_legacy for x in changes)
 
 
 def rollout_finding(

@@ -24,6 +24,7 @@ from somart.core.schema.check import SchemaCheck
 from somart.core.schema.coexistence import since_migrations
 from somart.core.schema.comparison import differences, is_validated_later
 from somart.core.schema.deploy_record import DeployTable
+from somart.core.schema.difference import Impact
 from somart.core.schema.judge import Judge
 from somart.core.schema.model import (
     JOBS,
@@ -37,7 +38,6 @@ from somart.core.schema.model import (
 )
 from somart.core.schema.old_data import UncheckedData
 from somart.core.schema.survey import Finding, Survey
-from somart.core.schema.type_changes import DEFAULTS, ORPHANS
 from somart.core.schema.validation import suspect_stored_rows
 from somart.core.storage.hints import pages, yield_to_requests
 from somart.core.txn.outbox.job_outbox import decode_job
@@ -131,7 +131,7 @@ class DataCheck:
             is_kept = counted in verdict.tolerated
             if difference.stops_runs:
                 finding = replace(finding, hint=finding.hint + await self._run_ids(counted))
-            elif is_kept and difference.harm in (ORPHANS, DEFAULTS):
+            elif is_kept and difference.impact in (Impact.ORPHANED_DATA, Impact.CHANGED_DEFAULT):
                 finding = replace(finding, weight="adds", hint=KEPT, caveat=None)
             yield finding
 
@@ -178,7 +178,7 @@ class DataCheck:
         removals = [
             change
             for change in differences(old, new)
-            if change.harm == ORPHANS and change.table in migrated
+            if change.impact == Impact.ORPHANED_DATA and change.table in migrated
             if old.tables[change.table].kind == SLOT and not is_generated(change.table)
         ]
         advice = (

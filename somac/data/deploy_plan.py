@@ -7,8 +7,8 @@ from somart.core.migrations.history import held_back
 from somart.core.model.index_spec import parse_index
 from somart.core.model.migration_spec import MigrationSpec
 from somart.core.schema.coexistence import since_migrations
+from somart.core.schema.difference import Impact
 from somart.core.schema.model import SLOT, Declaration, Schema, converted_tables, schema_of
-from somart.core.schema.type_changes import ORPHANS
 lazy from somart.core.txn.cell import Cell
 lazy from somart.core.txn.program import ProgramSpec
 
@@ -88,7 +88,7 @@ def _has_new_names(versions: Versions) -> bool:
     """Return whether the new version stores a field or table that the old one lacks."""
     old, new = versions.old, versions.new
     return any(
-        change.harm == ORPHANS and (change.subject or change.table not in old.tables)
+        change.impact == Impact.ORPHANED_DATA and (change.subject or change.table not in old.tables)
         for change in since_migrations(new, old)
         if new.tables[change.table].kind == SLOT
     )

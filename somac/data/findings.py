@@ -11,11 +11,10 @@ from dataclasses import dataclass
 from typing import Literal
 
 from somart.core.schema.comparison import is_validated_later
-from somart.core.schema.difference import CONTINUES, Difference, is_renaming
+from somart.core.schema.difference import Difference, Impact, is_renaming
 from somart.core.schema.file_changes import MISPLACES_FILES
 from somart.core.schema.model import Schema
 from somart.core.schema.scale_changes import STOP
-from somart.core.schema.type_changes import WIDENS
 lazy from somart.core.txn.program import ProgramSpec
 
 from .drafts import draft_of
@@ -102,17 +101,17 @@ def finding_of(
     old: Schema, new: Schema, change: Difference, rows: int | None = None
 ) -> MigrationFinding:
     """Return a difference of schemas as a finding."""
-    if change.harm == CONTINUES:
+    if change.impact == Impact.COMPATIBLE:
         hint = change.advice and f"{REVIEW}; {change.advice}"
         return MigrationFinding(
             "adds", change.text, hint, rows=rows, caveat="review" if hint else None
         )
-    if change.harm == WIDENS:
+    if change.impact == Impact.WIDER_TYPE:
         return MigrationFinding("stop", f"{change.text}, which old nodes cannot read", STOP)
     if rows is None and is_validated_later(old, change):
         return MigrationFinding("adds", change.text, VALIDATED, caveat="depends on data")
     draft = draft_of(old, new, change)
-    if (change.is_legacy or change.harm in MISPLACES_FILES) and rows is None:
+    if (change.is_legacy or change.impact in MISPLACES_FILES) and rows is None:
         hint = f"{DEPENDS_ON_DATA} whether there are any; if so, {change.remedy}"
         return MigrationFinding("adds", change.text, hint, draft, caveat="depends on data")
     renames = is_renaming(change.line) or is_renaming(change.advised)

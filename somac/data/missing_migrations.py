@@ -9,10 +9,10 @@ from somart.core.model.migration_spec import unmarked
 from somart.core.model.stored_types import StoredTypes, TypeName, parse_type
 from somart.core.model.workflow_spec import generated_name, is_generated
 from somart.core.schema.comparison import differences, is_validated_later
-from somart.core.schema.difference import CONTINUES, Difference
+from somart.core.schema.difference import Difference, Impact
 from somart.core.schema.file_changes import STREAMED_FILES
 from somart.core.schema.model import JOBS, MACHINE, SLOT, Schema, Signature, Table
-from somart.core.schema.type_changes import WIDENS, TypeChange, TypeChanges
+from somart.core.schema.type_changes import TypeChange, TypeChanges
 
 from ..check.storage.snapshots import (
     Parameters,
@@ -145,8 +145,8 @@ class MissingMigrations:
         self._differences = [
             difference
             for difference in differences(self._old, new)
-            if difference.harm not in (CONTINUES, WIDENS) and not difference.is_legacy
-            if not is_validated_later(self._old, difference)
+            if difference.impact not in (Impact.COMPATIBLE, Impact.WIDER_TYPE)
+            if not (difference.is_legacy or is_validated_later(self._old, difference))
             if difference.subject != STREAMED_FILES
         ]
         self._settled = set(self._history.dropped)

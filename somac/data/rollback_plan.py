@@ -5,11 +5,10 @@ from collections.abc import Iterator, Sequence
 from somart.core.model.migration_spec import MigrationSpec
 from somart.core.schema.claim_changes import session_changes
 from somart.core.schema.coexistence import allows_rollback, since_migrations, unreadable_old_forms
-from somart.core.schema.comparison import REUSES_IDS, is_validated_later
-from somart.core.schema.difference import Difference
+from somart.core.schema.comparison import is_validated_later
+from somart.core.schema.difference import Difference, Impact
 from somart.core.schema.model import JOBS, MACHINE
 from somart.core.schema.scale_changes import SEVERAL, scale_changes
-from somart.core.schema.type_changes import ORPHANS
 
 from .access_findings import SIGN_IN_AGAIN, exposure
 from .background_findings import interrupted_loops
@@ -23,7 +22,8 @@ def rollback_of(versions: Versions, migrations: Sequence[MigrationSpec]) -> str:
     old, new = versions.old, versions.new
     if not all(migration.is_rolling for migration in migrations):
         return "no, only by restoring a backup"
-    changes = [x for x in since_migrations(new, old) if not (x.is_legacy or x.harm == REUSES_IDS)]
+    changes = [x for x in since_migrations(new, old) if not x.is_legacy]
+    changes = [x for x in changes if x.impact != Impact.REUSED_IDS]
     changes += unreadable_old_forms(versions.spec, new, old)
     if not all(migration.only_fills for migration in migrations):
         verdict = "until the deploy is complete"
@@ -55,7 +55,7 @@ def _caveats(versions: Versions, changes: Sequence[Difference]) -> Iterator[str]
     has_older_format = not all(step.is_described for step in steps)
     if has_older_format or any(change.stops_runs for change in changes):
         yield "the old version cannot continue all workflow runs of the new one"
-    for change in (change for change in changes if change.harm == ORPHANS):
+    for change in (change for change in changes if change.impact == Impact.ORPHANED_DATA):
         table = new.tables[change.table]
         if table.kind == JOBS and not change.subject:
             yield _JOBS_WAIT

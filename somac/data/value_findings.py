@@ -14,12 +14,11 @@ from somart.core.schema.coexistence import (
     unreadable_old_forms,
 )
 from somart.core.schema.comparison import differences, is_validated_later
-from somart.core.schema.difference import CONTINUES, Difference
+from somart.core.schema.difference import Difference, Impact
 from somart.core.schema.job_changes import callbacks, positions
 from somart.core.schema.migrated import PendingMigrations
 from somart.core.schema.model import SLOT, Schema
 from somart.core.schema.scale_changes import STOP
-from somart.core.schema.type_changes import CONSTRAINS, LACKS, MISREADS
 from somart.core.txn.program import ProgramSpec
 
 from .findings import (
@@ -48,9 +47,9 @@ def stored_value_findings(versions: Versions) -> Iterator[MigrationFinding]:
     pending, changes = PendingMigrations(versions.spec, new, fences), differences(old, new)
     remaining = pending.remaining(old, changes, is_new=True)
     yield from (finding_of(old, new, change) for change in remaining)
-    if any(x.harm == CONTINUES and old.tables[x.table].workflow for x in remaining):
+    if any(x.impact == Impact.COMPATIBLE and old.tables[x.table].workflow for x in remaining):
         yield from _proof_warnings(versions.spec)
-    for change in (x for x in changes if x.harm != CONTINUES and x not in remaining):
+    for change in (x for x in changes if x.impact != Impact.COMPATIBLE and x not in remaining):
         number = pending.covered[change.table][0]
         yield MigrationFinding("adds", f"{change.text}; migration {number} covers it")
 
@@ -63,7 +62,7 @@ def _rollback_finding(old: Schema, new: Schema, change: Difference) -> Migration
         return MigrationFinding("adds", change.text, KEPT)
     hint = f"{DEPENDS_ON_DATA} whether such a value is stored, which prevents the rollback"
     return MigrationFinding(
-        "adds" if change.harm in RARE else "stop", change.text, hint, caveat="depends on data"
+        "adds" if change.impact in RARE else "stop", change.text, hint, caveat="depends on data"
     )
 
 
@@ -78,22 +77,23 @@ def unreadable_findings(versions: Versions) -> Iterator[MigrationFinding]:
     """Yield the tables to which the new version cannot write all its values beside the old one."""
     old, new = versions.old, versions.new
     changes = differences(old, new) if versions.deployed and not versions.is_rollback else ()
-    harmless = (x for x in changes if x.harm == CONTINUES or x.is_legacy)
+    harmless = (x for x in changes if x.impact == Impact.COMPATIBLE or x.is_legacy)
     broken = {x.table for x in {*changes} - {*harmless} if not is_validated_later(old, x)}
     values = [value for value in unreadable(new, old) if value.table not in broken]
     values += unreadable_old_forms(versions.spec, new, old)
     for name in sorted({value.table for value in values}):
         own, table = [value for value in values if value.table == name], new.tables[name]
-        harms = {value.harm for value in own}
+        impacts = {value.impact for value in own}
         can_wait = can_delay_writes(new) and all(value.can_wait for value in own)
-        if harms == {CONSTRAINS} and (can_wait or table.kind == SLOT):
+        if impacts == {Impact.NEW_CONSTRAINT} and (can_wait or table.kind == SLOT):
             advice = _DELAYED if can_wait else ""
             yield MigrationFinding("adds", f"{table} has a looser constraint", advice)
-        elif MISREADS in harms or not can_wait:
+        elif Impact.MISREAD_DATA in impacts or not can_wait:
             verb = "admits rows" if table.kind == SLOT else "may hold values"
             yield MigrationFinding("stop", f"{table} {verb} that old nodes cannot read", STOP)
         else:
-            variants = ", ".join(dict.fromkeys(x.subject for x in own if x.harm == LACKS))
+            unsupported = (x.subject for x in own if x.impact == Impact.UNSUPPORTED_VALUE)
+            variants = ", ".join(dict.fromkeys(unsupported))
             text = f"{table} may hold {variants}, which old nodes cannot read"
             yield MigrationFinding("adds", text, _DELAYED)
 

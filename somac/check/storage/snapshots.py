@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from somart.core.model.stored_types import TypeName, parse_type
 from somart.core.schema import type_changes as t
-from somart.core.schema.difference import is_renaming
+from somart.core.schema.difference import Impact, is_renaming
 
 from ...frontend import nodes as n
 from ...frontend.declarations.migrations import conversions_of, next_conversion, signature_name
@@ -27,9 +27,11 @@ def misreadings(
 
     A value that a conversion has written `is_complete`, so it depends on no default.
     """
-    harmless = (t.MISNAMES, t.WIDENS, t.CONSTRAINS, *([t.DEFAULTS] if is_complete else ()))
+    harmless = [Impact.RENAMED_RECORD, Impact.WIDER_TYPE, Impact.NEW_CONSTRAINT]
+    if is_complete:
+        harmless.append(Impact.CHANGED_DEFAULT)
     every = changes.between(old, new, t.retyped("", old, new))
-    return [change for change in every if change.harm not in harmless and not change.is_legacy]
+    return [change for change in every if change.impact not in harmless and not change.is_legacy]
 
 
 def key_misreadings(changes: t.TypeChanges, old: TypeName, new: TypeName) -> list[t.TypeChange]:

@@ -12,9 +12,9 @@ from ..model.stored_types import StoredRecord, StoredSum, StoredTypes, TypeName,
 from ..model.workflow_spec import RUNTIME
 from ..storage.rows import Key
 from ..values import Value
-from .difference import Difference
+from .difference import Difference, Impact
 from .model import Schema
-from .type_changes import CONSTRAINS, LACKS, MISREADS, ORPHANS, TypeChange, TypeChanges, ValueTest
+from .type_changes import TypeChange, TypeChanges, ValueTest
 
 _REQUEST = "Request"
 _RETYPED = TypeChange("they had no declared type", is_legacy=True)
@@ -29,18 +29,18 @@ def claim_differences(old: Schema, new: Schema, table: str) -> Iterator[Differen
     suffix = RUNTIME if old.tables[table].workflow else ""
     changes = TypeChanges(old.types, new.types).with_tests(*types, _RETYPED)
     for change, affects in changes:
-        if _is_harmful(change):
+        if _breaks_claims(change):
             text = f"{new.tables[table]}: the stored claims do not fit, because {change.text}"
             yield Difference(
                 table,
-                change.harm,
+                change.impact,
                 text,
                 change.line,
                 "let those that exist end first",
                 partial(_has_claims, affects, has_policies),
                 change.is_legacy,
                 subject=change.subject,
-                suffix=suffix,
+                table_suffix=suffix,
                 can_wait=False,
             )
 
@@ -50,12 +50,14 @@ def session_changes(old: Schema, new: Schema) -> list[TypeChange]:
     if not (types := _claim_types(old, new)):
         return []
     changes = TypeChanges(_as_sent(old.types), _as_sent(new.types)).between(*types, _RETYPED)
-    return [change for change in changes if _is_harmful(change) or change.harm == CONSTRAINS]
+    return [x for x in changes if _breaks_claims(x) or x.impact == Impact.NEW_CONSTRAINT]
 
 
-def _is_harmful(change: TypeChange) -> bool:
+def _breaks_claims(change: TypeChange) -> bool:
     """A removed claim is harmless, unless it seems renamed: the new one would be absent."""
-    return change.harm in (MISREADS, LACKS) or (change.harm == ORPHANS and bool(change.line))
+    if change.impact == Impact.ORPHANED_DATA:
+        return bool(change.line)
+    return change.impact in (Impact.MISREAD_DATA, Impact.UNSUPPORTED_VALUE)
 
 
 def _name_of_claims(schema: Schema) -> str:

@@ -8,15 +8,14 @@ from collections.abc import Iterator
 from ..backends.placement import STRONG
 from ..txn.program import ProgramSpec
 from .access import WRITES
-from .comparison import CHANGES_STATES, EXPIRES, REUSES_IDS, UNFINISHED, differences
-from .difference import CONTINUES, Difference
+from .comparison import differences
+from .difference import Difference, Impact
 from .file_changes import MISPLACES_FILES
 from .migrated import in_old_forms
 from .model import SLOT, Schema
-from .type_changes import CONSTRAINS, DEFAULTS, LACKS, MISREADS, ORPHANS
 
-RARE = (CONSTRAINS, LACKS)
-"""The harms of values that a new version can do without until its deploy is complete."""
+RARE = (Impact.NEW_CONSTRAINT, Impact.UNSUPPORTED_VALUE)
+"""The impacts of values that a new version can do without until its deploy is complete."""
 
 
 def since_migrations(writer: Schema, reader: Schema) -> list[Difference]:
@@ -30,8 +29,14 @@ def since_migrations(writer: Schema, reader: Schema) -> list[Difference]:
 
 def between_versions(writer: Schema, reader: Schema) -> list[Difference]:
     """Return what one version may write and another, running beside it, would lose or misread."""
-    unrelated = (REUSES_IDS, CHANGES_STATES, UNFINISHED, EXPIRES, *MISPLACES_FILES)
-    return [change for change in since_migrations(writer, reader) if change.harm not in unrelated]
+    unrelated = (
+        Impact.REUSED_IDS,
+        Impact.NEW_INITIAL_STATE,
+        Impact.UNFINISHED_MIGRATION,
+        Impact.SHORTER_TTL,
+        *MISPLACES_FILES,
+    )
+    return [change for change in since_migrations(writer, reader) if change.impact not in unrelated]
 
 
 def unreadable(writer: Schema, reader: Schema) -> list[Difference]:
@@ -40,19 +45,19 @@ def unreadable(writer: Schema, reader: Schema) -> list[Difference]:
     It can skip and keep the fields, tables, states and jobs that it does not know.
     """
     changes = between_versions(writer, reader)
-    return [x for x in changes if x.harm in (MISREADS, *RARE) and not x.is_legacy]
+    return [x for x in changes if x.impact in (Impact.MISREAD_DATA, *RARE) and not x.is_legacy]
 
 
 def unreadable_old_forms(spec: ProgramSpec, new: Schema, old: Schema) -> list[Difference]:
     """Return the new variants that a row can have even in the old form of a pending migration."""
     changes = differences(in_old_forms(spec, new, old), old)
-    return [change for change in changes if change.harm == LACKS]
+    return [change for change in changes if change.impact == Impact.UNSUPPORTED_VALUE]
 
 
 def misread_rows(writer: Schema, reader: Schema) -> list[Difference]:
     """Return the `unreadable` rows of slots, except those that only violate a constraint."""
-    changes = (x for x in unreadable(writer, reader) if x.harm != CONSTRAINS and not x.suffix)
-    return [change for change in changes if writer.tables[change.table].kind == SLOT]
+    changes = (x for x in unreadable(writer, reader) if x.impact != Impact.NEW_CONSTRAINT)
+    return [x for x in changes if not x.table_suffix and writer.tables[x.table].kind == SLOT]
 
 
 def delayed_writes(new: Schema, old: Schema) -> list[Difference]:
@@ -70,14 +75,17 @@ def needs_downtime(old: Schema, new: Schema) -> bool:
     """Return whether a new version cannot do all that it declares while the old one may run."""
     common = old.tables.keys() & new.tables.keys()
     has_other_ttl = any(old.tables[name].ttl != new.tables[name].ttl for name in common)
-    harms = {write.harm for write in delayed_writes(new, old)}
+    impacts = {write.impact for write in delayed_writes(new, old)}
+    if has_other_ttl or Impact.MISREAD_DATA in impacts:
+        return True
     # Rare values can wait where completing early would start a migration.
-    return has_other_ttl or MISREADS in harms or bool(harms and old.migrations == new.migrations)
+    return bool(impacts) and old.migrations == new.migrations
 
 
 def allows_rollback(difference: Difference) -> bool:
     """Return whether a version that has run before starts despite the rows that are affected."""
-    return difference.harm in (ORPHANS, DEFAULTS, EXPIRES, CONTINUES)
+    tolerated = Impact.ORPHANED_DATA, Impact.CHANGED_DEFAULT, Impact.SHORTER_TTL, Impact.COMPATIBLE
+    return difference.impact in tolerated
 
 
 def outdated_access(own: Schema, other: Schema) -> Iterator[tuple[str, bool]]:

@@ -4,7 +4,6 @@ import re
 from collections.abc import Hashable, Iterator
 from dataclasses import replace
 from functools import partial
-from typing import Final
 
 from ..base import limits
 from ..model.migration_spec import STAMP
@@ -16,27 +15,13 @@ from ..values.json_codec import looks_like_json
 from ..values.slot_keys import unescaped
 from ..values.tuple_keys import decode_key
 from .claim_changes import claim_differences
-from .difference import CONTINUES, Difference
+from .difference import Difference, Impact
 from .file_changes import file_differences
 from .job_changes import job_differences
 from .model import JOBS, MACHINE, SLOT, Schema, Table
-from .type_changes import (
-    CONSTRAINS,
-    EVERY_VALUE,
-    MISREADS,
-    ORPHANS,
-    TypeChange,
-    TypeChanges,
-    retyped,
-    shape_of,
-    swapped_back,
-)
+from .type_changes import EVERY_VALUE, TypeChange, TypeChanges, retyped, shape_of, swapped_back
 from .workflow_changes import continued_jobs, workflow_differences
 
-REUSES_IDS: Final = "ids"
-CHANGES_STATES: Final = "initial"
-UNFINISHED: Final = "unfinished"
-EXPIRES: Final = "expires"
 _UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1))
 
 
@@ -54,7 +39,9 @@ def differences(old: Schema, new: Schema) -> list[Difference]:
     )
     for _, name in swapped_back(*names):
         text = f"{old.tables[name]} would get the rows of another"
-        found.append(Difference(name, ORPHANS, text, f"[was {name.rpartition('.')[2]}]"))
+        found.append(
+            Difference(name, Impact.ORPHANED_DATA, text, f"[was {name.rpartition('.')[2]}]")
+        )
     return list(dict.fromkeys(found))
 
 
@@ -64,7 +51,7 @@ def is_validated_later(old: Schema, change: Difference) -> bool:
     A job runs with the old violations of a record's fields, but not of its own parameters.
     """
     is_tolerated = old.tables[change.table].kind == SLOT or bool(change.subject)
-    return change.harm == CONSTRAINS and is_tolerated
+    return change.impact == Impact.NEW_CONSTRAINT and is_tolerated
 
 
 def _of_table(
@@ -76,11 +63,11 @@ def _of_table(
         return
     if not after.kept:
         text = f"{after} would no longer be stored"
-        yield Difference(name, ORPHANS, text, advice="remove `ephemeral`")
+        yield Difference(name, Impact.ORPHANED_DATA, text, advice="remove `ephemeral`")
         return
     if before.has_secrets and not (after.has_secrets or after.encrypted):
         text = f"{after} may hold secrets, which this version does not protect"
-        yield Difference(name, CONTINUES, text, advice="let those that exist end first")
+        yield Difference(name, Impact.COMPATIBLE, text, advice="let those that exist end first")
     if before.workflow and after.workflow:
         yield from workflow_differences(old, new, name)
     elif before.kind == SLOT:
@@ -93,7 +80,9 @@ def _of_table(
         if old.converts(name) and (after.cell != before.cell or after.cell not in new.steps):
             text = f"{after} would have rows of an unfinished migration of '{before.cell_name}'"
             advice = "let `soma serve` finish it with the previous version first"
-            yield Difference(name, UNFINISHED, text, advice=advice, affects=_is_stamped)
+            yield Difference(
+                name, Impact.UNFINISHED_MIGRATION, text, advice=advice, affects=_is_stamped
+            )
     elif before.kind == MACHINE:
         yield from _of_machine(name, before, after, _steps_of(new, after))
     else:
@@ -134,7 +123,12 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
         advised = "[was old_name]"
         advice = f"let its runs finish first. A renamed workflow needs `{advised}`"
         return Difference(
-            name, ORPHANS, text, advice=advice, stops_runs=bool(before.workflow), advised=advised
+            name,
+            Impact.ORPHANED_DATA,
+            text,
+            advice=advice,
+            stops_runs=bool(before.workflow),
+            advised=advised,
         )
     elif before.kind == SLOT:
         advised = drop_line(name, before)
@@ -152,7 +146,7 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
         former = stored if home == heir.cell else f"{home}.{stored}"
         head = f"{heir.name}: {heir.type} […, " if heir.kind == SLOT else f"state {heir.name} ["
         line = f"{head}was {former}]"
-    return Difference(name, ORPHANS, text, line, advice, advised=advised)
+    return Difference(name, Impact.ORPHANED_DATA, text, line, advice, advised=advised)
 
 
 def _is_renamed(old: Schema, new: Schema, gone: str, added: str) -> bool:
@@ -183,7 +177,7 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
         fits = partial(_has_other_key, _layout(old), _layout(new))
         yield Difference(
             name,
-            MISREADS,
+            Impact.MISREAD_DATA,
             f"{after}: {whole.text}",
             advice=copy,
             affects=fits,
@@ -192,7 +186,7 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
     for change in changes.of_keys(old.key, new.key, whole):
         text, fits = f"{after}: {change.text}", partial(_has_invalid_key, changes, old.key, new.key)
         yield Difference(
-            name, MISREADS, text, "", copy, fits, change.is_legacy, advised=key_migration
+            name, Impact.MISREAD_DATA, text, "", copy, fits, change.is_legacy, advised=key_migration
         )
 
     by_shape = changes.depend_only_on_shapes(new.row)
@@ -205,15 +199,15 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
             if len(known) >= limits.SCHEMA_SHAPES:
                 known.clear()
             known[shape] = [
-                (x.text, x.harm) for x in changes.between(old.row, new.row, whole, value)
+                (x.text, x.impact) for x in changes.between(old.row, new.row, whole, value)
             ]
-        return (change.text, change.harm) in known[shape]
+        return (change.text, change.impact) in known[shape]
 
     for change in changes.between(old.row, new.row, whole, EVERY_VALUE):
         text = f"{after}: {change.text}"
         test = partial(affects, change)
         difference = Difference(
-            name, change.harm, text, change.line, advice, test, advised=row_migration
+            name, change.impact, text, change.line, advice, test, advised=row_migration
         )
         yield replace(difference, is_legacy=change.is_legacy, subject=change.subject)
 
@@ -224,7 +218,9 @@ def _of_lifetime(old: Schema, name: str, after: Table) -> Iterator[Difference]:
         shown = next(f"{now // size}{unit}" for unit, size in _UNITS if now % size == 0)
         text = f"{after}: ttl({shown}) would make stored rows expire earlier"
         advice = f"confirm it by adding `expire_existing({shown})` to the slot's properties"
-        yield Difference(name, EXPIRES, text, "", advice, is_legacy=old.rules is None, lifetime=now)
+        yield Difference(
+            name, Impact.SHORTER_TTL, text, "", advice, is_legacy=old.rules is None, ttl=now
+        )
 
 
 def _of_unchecked_rows(
@@ -248,7 +244,9 @@ def _of_unchecked_rows(
     advised = conversion_line(after.name, "Any")
     advice = f"correct them with the previous version, or `{advised}`"
     text = f"{after}: rows that are not {row} are invalid now"
-    yield Difference(name, MISREADS, text, "", advice, affects, is_legacy=True, advised=advised)
+    yield Difference(
+        name, Impact.MISREAD_DATA, text, "", advice, affects, is_legacy=True, advised=advised
+    )
 
 
 def _is_stamped(_key: Key, value: Value) -> bool:
@@ -292,7 +290,7 @@ def _of_machine(name: str, before: Table, after: Table, steps: set[str]) -> Iter
         if stored in steps and stored not in after.states:
             text = f"{after}: entities in '{state}' may be at that step without a run"
             advice = "mark the workflow `[adopts]` until none is there, or give it another name"
-            yield Difference(name, ORPHANS, text, "", advice, partial(_is_in, stored))
+            yield Difference(name, Impact.ORPHANED_DATA, text, "", advice, partial(_is_in, stored))
         elif stored not in after.states:
             heir = state if state in added else next(iter(added), None)
             added = [one for one in added if one != heir]
@@ -303,19 +301,26 @@ def _of_machine(name: str, before: Table, after: Table, steps: set[str]) -> Iter
             text = f"{after}: state '{state}' was removed"
             is_there = partial(_is_in, stored)
             yield Difference(
-                name, ORPHANS, text, line, advice, is_there, subject=stored, advised=advised
+                name,
+                Impact.ORPHANED_DATA,
+                text,
+                line,
+                advice,
+                is_there,
+                subject=stored,
+                advised=advised,
             )
     for state, stored in swapped_back(before.states, after.states):
         text = f"{after}: state '{state}' would get the entities of another"
         yield Difference(
-            name, ORPHANS, text, f"{state} [was {stored}]", "", partial(_is_in, stored)
+            name, Impact.ORPHANED_DATA, text, f"{state} [was {stored}]", "", partial(_is_in, stored)
         )
     old, new = next(iter(before.states)), next(iter(after.states))
     if old != new and (old in after.states or new in before.states):
         was, now = before.states[old], after.states[new]
         text = f"{after}: entities that have made no transition were in '{was}', not in '{now}'"
         advice = f"keep `initial: {was}` until every entity has made a transition"
-        yield Difference(name, CHANGES_STATES, text, advice=advice)
+        yield Difference(name, Impact.NEW_INITIAL_STATE, text, advice=advice)
 
 
 def _steps_of(schema: Schema, machine: Table) -> set[str]:
@@ -345,4 +350,4 @@ def _of_counters(old: Schema, new: Schema, name: str) -> Iterator[Difference]:
         if _is_renamed(old, new, former, counter):
             line = f"cell {counter.rpartition('.')[2]} [was {former.rpartition('.')[2]}]"
         advice = f"let a handler of '{former}' call next_id()"
-        yield Difference(name, REUSES_IDS, text, line, advice)
+        yield Difference(name, Impact.REUSED_IDS, text, line, advice)

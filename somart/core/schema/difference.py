@@ -1,33 +1,53 @@
-"""One way in which a program does not fit stored data."""
+"""Describes one way in which a new program does not fit the data of an older one.
+
+`comparison.py` finds the differences between two schemas. A node that starts counts the rows that
+each affects, and `soma migrate` reports them.
+"""
 
 from collections.abc import Callable
 from dataclasses import field
-from typing import Final, Literal
+from enum import Enum, auto
 
 from ..base.lazy_dataclass import Frozen
 from ..storage.rows import Key
 from ..values import Value
 
 RowTest = Callable[[Key, Value], bool]
-Harm = Literal[
-    "orphans",
-    "misreads",
-    "misnames",
-    "widens",
-    "defaults",
-    "constrains",
-    "lacks",
-    "ids",
-    "initial",
-    "unfinished",
-    "expires",
-    "diverges",
-    "versions",
-    "continues",
-]
 
-CONTINUES: Final = "continues"
-"""In place of a harm: runs go on from another version's position. Any `advice` is a warning."""
+
+class Impact(Enum):
+    """What a change of the program means for the data that is already stored."""
+
+    ORPHANED_DATA = auto()
+    """The program would ignore stored data, such as a removed slot, field, state or job."""
+    MISREAD_DATA = auto()
+    """A stored value does not have the type or the meaning that the program expects."""
+    UNSUPPORTED_VALUE = auto()
+    """The program lacks a stored variant, or streamed files. It cannot skip those like a field."""
+    RENAMED_RECORD = auto()
+    """A stored record has the name of another record type."""
+    CHANGED_DEFAULT = auto()
+    """The rows that lack a field would be read with another default."""
+    NEW_CONSTRAINT = auto()
+    """A value keeps its type, but may violate a constraint. In a slot, validation finds those."""
+    WIDER_TYPE = auto()
+    """All stored rows fit, but the old program would misread those that the new one writes."""
+    REUSED_IDS = auto()
+    """Another counter would hand out the stored ids again."""
+    NEW_INITIAL_STATE = auto()
+    """The entities that have made no transition would be in another state."""
+    UNFINISHED_MIGRATION = auto()
+    """The program lacks a migration that has converted only some rows."""
+    SHORTER_TTL = auto()
+    """Stored rows would expire earlier."""
+    UNREPLICATED_FILES = auto()
+    """Rows would be replicated without their streamed files, which only PostgreSQL prevents."""
+    VERSIONED_FILES = auto()
+    """A row with a streamed file could not change, because a previous value cannot hold one."""
+    COMPATIBLE = auto()
+    """Stored runs or jobs continue in the new program. Any `advice` is only a warning."""
+
+
 _MIGRATION = "migrate N {"
 
 
@@ -42,34 +62,35 @@ def is_renaming(source: str) -> bool:
 
 
 class Difference(Frozen):
-    """A way in which a program would lose or misread the rows of a stored table.
-
-    `line` is the source line that settles it, and `advice` the way out if there is no such line.
-    `advised` is the source text that the advice quotes: a migration or a `was`.
-    `affects` tests a stored row; without it, every row is affected. `is_legacy` marks a difference
-    that concerns only rows which earlier versions of Soma or older editions could store.
-    With a `lifetime`, it affects the rows that would expire earlier. If it `stops_runs`, the
-    rows are runs of a workflow that would not go on.
-
-    `subject` names the field, variant or state concerned, if there is one. `suffix` names
-    the table beside `table` that has the rows. Unless it `can_wait`, rejecting the affected writes
-    during a deploy would not help, because they follow from a login or a call that has happened.
-    If it `is_converted`, the rows are runs or their jobs, and fit only if a conversion succeeds.
-    """
+    """A change of the program, its impact on the stored `table`, and what the user can do."""
 
     table: str
-    harm: Harm
+    impact: Impact
     text: str
+    """The description for the user."""
     line: str = ""
+    """The edit that probably removes the difference, which is proposed first."""
     advice: str = ""
+    """What to do instead of that edit, or without one."""
     affects: RowTest | None = field(default=None, compare=False)
+    """Tests whether a stored row is affected. Without it, every row is."""
     is_legacy: bool = False
-    lifetime: int | None = None
+    """Whether only earlier releases or editions of Soma could store an affected row."""
+    ttl: int | None = None
+    """For `SHORTER_TTL`, the new limit in milliseconds. The rows that outlive it are affected."""
     stops_runs: bool = False
+    """Whether the rows are workflow runs that could not continue."""
     subject: str = ""
-    suffix: str = ""
+    """The field, variant or state that has changed, if there is one."""
+    table_suffix: str = ""
+    """If the rows are in an auxiliary table, what its name adds to `table`."""
     can_wait: bool = True
+    """Whether a deploy can reject the affected writes until it is complete.
+
+    It cannot if they follow from a login or a call that has already happened.
+    """
     is_converted: bool = False
+    """Whether the rows are runs or their jobs, which fit only if a migration can convert them."""
     advised: str = ""
 
     @property

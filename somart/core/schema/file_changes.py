@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import Final
 
 from ..backends.placement import STRONG
 from ..model.retry_policy import DONE
@@ -11,19 +10,15 @@ from ..model.workflow_spec import RUNTIME
 from ..storage.rows import Key
 from ..values import Value
 from ..values.file_references import referenced_files
-from .difference import Difference, Harm
+from .difference import Difference, Impact
 from .model import JOBS, SLOT, Schema
-from .type_changes import LACKS, admits_any
+from .type_changes import admits_any
 
 STREAMED_FILES = "streamed files"
 """The subject of these differences. No migration settles one, as it would move the references."""
 
-DIVERGES: Final = "diverges"
-"""The harm of replicating rows without their chunks, which only PostgreSQL prevents."""
-VERSIONS: Final = "versions"
-"""The harm of keeping previous values, which cannot hold a file, so that its row cannot change."""
-MISPLACES_FILES = (DIVERGES, VERSIONS)
-"""The harms of a slot's new properties. They concern only the files that it has already."""
+MISPLACES_FILES = (Impact.UNREPLICATED_FILES, Impact.VERSIONED_FILES)
+"""The impacts of a slot's new properties. They concern only the files that it has already."""
 
 _SHARE = "use `consistency: strong` or PostgreSQL, or delete those rows with the previous version"
 _UNVERSIONED = "move the files to a slot that is not `versioned`, with the previous version"
@@ -39,21 +34,25 @@ def file_differences(old: Schema, new: Schema, name: str) -> Iterator[Difference
     if is_used and not new.types.streams_files:
         loss = "a version without `max_body` would lose streamed files"
         if _may_hold_files(old, _row_types(old, name)):
-            yield _difference(name, LACKS, f"{before}: {loss}", _KEEP)
+            yield _difference(name, Impact.UNSUPPORTED_VALUE, f"{before}: {loss}", _KEEP)
         if _may_hold_files(old, _part_types(old, name)):
-            yield _difference(name, LACKS, f"an `all` in {before}: {loss}", _KEEP, RUNTIME)
+            yield _difference(
+                name, Impact.UNSUPPORTED_VALUE, f"an `all` in {before}: {loss}", _KEEP, RUNTIME
+            )
     elif name in new.tables and _may_hold_files(old, _row_types(old, name)):
         if _may_diverge(new, name) and not _may_diverge(old, name):
             text = f"{before}: without PostgreSQL, other nodes would not get its streamed files"
-            yield _difference(name, DIVERGES, text, _SHARE)
+            yield _difference(name, Impact.UNREPLICATED_FILES, text, _SHARE)
         if _has_property(new, name, "versioned") and not _has_property(old, name, "versioned"):
             text = f"{before}: as `versioned`, it could not change rows with streamed files"
-            yield _difference(name, VERSIONS, text, _UNVERSIONED)
+            yield _difference(name, Impact.VERSIONED_FILES, text, _UNVERSIONED)
 
 
-def _difference(name: str, harm: Harm, text: str, advice: str, suffix: str = "") -> Difference:
+def _difference(name: str, impact: Impact, text: str, advice: str, suffix: str = "") -> Difference:
     has_file = partial(_has_file, name + suffix)
-    return Difference(name, harm, text, "", advice, has_file, subject=STREAMED_FILES, suffix=suffix)
+    return Difference(
+        name, impact, text, "", advice, has_file, subject=STREAMED_FILES, table_suffix=suffix
+    )
 
 
 def _has_property(schema: Schema, name: str, wanted: str) -> bool:

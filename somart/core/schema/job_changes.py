@@ -21,9 +21,9 @@ from ..model.workflow_spec import (
 from ..storage.rows import Key
 from ..txn.outbox.job_outbox import ANSWER
 from ..values import Value
-from .difference import CONTINUES, Difference, Harm
+from .difference import Difference, Impact
 from .model import Schema, Signature
-from .type_changes import LACKS, MISREADS, ORPHANS, TypeChange, TypeChanges, ValueTest
+from .type_changes import TypeChange, TypeChanges, ValueTest
 
 _DRAIN = "stop enqueuing it in one version, and change it once `soma calls list` shows none"
 _FINISH = "keep it as it was until `soma calls list` shows no such job"
@@ -84,7 +84,7 @@ class _JobComparison:
     def differences(self, now: Signature | None) -> Iterator[Difference]:
         if now is None:
             text = "its handler was removed, so pending jobs would never run"
-            yield self._difference(ORPHANS, text, self._renaming())
+            yield self._difference(Impact.ORPHANED_DATA, text, self._renaming())
             return
         yield from self._callbacks(now)
         try:
@@ -96,12 +96,14 @@ class _JobComparison:
                 + self._conversion()
             )
             # They wait for another version.
-            yield self._difference(ORPHANS, text, advice=advice, advised=self._migration())
+            yield self._difference(
+                Impact.ORPHANED_DATA, text, advice=advice, advised=self._migration()
+            )
             return
         is_reordered = any(at not in (location, None) for location, at in enumerate(bound))
         if is_reordered and not is_generated(now.name):
             text = "pending jobs of version 0.1 would pass their arguments in the old order"
-            yield self._difference(MISREADS, text, test=_lacks_names, is_legacy=True)
+            yield self._difference(Impact.MISREAD_DATA, text, test=_lacks_names, is_legacy=True)
         for location, at in enumerate(bound):
             if at is not None:
                 yield from self._argument(at, now, location)
@@ -128,10 +130,10 @@ class _JobComparison:
         before, after = callbacks(self._old, self._was), callbacks(self._new, now)
         for suffix in (suffix for suffix in before if suffix not in after):
             text = f"its callback '{now.name}{suffix}' was removed, so pending jobs would never run"
-            yield self._difference(ORPHANS, text)
+            yield self._difference(Impact.ORPHANED_DATA, text)
         if self._was.outside and not now.outside and DONE in before and DONE in after:
             text = f"it is no longer [outside], so '{now.name}{DONE}' would not be called"
-            yield self._difference(MISREADS, text)
+            yield self._difference(Impact.MISREAD_DATA, text)
 
     def _argument(self, at: int, now: Signature, location: int) -> Iterator[Difference]:
         """Yield how the argument `at` of a waiting job differs from the parameter that gets it."""
@@ -149,16 +151,16 @@ class _JobComparison:
             test = partial(_has_argument, at, affects)
             if change.converted_by:
                 text = f"{change.text}, so it is read through migration {change.converted_by}"
-                difference = self._difference(CONTINUES, text, test=test, advice="")
+                difference = self._difference(Impact.COMPATIBLE, text, test=test, advice="")
                 yield replace(difference, is_converted=True)
                 continue
             # A new parameter may be meant to take over the field.
             if change.is_dropped_on_read and len(now.params) <= len(self._was.params):
                 text = f"{change.text}, so pending jobs run without it"
-                yield self._difference(CONTINUES, text, test=test, advice="")
+                yield self._difference(Impact.COMPATIBLE, text, test=test, advice="")
                 continue
             difference = self._difference(
-                change.harm,
+                change.impact,
                 change.text,
                 change.line,
                 test,
@@ -175,16 +177,20 @@ class _JobComparison:
             return
         whole = TypeChange(f"its stored results are {old}, and '{now.name}{DONE}' takes {new}")
         changes = TypeChanges(self._old.types, self._new.types).with_tests(old, new, whole)
-        for change, affects in (pair for pair in changes if pair[0].harm in (MISREADS, LACKS)):
+        for change, affects in (
+            pair
+            for pair in changes
+            if pair[0].impact in (Impact.MISREAD_DATA, Impact.UNSUPPORTED_VALUE)
+        ):
             test = partial(_has_result, affects)
             difference = self._difference(
-                change.harm, change.text, change.line, test, _FINISH, change.is_legacy
+                change.impact, change.text, change.line, test, _FINISH, change.is_legacy
             )
             yield replace(difference, can_wait=False)
 
     def _difference(
         self,
-        harm: Harm,
+        impact: Impact,
         text: str,
         line: str = "",
         test: JobTest | None = None,
@@ -209,7 +215,7 @@ class _JobComparison:
             if PREFIX in line:
                 line = ""
         return Difference(
-            self._table, harm, text, line, advice, affects, is_legacy, advised=advised
+            self._table, impact, text, line, advice, affects, is_legacy, advised=advised
         )
 
 

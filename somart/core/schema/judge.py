@@ -6,13 +6,12 @@ from typing import NamedTuple
 
 from ..executor.schema_tables import is_shared
 from .coexistence import allows_rollback
-from .comparison import EXPIRES, REUSES_IDS, differences, is_validated_later
-from .difference import CONTINUES, Difference, has_migration, is_renaming
-from .file_changes import DIVERGES, MISPLACES_FILES
+from .comparison import differences, is_validated_later
+from .difference import Difference, Impact, has_migration, is_renaming
+from .file_changes import MISPLACES_FILES
 from .model import Schema, SchemaRecord
 from .row_copies import if_conversion_fails
 from .survey import Finding, Survey
-from .type_changes import ORPHANS, WIDENS
 from .withdrawn import Leftovers, as_leftover
 lazy from ..executor.app import App
 lazy from .migrated import PendingMigrations
@@ -74,8 +73,8 @@ class Judge:
                 changes = pending.remaining(old, changes, is_new=digest not in record.accepted)
                 changes = [x for x in changes if self._is_in(x, shared)]
             if record.accepted[-1:] != (digest,) and any(map(is_shared, self._app.schema_tables)):
-                uncontested = (REUSES_IDS, WIDENS, EXPIRES)
-                verdict.contested.update(x.table for x in changes if x.harm not in uncontested)
+                uncontested = (Impact.REUSED_IDS, Impact.WIDER_TYPE, Impact.SHORTER_TTL)
+                verdict.contested.update(x.table for x in changes if x.impact not in uncontested)
             leftovers = Leftovers(old, completed or record.schemas[0])
             for finding in await self._survey.findings(changes):
                 if counters := self._overtaken(old, finding.difference):
@@ -97,12 +96,12 @@ class Judge:
         difference = finding.difference
         is_fatal = self._is_fatal(difference, record, digest)
         findings = verdict.fatal if is_fatal else verdict.tolerated
-        if difference.harm == CONTINUES:
+        if difference.impact == Impact.COMPATIBLE:
             findings = verdict.continuing
         elif is_fatal and leftovers.include(difference):
             findings = verdict.tolerated if allows_rollback(difference) else findings
             finding = Finding(as_leftover(difference), finding.rows)
-        elif not is_fatal and difference.harm == ORPHANS:
+        elif not is_fatal and difference.impact == Impact.ORPHANED_DATA:
             advice = _STOPPED if difference.stops_runs else _KEPT
             kept = replace(difference, line="", advice=f"{advice}; otherwise {difference.remedy}")
             if has_migration(difference.line):
@@ -114,22 +113,22 @@ class Judge:
     def _is_in(self, difference: Difference, shared: bool | None) -> bool:
         """Return whether a difference belongs to a record. A removed one counts as shared."""
         tables = self._survey.tables.get(difference.table)
-        if difference.harm == DIVERGES and tables and tables[0].strong:
+        if difference.impact == Impact.UNREPLICATED_FILES and tables and tables[0].strong:
             return False
         return shared is None or shared == (tables is None or is_shared(tables[0]))
 
     def _is_fatal(self, change: Difference, record: SchemaRecord, digest: str) -> bool:
-        if change.harm in MISPLACES_FILES:  # the digest may not show this change
+        if change.impact in MISPLACES_FILES:  # the digest may not show this change
             return True
         if record.accepted[-1:] == (digest,):
             return False
-        if change.harm == EXPIRES and change.is_legacy:  # the `ttl` may be older than this deploy
-            return False
+        if change.impact == Impact.SHORTER_TTL and change.is_legacy:
+            return False  # the `ttl` may be older than this deploy
         return not (allows_rollback(change) and digest in record.accepted)
 
     def _returns_to_counter(self, record: SchemaRecord, one: Difference) -> bool:
         """Return whether the program follows the advice of an earlier warning about its ids."""
-        if one.harm != REUSES_IDS:
+        if one.impact != Impact.REUSED_IDS:
             return False
         counters = self._schema.tables[one.table].counters.keys()
         earlier = (old.tables[one.table] for old in record.schemas if one.table in old.tables)
@@ -140,7 +139,7 @@ class Judge:
 
         It does only if a single counter remains, and the cluster does not hand out its ids.
         """
-        if difference.harm != REUSES_IDS:
+        if difference.impact != Impact.REUSED_IDS:
             return []
         before, after = (one.tables[difference.table].counters for one in (old, self._schema))
         cells = [self._app.cells.get(path) for path in (*before, *after)]
@@ -160,7 +159,7 @@ def _without_guess(old: Schema, finding: Finding) -> Finding:
     Stored data cannot tell such a field from a renamed one, and a wrong `was` would misread it.
     """
     difference = finding.difference
-    if difference.harm != ORPHANS or not is_renaming(difference.line):
+    if difference.impact != Impact.ORPHANED_DATA or not is_renaming(difference.line):
         return finding
     for record in old.types.records.values():
         for field in record.fields:

@@ -13,11 +13,10 @@ from ..storage.rows import Key
 from ..txn.cell import Cell
 from ..txn.program import ProgramSpec
 from ..values import Value
-from .comparison import REUSES_IDS, UNFINISHED, differences, is_validated_later
-from .difference import Difference
+from .comparison import differences, is_validated_later
+from .difference import Difference, Impact
 from .file_changes import STREAMED_FILES
 from .model import Schema, Signature, Table, converted_tables
-from .type_changes import MISNAMES, MISREADS
 
 
 class PendingMigrations:
@@ -53,8 +52,9 @@ class PendingMigrations:
 
     def covers(self, difference: Difference) -> bool:
         """Return whether a migration converts or drops the rows that a difference concerns."""
-        can_be_settled = difference.harm != REUSES_IDS and difference.subject != STREAMED_FILES
-        return can_be_settled and difference.table in self.covered
+        if difference.impact == Impact.REUSED_IDS or difference.subject == STREAMED_FILES:
+            return False
+        return difference.table in self.covered
 
     def in_use(self, schemas: Sequence[Schema]) -> list[Schema]:
         """Return recorded schemas without the forms that rows no longer have, or have never had."""
@@ -120,10 +120,11 @@ class PendingMigrations:
                     f" {number} of its new cell would convert its rows again"
                 )
                 advice = "move the slot without its migrations, and add new ones in a later version"
-                yield Difference(name, MISREADS, text, advice=advice)
+                yield Difference(name, Impact.MISREAD_DATA, text, advice=advice)
         changes = differences(old, expected) if first else ()
+        unrelated = Impact.REUSED_IDS, Impact.RENAMED_RECORD, Impact.UNFINISHED_MIGRATION
         for misfit in (change for change in changes if not is_validated_later(old, change)):
-            is_misfit = misfit.harm not in (REUSES_IDS, MISNAMES, UNFINISHED)
+            is_misfit = misfit.impact not in unrelated
             if misfit.table in first and is_misfit and misfit.subject != STREAMED_FILES:
                 _, number, step = first[misfit.table]
                 yield _as_misfit(misfit, number, step)
@@ -169,7 +170,7 @@ def _with_own_steps(name: str, table: Table, others: Sequence[Schema]) -> Table:
 
 def _of_rows_from(number: int, difference: Difference) -> Difference:
     """Limit a difference to the rows whose stamp is at least `number`, and hide the stamps."""
-    if (test := difference.affects) is None or difference.harm == UNFINISHED:
+    if (test := difference.affects) is None or difference.impact == Impact.UNFINISHED_MIGRATION:
         return difference
 
     def affects(key: Key, stored: Value) -> bool:

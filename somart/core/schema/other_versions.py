@@ -12,8 +12,8 @@ from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.transaction import CURRENT, Transaction, fetched
 from ..values import Value
 from .deploy_record import DeployTable
+from .difference import Difference, Impact
 from .model import SLOT, Schema, SchemaRecord, decode_record, to_json
-from .type_changes import CONSTRAINS, ORPHANS
 from .unknown_fields import UnknownFields
 lazy from ..executor.app import App
 lazy from .coexistence import (
@@ -23,7 +23,6 @@ lazy from .coexistence import (
     outdated_access,
     unreadable_old_forms,
 )
-lazy from .difference import Difference
 
 _ANNOUNCEMENT = "announcement"
 """The key of the last completed version's schema in the table of the stored schema."""
@@ -144,8 +143,9 @@ class OtherVersions(LoopExtension):
     def _obey(self, other: Schema, is_rollback: bool) -> None:
         """Do nothing that the version which has completed its deploy forbids."""
         own = self._schema
-        differing = (change for change in between_versions(own, other) if not change.suffix)
-        self._forbidden = [x for x in differing if not (is_rollback and x.harm == ORPHANS)]
+        self._forbidden = [x for x in between_versions(own, other) if not x.table_suffix]
+        if is_rollback:
+            self._forbidden = [x for x in self._forbidden if x.impact != Impact.ORPHANED_DATA]
         outdated = dict(outdated_access(own, other))
         self._closed = {name: f"{own.tables[name]} has another policy" for name in outdated}
         self._closed.update(self._gains(other))
@@ -206,7 +206,7 @@ def first_violation(
 ) -> str:
     """Return the text of a difference that affects a row which is written to a table, or ""."""
     name, rows = table.name.removesuffix("#log"), transaction.writes[table].data.items()
-    for change in (change for change in forbidden if change.table + change.suffix == name):
+    for change in (change for change in forbidden if change.table + change.table_suffix == name):
         if any(
             entry and _introduces(change, transaction.base, table, key, entry)
             for key, entry in rows
@@ -221,7 +221,8 @@ def _introduces(
     """Return whether a write is affected. A row may keep a violation that predates the deploy."""
     if change.affects is None or not change.affects(key, entry.value):
         return change.affects is None
-    before = stored.get(table, key) if change.harm == CONSTRAINS and not table.log else None
+    is_constraint = change.impact == Impact.NEW_CONSTRAINT
+    before = stored.get(table, key) if is_constraint and not table.log else None
     return before is None or not change.affects(key, before.value)
 
 

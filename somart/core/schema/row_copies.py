@@ -13,8 +13,8 @@ from ..model.stored_types import RECORD_MARK, TypeName, parse_type
 from ..storage.rows import Key
 from ..txn.outbox.job_outbox import decode_job
 from ..values import Value, Variant
-from .difference import Difference
-from .type_changes import MISREADS, TypeChange, TypeChanges
+from .difference import Difference, Impact
+from .type_changes import TypeChange, TypeChanges
 lazy from ..executor.app import App
 lazy from ..migrations.cell_migrations import CellMigrations
 lazy from .model import Schema, SlotMigration
@@ -38,7 +38,7 @@ def if_conversion_fails(app: App, converted: Difference) -> Difference:
 
     text = f"{converted.text}, but that conversion fails"
     advice = "let the conversion handle those copies too, or let those runs finish first"
-    return Difference(converted.table, MISREADS, text, advice=advice, affects=affects)
+    return Difference(converted.table, Impact.MISREAD_DATA, text, advice=advice, affects=affects)
 
 
 class RowCopies:

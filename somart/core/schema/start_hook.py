@@ -25,9 +25,9 @@ from .before_init import BeforeInit, has_batched_hook
 from .model import schema_of
 lazy from ..executor.app import App
 lazy from .coexistence import delayed_writes
+lazy from .difference import Impact
 lazy from .other_versions import first_violation
 lazy from .rehearsal import read_fences, try_on_migrated_copy
-lazy from .type_changes import CONSTRAINS
 
 RETRY_SECONDS = 1.0
 _OUTAGES = frozenset({CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN})
@@ -86,7 +86,7 @@ class StartHook:
         """Return the test of whether the previous version could not read a transaction's writes."""
         previous = await self._transact(BeforeInit(self._app).schema)
         writes = delayed_writes(schema_of(self._app.spec), previous) if previous else []
-        unreadable = [write for write in writes if write.harm != CONSTRAINS]
+        unreadable = [write for write in writes if write.impact != Impact.NEW_CONSTRAINT]
         return lambda done: any(first_violation(unreadable, done, table) for table in done.writes)
 
     async def _without_migration(self, call: Callable[[], Awaitable[object]]) -> bool:

@@ -8,10 +8,11 @@ from functools import cached_property
 
 from ..model import workflow_spec as w
 from ..model.stored_types import parse_type
+from .difference import Impact
 from .job_changes import callbacks
 from .model import Schema, StoredStep
 from .reshaping import Reshaping
-from .type_changes import WIDENS, TypeChange, TypeChanges
+from .type_changes import TypeChange, TypeChanges
 
 
 def step_changes(old: Schema, new: Schema, table: str) -> list[StepChange]:
@@ -131,7 +132,7 @@ class StepChange:
             return False
         types = TypeChanges(self._schemas[0].types, self._schemas[1].types)
         old, new = (parse_type(step.result) for step in (self.was, self.now))
-        return any(change.harm != WIDENS for change in types.between(old, new, TypeChange("")))
+        return any(x.impact != Impact.WIDER_TYPE for x in types.between(old, new, TypeChange("")))
 
     @property
     def invalidates_jobs(self) -> bool:

@@ -14,8 +14,8 @@ from ..storage.hints import checkpoint, hinted, pages
 from ..storage.interface import Reader, TableHandle
 from ..storage.lifetime import outlives
 from ..storage.rows import Item
-from .comparison import CHANGES_STATES, differences
-from .difference import Difference
+from .comparison import differences
+from .difference import Difference, Impact
 from .lifetimes import replica_of
 from .model import KEY, Schema, decode_record
 lazy from ..executor.app import App
@@ -53,15 +53,16 @@ class Survey:
     async def findings(self, changes: Sequence[Difference]) -> list[Finding]:
         """Return the differences that affect any row. Each table is scanned at most once."""
         rows = Counter(dict.fromkeys(changes, 0))
-        for name in dict.fromkeys(change.table + change.suffix for change in changes):
-            own = [change for change in changes if change.table + change.suffix == name]
+        for name in dict.fromkeys(change.table + change.table_suffix for change in changes):
+            own = [change for change in changes if change.table + change.table_suffix == name]
             tests = [(change, change.affects) for change in own if change.affects is not None]
             for change in (change for change in own if change.affects is None):
-                count = self._without_state if change.harm == CHANGES_STATES else self.size
-                lifetime = change.lifetime
-                rows[change] = await (
-                    count(name) if lifetime is None else self._outliving(name, lifetime)
-                )
+                if change.ttl is not None:
+                    rows[change] = await self._outliving(name, change.ttl)
+                elif change.impact == Impact.NEW_INITIAL_STATE:
+                    rows[change] = await self._without_state(name)
+                else:
+                    rows[change] = await self.size(name)
             async for page in self._pages(name if tests else ""):
                 rows.update(
                     change

@@ -7,7 +7,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property, partial
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from ..model.normalizer import Convert, unchanged
 from ..model.stored_types import (
@@ -28,25 +28,9 @@ from ..validation.declared_types import STORED
 from ..validation.mismatch import TypeMismatch
 from ..values import Value, Variant, equal
 from ..values.scalars import PRIMITIVES
-from .difference import Harm
+from .difference import Impact
 
 EVERY_VALUE: Any = sentinel("EVERY_VALUE")
-ORPHANS: Final = "orphans"
-MISREADS: Final = "misreads"
-MISNAMES: Final = "misnames"
-"""The harm of a change: data is ignored, is misread, or has the name of another record type."""
-
-WIDENS: Final = "widens"
-"""No stored row is harmed, but the old program would misread the rows that the new one writes."""
-
-DEFAULTS: Final = "defaults"
-"""Only rows that lack a field are misread."""
-
-CONSTRAINS: Final = "constrains"
-"""A value keeps its type, but may violate a new constraint. In a slot, validation finds those."""
-
-LACKS: Final = "lacks"
-"""A value has a variant that the program lacks. Unlike an unknown field, it cannot be skipped."""
 
 _SCALARS = frozenset(PRIMITIVES)
 _COLLECTIONS = ("List", "Map")
@@ -59,7 +43,7 @@ class TypeChange(NamedTuple):
 
     text: str
     line: str = ""
-    harm: Harm = MISREADS
+    impact: Impact = Impact.MISREAD_DATA
     is_legacy: bool = False
     subject: str = ""
     """See `Difference`."""
@@ -71,7 +55,8 @@ class TypeChange(NamedTuple):
     @property
     def needs_conversion(self) -> bool:
         """Whether a run can read an affected value only through a conversion."""
-        return self.harm in (MISREADS, ORPHANS, LACKS) and not self.is_dropped_on_read
+        unreadable = Impact.MISREAD_DATA, Impact.ORPHANED_DATA, Impact.UNSUPPORTED_VALUE
+        return self.impact in unreadable and not self.is_dropped_on_read
 
 
 def retyped(prefix: str, old: TypeName, new: TypeName) -> TypeChange:
@@ -93,7 +78,7 @@ def swapped_back(old: Mapping[str, str], new: Mapping[str, str]) -> Iterator[tup
 def _swaps(what: str, *versions: Iterable[StoredField | StoredRecord]) -> Iterator[TypeChange]:
     for name, stored in swapped_back(*({one.stored: one.name for one in v} for v in versions)):
         text = f"{what} '{name}' would get the stored values of another"
-        yield TypeChange(text, f"{name} … [was {stored}]", ORPHANS)
+        yield TypeChange(text, f"{name} … [was {stored}]", Impact.ORPHANED_DATA)
 
 
 class TypeChanges:
@@ -127,8 +112,8 @@ class TypeChanges:
 
         def affects(change: TypeChange, value: Value) -> bool:
             changes = self.between(old, new, whole, value)
-            wanted = change.text, change.harm, change.converted_by
-            return any((x.text, x.harm, x.converted_by) == wanted for x in changes)
+            wanted = change.text, change.impact, change.converted_by
+            return any((x.text, x.impact, x.converted_by) == wanted for x in changes)
 
         return [(change, partial(affects, change)) for change in self.between(old, new, whole)]
 
@@ -150,9 +135,9 @@ class TypeChanges:
                 yield whole
             is_tighter = not all(implies(old.constraints, one) for one in new.constraints)
             if is_tighter and (is_any or not self.fits(new, value)):
-                yield whole._replace(harm=CONSTRAINS)
+                yield whole._replace(impact=Impact.NEW_CONSTRAINT)
             if is_widened and is_any and old.optional <= new.optional:
-                yield whole._replace(harm=WIDENS)
+                yield whole._replace(impact=Impact.WIDER_TYPE)
             yield from self._inside(old, new, whole, value)
 
     def _inside(
@@ -173,7 +158,9 @@ class TypeChanges:
             was, now = self._old.records[old.name], self._new.records[new.name]
             if was.stored != now.stored and (is_any or value.get(RECORD_MARK) == was.stored):
                 line = f"cell type {now.name} [was {was.stored}]"
-                yield TypeChange(f"type '{was.name}' is '{now.name}' now", line, MISNAMES)
+                yield TypeChange(
+                    f"type '{was.name}' is '{now.name}' now", line, Impact.RENAMED_RECORD
+                )
             entered = set(self._entered)
             for change in self._fields(was, now, value, declarable=True):
                 if new.name in self._converted and change.needs_conversion:
@@ -204,7 +191,9 @@ class TypeChanges:
                 line = heir and f"{heir.name}: {heir.type} [was {was.stored}]"
                 added = [field for field in added if field is not heir]
                 text, subject = f"field '{was.name}' of '{old.name}'", f"{old.stored}.{was.stored}"
-                removal = TypeChange(f"{text} was removed", line or "", ORPHANS, subject=subject)
+                removal = TypeChange(
+                    f"{text} was removed", line or "", Impact.ORPHANED_DATA, subject=subject
+                )
                 is_optional = was.declared.optional or was.default is not None
                 yield removal._replace(is_dropped_on_read=can_drop and is_optional)
                 if _is_shadowing(was, new, row):
@@ -230,7 +219,7 @@ class TypeChanges:
             uses_default = is_absent or (value is None and not before.optional)
             if uses_default and not self._keeps_default(old, new):
                 text = f"{where} has lost or changed the default of rows without it"
-                yield TypeChange(text, harm=DEFAULTS, subject=subject)
+                yield TypeChange(text, impact=Impact.CHANGED_DEFAULT, subject=subject)
             if uses_default and value is not EVERY_VALUE:
                 return
         if new.default is not None:
@@ -271,7 +260,9 @@ class TypeChanges:
             if now is None:
                 line = f"{added[0].name} [was {was.stored}]" if len(added) == 1 else ""
                 variant = f"variant '{was.name}' of '{old}'"
-                yield TypeChange(f"{variant} was removed", line, LACKS, subject=variant)
+                yield TypeChange(
+                    f"{variant} was removed", line, Impact.UNSUPPORTED_VALUE, subject=variant
+                )
             elif [one.name for one in was.fields] != [one.name for one in now.fields]:
                 yield TypeChange(f"variant '{now.name}' of '{new}' has different fields")
             else:

@@ -8,10 +8,9 @@ from dataclasses import replace
 from functools import cached_property
 
 from .coexistence import allows_rollback
-from .comparison import EXPIRES, differences
-from .difference import Difference
+from .comparison import differences
+from .difference import Difference, Impact
 from .model import Schema
-from .type_changes import DEFAULTS, ORPHANS
 
 _KEPT = "a withdrawn version has stored it, and it is kept"
 _TAKEN = "a withdrawn version has stored it: choose another name"
@@ -26,12 +25,13 @@ class Leftovers:
     @cached_property
     def _ignored(self) -> set[tuple[str, str]]:
         changes = differences(self._old, self._completed)
-        return {_identity(change) for change in changes if change.harm in (ORPHANS, DEFAULTS)}
+        ignored = Impact.ORPHANED_DATA, Impact.CHANGED_DEFAULT
+        return {_identity(change) for change in changes if change.impact in ignored}
 
     def include(self, difference: Difference) -> bool:
         """Return whether a difference between `old` and a new program concerns only leftovers."""
         completed = self._completed
-        if not completed.was_enforced or difference.harm == EXPIRES:
+        if not completed.was_enforced or difference.impact == Impact.SHORTER_TTL:
             return False  # it has also started after losing data by mistake
         return difference.table not in completed.tables or _identity(difference) in self._ignored
 

@@ -7,11 +7,11 @@ from ..model import workflow_spec as w
 from ..model.stored_types import parse_type
 from ..storage.rows import Key
 from ..values import Value
-from .difference import CONTINUES, Difference
+from .difference import Difference, Impact
 from .model import Schema, StoredStep
 from .shape_changes import shape_changes
 from .step_change import StepChange, step_changes
-from .type_changes import ORPHANS, TypeChange, TypeChanges, ValueTest
+from .type_changes import TypeChange, TypeChanges, ValueTest
 from .workflow_drafts import draft
 
 _WAIT = "let those runs finish first"
@@ -33,10 +33,14 @@ def workflow_differences(old: Schema, new: Schema, table: str) -> Iterator[Diffe
             yield from _of_variables(table, runs, change, types)
         elif change.invalidates_jobs:
             text = f"{runs} lose their job, whose call may have taken effect"
-            yield Difference(table, CONTINUES, text, "", _REVIEW, partial(_is_at, change.was))
+            yield Difference(
+                table, Impact.COMPATIBLE, text, "", _REVIEW, partial(_is_at, change.was)
+            )
     for name in (x for x in before.skippable if x not in after.skippable):
         text, advice = f"{title}: runs would no longer skip '{name}'", f"keep `skip {name}`, or"
-        yield Difference(table, ORPHANS, text, "", f"{advice} {_WAIT}", partial(_skips, name))
+        yield Difference(
+            table, Impact.ORPHANED_DATA, text, "", f"{advice} {_WAIT}", partial(_skips, name)
+        )
 
 
 def continued_jobs(old: Schema, new: Schema) -> dict[str, str]:
@@ -57,13 +61,15 @@ def _of_step(table: str, runs: str, change: StepChange) -> Iterator[Difference]:
         if not any(change.if_accepted().problems()):
             annotation = f'[accepts("{w.digest_of_calls(change.new.steps)}")]'
             advice = f"mark the workflow `{annotation}` if the edit suits them, or {_WAIT}"
-        yield Difference(table, ORPHANS, text, draft(change), advice, is_there, stops_runs=True)
+        yield Difference(
+            table, Impact.ORPHANED_DATA, text, draft(change), advice, is_there, stops_runs=True
+        )
     elif now is not None and now.position != was.position:
         missed = ", ".join(f"'{name}'" for name in now.before if name not in was.before)
         text = f"{runs} continue without having passed {missed}" if missed else f"{runs} continue"
         warnings = [*change.warnings(now)]
         text, advice = ", and ".join([text, *warnings]), _REVIEW if warnings else ""
-        yield Difference(table, CONTINUES, text, "", advice, is_there)
+        yield Difference(table, Impact.COMPATIBLE, text, "", advice, is_there)
 
 
 def _of_variables(
@@ -81,7 +87,7 @@ def _of_variables(
                 text = f"{runs} read '{name}' through migration {misfit.converted_by}"
                 yield Difference(
                     table,
-                    CONTINUES,
+                    Impact.COMPATIBLE,
                     f"{text}, since {misfit.text}",
                     affects=has_misfit,
                     is_converted=True,
@@ -89,11 +95,11 @@ def _of_variables(
                 continue
             if misfit.is_dropped_on_read:
                 text = f"{runs} continue, although in '{name}' {misfit.text}"
-                yield Difference(table, CONTINUES, text, affects=has_misfit)
+                yield Difference(table, Impact.COMPATIBLE, text, affects=has_misfit)
                 continue
             yield Difference(
                 table,
-                misfit.harm,
+                misfit.impact,
                 f"{runs} have another '{name}': {misfit.text}",
                 misfit.line or draft(change, name),
                 f"write `{draft(change, name)}`, or {_WAIT}" if misfit.line else _WAIT,

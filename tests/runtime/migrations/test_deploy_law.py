@@ -1,6 +1,7 @@
 """Samples of the law that a deploy does what its plan has said (`deploy_law.py`)."""
 
 from functools import partial
+from types import SimpleNamespace
 from typing import get_args, get_type_hints
 
 import pytest
@@ -12,6 +13,7 @@ from somart.core.executor import file_layout
 from somart.core.migrations import runner
 from somart.core.migrations.runner import run_migrations
 from somart.core.schema import access, comparison, file_changes, type_changes
+from somart.core.schema.difference import Impact
 from somart.core.schema.withdrawn import Leftovers
 from somart.core.txn.slots.file_store import FileStore
 from somart.core.txn.stored_callers import StoredCallers
@@ -47,8 +49,9 @@ def ungated(app, log, on_fenced, _gate, task_status):
     return run_migrations(app, log, on_fenced, task_status=task_status)
 
 
+SKIPPED_VARIANTS = SimpleNamespace(Impact.__members__, UNSUPPORTED_VALUE=Impact.ORPHANED_DATA)
 REVERTED = {
-    "an unknown variant is skipped": ("new variant", [(type_changes, "LACKS", "orphans")]),
+    "an unknown variant is skipped": ("new variant", [(type_changes, "Impact", SKIPPED_VARIANTS)]),
     "policies are not compared": ("tighter policy", [(access.Access, "stricter_than", nothing)]),
     "claims are not compared": (
         "renamed claim",
