@@ -89,7 +89,7 @@ def job_result_findings(versions: Versions) -> Iterator[MigrationFinding]:
             *TypeChanges(new, old).between(after[name], before[name], TypeChange("")),
         )
         unreadable = Impact.MISREAD_DATA, Impact.UNSUPPORTED_VALUE, Impact.NEW_CONSTRAINT
-        if any(change.impact in unreadable or change.line for change in changes):
+        if any(change.impact in unreadable or change.fix for change in changes):
             text = f"`job_status` may return a result of `{name}` that only one version can read"
             yield warning(text, "results are kept for a day: give its jobs other `unique` keys")
 

@@ -181,8 +181,8 @@ def _keeping(versions: Versions, cell: type[Cell]) -> set[str]:
 def hold_findings(cell: str, held: Sequence[MigrationSpec]) -> Iterator[MigrationFinding]:
     """Yield a finding if held migrations would keep the new nodes from becoming ready."""
     if obstacle := readiness_obstacle(cell, held):
-        text, _, hint = obstacle.partition(": ")
-        yield MigrationFinding("stop", f"{NOT_READY}, because {text}", hint, caveat="not ready")
+        text = f"{NOT_READY}, because {obstacle.reason}"
+        yield MigrationFinding("stop", text, obstacle.advice, caveat="not ready")
 
 
 def _has_later_values(types: StoredTypes, step: ConversionSpec) -> bool:

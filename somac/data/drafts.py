@@ -1,6 +1,7 @@
 """The declarations and inline migrations that `soma migrate --draft` prints. No I/O."""
 
 import re
+from typing import NamedTuple
 
 from somart.core.model.stored_types import (
     StoredRecord,
@@ -8,9 +9,10 @@ from somart.core.model.stored_types import (
     StoredTypes,
     parse_type,
 )
-from somart.core.schema.comparison import conversion_line, drop_line
+from somart.core.schema.comparison import slot_drop
 from somart.core.schema.difference import Difference
 from somart.core.schema.model import SLOT, Schema
+from somart.core.schema.source_edits import ConvertKeys, ConvertRows, SourceEdit, source_of
 
 from .type_source import TypeSource
 
@@ -19,20 +21,34 @@ _WORD = re.compile(r"\w+")
 Declared = StoredRecord | StoredSum
 
 
-def draft_of(old: Schema, new: Schema, difference: Difference) -> str:
-    """Return a declaration for a difference, or else a migration, or "" if neither helps."""
-    table = old.tables[difference.table]
-    if difference.line or not difference.migration:
-        return difference.line
-    if table.kind != SLOT or difference.converts_keys:
-        return difference.migration
+class Draft(NamedTuple):
+    """A proposed edit, and the declarations of the old types that it refers to."""
+
+    edit: SourceEdit
+    old_types: tuple[str, ...] = ()
+
+    @property
+    def source(self) -> str:
+        """The lines to add to the program."""
+        return "\n".join([*self.old_types, source_of(self.edit)])
+
+
+def draft_of(old: Schema, new: Schema, difference: Difference) -> Draft | None:
+    """Return the fix of a difference, or else a migration, or None if neither helps."""
+    table, migration = old.tables[difference.table], difference.migration
+    if difference.fix is not None:
+        return Draft(difference.fix)
+    if migration is None:
+        return None
+    if table.kind != SLOT or isinstance(migration, ConvertKeys):
+        return Draft(migration)
     if difference.table not in new.tables:
-        return drop_line(difference.table, table)
+        return Draft(slot_drop(difference.table, table))
     row = parse_type(table.constrained or table.type).row
     outdated = _outdated_types(old.types, new.types, str(row))
     source = TypeSource(old.types, lambda x: f"Old{x}" if x in outdated else x, ", ", prefix="Old")
-    conversion = conversion_line(new.tables[difference.table].name, source.type(row))
-    return "\n".join([*map(source.declaration, outdated), conversion])
+    conversion = ConvertRows(new.tables[difference.table].name, source.type(row))
+    return Draft(conversion, tuple(map(source.declaration, outdated)))
 
 
 def _outdated_types(old: StoredTypes, new: StoredTypes, row: str) -> dict[str, Declared]:

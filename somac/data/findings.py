@@ -11,13 +11,14 @@ from dataclasses import dataclass
 from typing import Literal
 
 from somart.core.schema.comparison import is_validated_later
-from somart.core.schema.difference import Difference, Impact, is_renaming
+from somart.core.schema.difference import Difference, Impact
 from somart.core.schema.file_changes import MISPLACES_FILES
 from somart.core.schema.model import Schema
 from somart.core.schema.scale_changes import STOP
+from somart.core.schema.source_edits import Rename, edits_in, format_advice
 lazy from somart.core.txn.program import ProgramSpec
 
-from .drafts import draft_of
+from .drafts import Draft, draft_of
 
 Weight = Literal["breaks", "stop", "adds"]
 Caveat = Literal["depends on data", "no old form", "not ready", "review", "sign in again"]
@@ -58,14 +59,14 @@ class Versions:
 class MigrationFinding:
     """One difference, with its severity, description and an optional hint.
 
-    `draft` is the source text that settles it, and `rows` the number of rows that it affects,
-    if data was examined.
+    `draft` is the edit that settles it, and `rows` the number of rows that it affects,
+    if data was examined. It `suggests_renaming` if its hint has a `was` for anything but a slot.
     """
 
     weight: Weight
     text: str
     hint: str = ""
-    draft: str = ""
+    draft: Draft | None = None
     rows: int | None = None
     caveat: Caveat | None = None
     suggests_renaming: bool = False
@@ -76,7 +77,7 @@ class MigrationFinding:
             "weight": self.weight,
             "text": self.text,
             "hint": self.hint,
-            "draft": self.draft,
+            "draft": self.draft.source if self.draft else "",
             "rows": self.rows,
         }
 
@@ -102,7 +103,7 @@ def finding_of(
 ) -> MigrationFinding:
     """Return a difference of schemas as a finding."""
     if change.impact == Impact.COMPATIBLE:
-        hint = change.advice and f"{REVIEW}; {change.advice}"
+        hint = f"{REVIEW}; {format_advice(change.advice)}" if change.advice else ""
         return MigrationFinding(
             "adds", change.text, hint, rows=rows, caveat="review" if hint else None
         )
@@ -112,11 +113,11 @@ def finding_of(
         return MigrationFinding("adds", change.text, VALIDATED, caveat="depends on data")
     draft = draft_of(old, new, change)
     if (change.is_legacy or change.impact in MISPLACES_FILES) and rows is None:
-        hint = f"{DEPENDS_ON_DATA} whether there are any; if so, {change.remedy}"
+        hint = f"{DEPENDS_ON_DATA} whether there are any; if so, {change.hint}"
         return MigrationFinding("adds", change.text, hint, draft, caveat="depends on data")
-    renames = is_renaming(change.line) or is_renaming(change.advised)
+    renames = any(isinstance(x, Rename) and x.kind != "slot" for x in edits_in(change.remedies))
     return MigrationFinding(
-        "breaks", change.text, change.remedy, draft, rows, suggests_renaming=renames
+        "breaks", change.text, change.hint, draft, rows, suggests_renaming=renames
     )
 
 

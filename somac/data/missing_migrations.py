@@ -12,6 +12,7 @@ from somart.core.schema.comparison import differences, is_validated_later
 from somart.core.schema.difference import Difference, Impact
 from somart.core.schema.file_changes import STREAMED_FILES
 from somart.core.schema.model import JOBS, MACHINE, SLOT, Schema, Signature, Table
+from somart.core.schema.source_edits import source_of
 from somart.core.schema.type_changes import TypeChange, TypeChanges
 
 from ..check.storage.snapshots import (
@@ -231,8 +232,8 @@ class MissingMigrations:
         """Ask about each removed slot and field, if the same edit adds any that may replace it."""
         for name, file in self._drops.items():
             slot = name.rpartition(".")[2]
-            if line := next((x.line for x in self._differences if x.table == name), ""):
-                file.confirm(f"the rows of '{slot}'", f"declare `{line}`")
+            if fix := next((x.fix for x in self._differences if x.table == name), None):
+                file.confirm(f"the rows of '{slot}'", f"declare `{source_of(fix)}`")
             elif name not in self._requested and (gains := [member for _, member in self._gains]):
                 advice = f"{_moving(gains)}; a renamed slot needs `was {slot}`"
                 file.confirm(f"the rows of '{slot}'", advice)

@@ -9,7 +9,8 @@ from typing import NamedTuple
 
 from somart.core.model.stored_types import TypeName, parse_type
 from somart.core.schema import type_changes as t
-from somart.core.schema.difference import Impact, is_renaming
+from somart.core.schema.difference import Impact
+from somart.core.schema.source_edits import Rename, source_of
 
 from ...frontend import nodes as n
 from ...frontend.declarations.migrations import conversions_of, next_conversion, signature_name
@@ -122,5 +123,5 @@ def _misread(
 def _fix(change: t.TypeChange, is_migration: bool) -> str:
     if is_migration:
         return "if this migration has not run, delete it and run `soma migrate --write` again"
-    renaming = f"write `{change.line}`, or " if is_renaming(change.line) else ""
+    renaming = f"write `{source_of(change.fix)}`, or " if isinstance(change.fix, Rename) else ""
     return f"{renaming}run `soma migrate --write`"

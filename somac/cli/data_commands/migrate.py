@@ -19,7 +19,7 @@ lazy from somart.core.executor.app import App
 lazy from somart.core.model.migration_spec import WrongVersion
 lazy from somart.core.model.slot_properties import SlotRules
 lazy from somart.core.node.database_url import DatabaseUrl
-lazy from somart.core.schema.difference import has_migration
+lazy from somart.core.schema.source_edits import MigrationStep
 lazy from somart.operator_commands.bus_client import NodeEndpoint
 lazy from somart.postgres.database_checks import check_program
 
@@ -145,7 +145,7 @@ def compare_units(
         return Report(findings, plan)
     if is_unmerged:
         findings = [
-            (replace(x, hint=_UNMERGED, draft="") if x.suggests_renaming else x) for x in findings
+            (replace(x, hint=_UNMERGED, draft=None) if x.suggests_renaming else x) for x in findings
         ]
     elif len(acknowledged) < len(removals):
         print_stderr("~ `soma migrate --write OLD` acknowledges removed jobs, workflows and states")
@@ -263,12 +263,13 @@ def _assumptions(unit: CompilationUnit) -> dict[str, object]:
     return assumptions
 
 
-def _print_drafts(found: Sequence[MigrationFinding]) -> None:
+def _print_drafts(findings: Sequence[MigrationFinding]) -> None:
     reasons: dict[str, list[str]] = {}
-    for one in (one for one in found if one.weight == "breaks"):
-        reasons.setdefault(one.draft or f"// {one.hint}", []).append(f"// {one.text}\n")
-    for draft, comments in reasons.items():
-        print_stdout(f"{''.join(comments)}{draft}\n")
+    for finding in (finding for finding in findings if finding.weight == "breaks"):
+        source = finding.draft.source if finding.draft else f"// {finding.hint}"
+        reasons.setdefault(source, []).append(f"// {finding.text}\n")
+    for source, comments in reasons.items():
+        print_stdout(f"{''.join(comments)}{source}\n")
 
 
 def _rows(count: int | None) -> str:
@@ -301,7 +302,7 @@ def _print(findings: Sequence[MigrationFinding], plan: DeployPlan | None, compat
         print_stdout(
             f"not compatible: {number} {'change breaks' if number == 1 else 'changes break'} data"
         )
-        if any(has_migration(finding.draft) for finding in findings):
+        if any(x.draft and isinstance(x.draft.edit, MigrationStep) for x in findings):
             print_stderr("~ `soma migrate --write` writes the missing migrations")
         return
     caveats = {finding.caveat for finding in findings}

@@ -140,5 +140,5 @@ def _problems(version: Version) -> list[MigrationFinding]:
         for file in missing.files.values()
         for reason in dict.fromkeys(file.reasons)
     ]
-    problems += (MigrationFinding("breaks", x.text, x.remedy) for x in missing.unsettled)
+    problems += (MigrationFinding("breaks", x.text, x.hint) for x in missing.unsettled)
     return [*problems, MigrationFinding("breaks", f"{path} is out of date", _WRITE)]

@@ -95,7 +95,7 @@ def _write(
             print_stdout("nothing to write: no change needs a further migration")
         _print_files(finished, previous.schema, changed)
     for difference in unsettled:
-        print_stdout(f"breaks: {as_written(difference.text)}\n  = hint: {difference.remedy}")
+        print_stdout(f"breaks: {as_written(difference.text)}\n  = hint: {difference.hint}")
     if finished is None:
         return 1
     if baseline.is_itself and not changed:

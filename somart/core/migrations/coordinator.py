@@ -228,7 +228,7 @@ def _stored_writes(
         startable = held[0].number - 1 if held else cell.version
         if held and startable == fence.started:
             if obstacle := readiness_obstacle(cell.cell.soma_name, held):
-                raise SomaError(obstacle, UNAVAILABLE)
+                raise SomaError(str(obstacle), UNAVAILABLE)
             raise invalid_value(
                 f"slot '{next(iter(changed))}' cannot store this value until migration"
                 f" {held[0].number} of {cell.cell.soma_name} starts, but it is marked [hold]:"

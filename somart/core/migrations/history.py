@@ -60,16 +60,27 @@ def held_back(migrations: Collection[MigrationSpec], started: int) -> list[Migra
     )
 
 
-def readiness_obstacle(cell: str, held: Sequence[MigrationSpec]) -> str:
-    """Return why a node cannot accept ordinary writes while these migrations are held, or ""."""
+class Obstacle(NamedTuple):
+    """Why a node cannot accept ordinary writes, and what to do about it."""
+
+    reason: str
+    advice: str
+
+    def __str__(self) -> str:
+        return f"{self.reason}: {self.advice}"
+
+
+def readiness_obstacle(cell: str, held: Sequence[MigrationSpec]) -> Obstacle | None:
+    """Return what keeps a node from being ready while these migrations are held, if anything."""
     for migration in held:
         if migration.unwritable:
             slot = migration.unwritable[0]
-            return (
-                f"slot '{slot}' of {cell} cannot be written: add `revert {slot}` to migration"
-                f" {migration.number}, or remove [hold] from migration {held[0].number}"
+            return Obstacle(
+                f"slot '{slot}' of {cell} cannot be written",
+                f"add `revert {slot}` to migration {migration.number}, or remove [hold] from"
+                f" migration {held[0].number}",
             )
-    return ""
+    return None
 
 
 def last_pruned(migrations: Collection[MigrationSpec]) -> int:

@@ -565,7 +565,7 @@ class CellRunner:
         cell = self._cell
         obstacles = self._app.loops.obstacles
         held = held_back(cell.migrations.values(), fence.started)
-        obstacle = readiness_obstacle(cell.cell.soma_name, held)
+        obstacle = str(readiness_obstacle(cell.cell.soma_name, held) or "")
         if obstacle and obstacle != obstacles.get(cell):
             self._log(f"warning: the node is not ready, because {obstacle}")
         obstacles[cell] = obstacle

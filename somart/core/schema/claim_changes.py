@@ -35,7 +35,7 @@ def claim_differences(old: Schema, new: Schema, table: str) -> Iterator[Differen
                 table,
                 change.impact,
                 text,
-                change.line,
+                change.fix,
                 "let those that exist end first",
                 partial(_has_claims, affects, has_policies),
                 change.is_legacy,
@@ -56,7 +56,7 @@ def session_changes(old: Schema, new: Schema) -> list[TypeChange]:
 def _breaks_claims(change: TypeChange) -> bool:
     """A removed claim is harmless, unless it seems renamed: the new one would be absent."""
     if change.impact == Impact.ORPHANED_DATA:
-        return bool(change.line)
+        return change.fix is not None
     return change.impact in (Impact.MISREAD_DATA, Impact.UNSUPPORTED_VALUE)
 
 

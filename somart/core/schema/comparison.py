@@ -19,6 +19,7 @@ from .difference import Difference, Impact
 from .file_changes import file_differences
 from .job_changes import job_differences
 from .model import JOBS, MACHINE, SLOT, Schema, Table
+from .source_edits import Advice, ConvertKeys, ConvertRows, ConvertState, Drop, Rename
 from .type_changes import EVERY_VALUE, TypeChange, TypeChanges, retyped, shape_of, swapped_back
 from .workflow_changes import continued_jobs, workflow_differences
 
@@ -39,9 +40,8 @@ def differences(old: Schema, new: Schema) -> list[Difference]:
     )
     for _, name in swapped_back(*names):
         text = f"{old.tables[name]} would get the rows of another"
-        found.append(
-            Difference(name, Impact.ORPHANED_DATA, text, f"[was {name.rpartition('.')[2]}]")
-        )
+        fix = Rename("table", "", name.rpartition(".")[2])
+        found.append(Difference(name, Impact.ORPHANED_DATA, text, fix))
     return list(dict.fromkeys(found))
 
 
@@ -80,9 +80,7 @@ def _of_table(
         if old.converts(name) and (after.cell != before.cell or after.cell not in new.steps):
             text = f"{after} would have rows of an unfinished migration of '{before.cell_name}'"
             advice = "let `soma serve` finish it with the previous version first"
-            yield Difference(
-                name, Impact.UNFINISHED_MIGRATION, text, advice=advice, affects=_is_stamped
-            )
+            yield Difference(name, Impact.UNFINISHED_MIGRATION, text, None, advice, _is_stamped)
     elif before.kind == MACHINE:
         yield from _of_machine(name, before, after, _steps_of(new, after))
     else:
@@ -92,15 +90,9 @@ def _of_table(
     yield from _of_counters(old, new, name)
 
 
-def conversion_line(slot: str, old_type: str) -> str:
-    """Return the draft of a migration that converts a slot's rows."""
-    return f"migrate N {{ convert {slot}(old: {old_type}) {{ … }} }}"
-
-
-def drop_line(name: str, table: Table) -> str:
-    """Return the draft of a migration that drops the slot with a stored name."""
-    encrypted = " [encrypted]" if table.encrypted else ""
-    return f"migrate N {{ drop {name.rpartition('.')[2]}{encrypted} }}"
+def slot_drop(name: str, table: Table) -> Drop:
+    """Return the step of a migration that drops the slot with a stored name."""
+    return Drop(name.rpartition(".")[2], "encrypted" if table.encrypted else "")
 
 
 # --- tables that are gone -------------------------------------------------------------------------
@@ -113,40 +105,32 @@ def _gone(old: Schema, new: Schema, name: str, before: Table) -> Difference:
     heirs = [table for table in added if table.kind == before.kind]
     heir = max(heirs, key=partial(_likeness, before), default=None)
     text = f"{before} was removed"
-    line = advised = ""
+    advice: Advice
     if before.kind == JOBS:
         text = f"cell '{before.cell_name}' no longer enqueues jobs"
         advice = (
             "keep a `later` in it, even in an unused handler, until `soma calls list` shows none"
         )
     elif is_generated(before.name):
-        advised = "[was old_name]"
-        advice = f"let its runs finish first. A renamed workflow needs `{advised}`"
-        return Difference(
-            name,
-            Impact.ORPHANED_DATA,
-            text,
-            advice=advice,
-            stops_runs=bool(before.workflow),
-            advised=advised,
-        )
+        rename = Rename("table", "", "old_name")
+        advice = "let its runs finish first. A renamed workflow needs ", rename
+        has_runs = bool(before.workflow)
+        return Difference(name, Impact.ORPHANED_DATA, text, advice=advice, stops_runs=has_runs)
     elif before.kind == SLOT:
-        advised = drop_line(name, before)
-        advice = f"delete its rows by `{advised}`"
+        advice = "delete its rows by ", slot_drop(name, before)
         if home != before.cell or home not in new.cells:
-            advice += f" in cell '{home}', which may be otherwise empty"
+            advice = advice, f" in cell '{home}', which may be otherwise empty"
     else:
-        kind = "workflow" if _steps_of(old, before) else "machine"
-        advised = f"migrate N {{ drop {stored} [{kind}] }}"
-        advice = f"delete its states by `{advised}`"
+        drop = Drop(stored, "workflow" if _steps_of(old, before) else "machine")
+        advice = "delete its states by ", drop
+    fix = None
     if heir is not None and _is_renamed(old, new, before.cell, heir.cell):
         text = f"cell '{before.cell_name}' was removed, along with {before}"
-        line = f"cell {heir.cell_name} [was {before.cell.rpartition('.')[2]}]"
+        fix = Rename("cell", heir.cell_name, before.cell.rpartition(".")[2])
     elif heir is not None and before.kind != JOBS and any(_likeness(before, heir)[:2]):
         former = stored if home == heir.cell else f"{home}.{stored}"
-        head = f"{heir.name}: {heir.type} […, " if heir.kind == SLOT else f"state {heir.name} ["
-        line = f"{head}was {former}]"
-    return Difference(name, Impact.ORPHANED_DATA, text, line, advice, advised=advised)
+        fix = Rename("slot" if heir.kind == SLOT else "machine", heir.name, former, heir.type)
+    return Difference(name, Impact.ORPHANED_DATA, text, fix, advice)
 
 
 def _is_renamed(old: Schema, new: Schema, gone: str, added: str) -> bool:
@@ -165,32 +149,18 @@ def _likeness(one: Table, other: Table) -> tuple[bool, bool, bool]:
 def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> Iterator[Difference]:
     old, new = (parse_type(one.constrained or one.type) for one in (before, after))
     whole = retyped("", old, new)
-    row_migration = conversion_line(after.name, changes.stored_row_type(old.row, new.row))
-    advice = f"convert the rows by `{row_migration}`"
-    key_migration = ""
-    copy = "give the new type to a slot with another name, and copy the rows"
+    copy: Advice = "give the new type to a slot with another name, and copy the rows"
     if "List" not in (old.name, new.name):
-        key = f"{after.name}(key: {changes.stored_key_type(old.key)})"
-        key_migration = f"migrate N {{ convert keys {key} {{ … }} }}"
-        copy = f"convert the keys by `{key_migration}`"
+        copy = "convert the keys by ", ConvertKeys(after.name, changes.stored_key_type(old.key))
     if _layout(old) != _layout(new) and not changes.checks_keys(old, new):
         fits = partial(_has_other_key, _layout(old), _layout(new))
-        yield Difference(
-            name,
-            Impact.MISREAD_DATA,
-            f"{after}: {whole.text}",
-            advice=copy,
-            affects=fits,
-            advised=key_migration,
-        )
+        yield Difference(name, Impact.MISREAD_DATA, f"{after}: {whole.text}", None, copy, fits)
     for change in changes.of_keys(old.key, new.key, whole):
         text, fits = f"{after}: {change.text}", partial(_has_invalid_key, changes, old.key, new.key)
-        yield Difference(
-            name, Impact.MISREAD_DATA, text, "", copy, fits, change.is_legacy, advised=key_migration
-        )
+        yield Difference(name, Impact.MISREAD_DATA, text, None, copy, fits, change.is_legacy)
 
     by_shape = changes.depend_only_on_shapes(new.row)
-    known: dict[Hashable, list[tuple[str, str]]] = {}
+    known: dict[Hashable, list[tuple[str, Impact]]] = {}
 
     def affects(change: TypeChange, _key: Key, value: Value) -> bool:
         if type(value) is str and old.row.name != "String" != new.row.name:
@@ -203,12 +173,12 @@ def _of_slot(changes: TypeChanges, name: str, before: Table, after: Table) -> It
             ]
         return (change.text, change.impact) in known[shape]
 
+    conversion = ConvertRows(after.name, changes.stored_row_type(old.row, new.row))
+    advice = "convert the rows by ", conversion
     for change in changes.between(old.row, new.row, whole, EVERY_VALUE):
         text = f"{after}: {change.text}"
         test = partial(affects, change)
-        difference = Difference(
-            name, change.impact, text, change.line, advice, test, advised=row_migration
-        )
+        difference = Difference(name, change.impact, text, change.fix, advice, test)
         yield replace(difference, is_legacy=change.is_legacy, subject=change.subject)
 
 
@@ -218,9 +188,8 @@ def _of_lifetime(old: Schema, name: str, after: Table) -> Iterator[Difference]:
         shown = next(f"{now // size}{unit}" for unit, size in _UNITS if now % size == 0)
         text = f"{after}: ttl({shown}) would make stored rows expire earlier"
         advice = f"confirm it by adding `expire_existing({shown})` to the slot's properties"
-        yield Difference(
-            name, Impact.SHORTER_TTL, text, "", advice, is_legacy=old.rules is None, ttl=now
-        )
+        is_legacy = old.rules is None
+        yield Difference(name, Impact.SHORTER_TTL, text, None, advice, is_legacy=is_legacy, ttl=now)
 
 
 def _of_unchecked_rows(
@@ -241,12 +210,9 @@ def _of_unchecked_rows(
             return False
         return not changes.between(was, row, TypeChange(""), seen)  # else it is reported already
 
-    advised = conversion_line(after.name, "Any")
-    advice = f"correct them with the previous version, or `{advised}`"
+    advice = "correct them with the previous version, or ", ConvertRows(after.name, "Any")
     text = f"{after}: rows that are not {row} are invalid now"
-    yield Difference(
-        name, Impact.MISREAD_DATA, text, "", advice, affects, is_legacy=True, advised=advised
-    )
+    yield Difference(name, Impact.MISREAD_DATA, text, None, advice, affects, is_legacy=True)
 
 
 def _is_stamped(_key: Key, value: Value) -> bool:
@@ -286,35 +252,26 @@ def _has_other_key(old: str, new: str, key: Key, _value: Value) -> bool:
 
 def _of_machine(name: str, before: Table, after: Table, steps: set[str]) -> Iterator[Difference]:
     added = [state for stored, state in after.states.items() if stored not in before.states]
+    advice: Advice
     for stored, state in before.states.items():
+        is_there = partial(_is_in, stored)
         if stored in steps and stored not in after.states:
             text = f"{after}: entities in '{state}' may be at that step without a run"
             advice = "mark the workflow `[adopts]` until none is there, or give it another name"
-            yield Difference(name, Impact.ORPHANED_DATA, text, "", advice, partial(_is_in, stored))
+            yield Difference(name, Impact.ORPHANED_DATA, text, None, advice, is_there)
         elif stored not in after.states:
             heir = state if state in added else next(iter(added), None)
             added = [one for one in added if one != heir]
-            line = "" if heir is None else f"{heir} [was {stored}]"
-            step = f"convert state {after.name} {{ {stored} -> … }}"
-            advised = f"migrate N {{ {step} }}"
-            advice = f"move its entities by `{advised}`"
+            fix = None if heir is None else Rename("case", heir, stored)
+            advice = "move its entities by ", ConvertState(after.name, stored)
             text = f"{after}: state '{state}' was removed"
-            is_there = partial(_is_in, stored)
             yield Difference(
-                name,
-                Impact.ORPHANED_DATA,
-                text,
-                line,
-                advice,
-                is_there,
-                subject=stored,
-                advised=advised,
+                name, Impact.ORPHANED_DATA, text, fix, advice, is_there, subject=stored
             )
     for state, stored in swapped_back(before.states, after.states):
         text = f"{after}: state '{state}' would get the entities of another"
-        yield Difference(
-            name, Impact.ORPHANED_DATA, text, f"{state} [was {stored}]", "", partial(_is_in, stored)
-        )
+        fix = Rename("case", state, stored)
+        yield Difference(name, Impact.ORPHANED_DATA, text, fix, affects=partial(_is_in, stored))
     old, new = next(iter(before.states)), next(iter(after.states))
     if old != new and (old in after.states or new in before.states):
         was, now = before.states[old], after.states[new]
@@ -346,8 +303,8 @@ def _of_counters(old: Schema, new: Schema, name: str) -> Iterator[Difference]:
             f"{after} has {before.ids} from next_id() of '{former}', and '{handler}' would draw"
             f" them again from '{counter}'"
         )
-        line = f"on {handler}(…) [was {former}.{before.counters[former]}]"
+        fix = Rename("handler", handler, f"{former}.{before.counters[former]}")
         if _is_renamed(old, new, former, counter):
-            line = f"cell {counter.rpartition('.')[2]} [was {former.rpartition('.')[2]}]"
+            fix = Rename("cell", counter.rpartition(".")[2], former.rpartition(".")[2])
         advice = f"let a handler of '{former}' call next_id()"
-        yield Difference(name, Impact.REUSED_IDS, text, line, advice)
+        yield Difference(name, Impact.REUSED_IDS, text, fix, advice)

@@ -11,6 +11,14 @@ from enum import Enum, auto
 from ..base.lazy_dataclass import Frozen
 from ..storage.rows import Key
 from ..values import Value
+from .source_edits import (
+    Advice,
+    ConvertWorkflow,
+    MigrationStep,
+    SourceEdit,
+    edits_in,
+    format_advice,
+)
 
 RowTest = Callable[[Key, Value], bool]
 
@@ -48,19 +56,6 @@ class Impact(Enum):
     """Stored runs or jobs continue in the new program. Any `advice` is only a warning."""
 
 
-_MIGRATION = "migrate N {"
-
-
-def has_migration(source: str) -> bool:
-    """Return whether a proposed source text declares a migration."""
-    return _MIGRATION in source
-
-
-def is_renaming(source: str) -> bool:
-    """Return whether a proposed source text declares a former name."""
-    return "[was " in source
-
-
 class Difference(Frozen):
     """A change of the program, its impact on the stored `table`, and what the user can do."""
 
@@ -68,9 +63,9 @@ class Difference(Frozen):
     impact: Impact
     text: str
     """The description for the user."""
-    line: str = ""
+    fix: SourceEdit | None = None
     """The edit that probably removes the difference, which is proposed first."""
-    advice: str = ""
+    advice: Advice = ""
     """What to do instead of that edit, or without one."""
     affects: RowTest | None = field(default=None, compare=False)
     """Tests whether a stored row is affected. Without it, every row is."""
@@ -91,28 +86,28 @@ class Difference(Frozen):
     """
     is_converted: bool = False
     """Whether the rows are runs or their jobs, which fit only if a migration can convert them."""
-    advised: str = ""
 
     @property
-    def migration(self) -> str:
-        """The draft of a migration that the advice proposes, or ""."""
-        return self.advised if has_migration(self.advised) else ""
-
-    @property
-    def converts_keys(self) -> bool:
-        """Whether that migration converts the keys of a slot."""
-        return self.advised.startswith(f"{_MIGRATION} convert keys ")
+    def migration(self) -> MigrationStep | None:
+        """The step of a migration that the `advice` proposes, if there is one."""
+        return next((x for x in edits_in(self.advice) if isinstance(x, MigrationStep)), None)
 
     @property
     def has_generated_migration(self) -> bool:
-        """Whether `soma migrate --write` writes that migration.
+        """Whether `soma migrate --write` writes that step.
 
         It converts no runs, and it does not see rows that were stored against their declared type.
         """
-        moves_runs = self.advised.startswith(f"{_MIGRATION} convert workflow")
-        return bool(self.migration) and not (moves_runs or self.is_legacy)
+        return not (self.is_legacy or isinstance(self.migration, ConvertWorkflow | None))
 
     @property
-    def remedy(self) -> str:
-        """What to do about it."""
-        return ", or ".join(filter(None, [self.line and f"write `{self.line}`", self.advice]))
+    def remedies(self) -> Advice:
+        """The `fix` and then the `advice`."""
+        if self.fix is None:
+            return self.advice
+        return "write ", self.fix, ", or " if self.advice else "", self.advice
+
+    @property
+    def hint(self) -> str:
+        """The `remedies` as they are printed."""
+        return format_advice(self.remedies)

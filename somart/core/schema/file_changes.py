@@ -1,6 +1,7 @@
 """Finds the rows whose streamed files a new version could not keep (design/files.md). No I/O."""
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from functools import partial
 
 from ..backends.placement import STRONG
@@ -36,9 +37,8 @@ def file_differences(old: Schema, new: Schema, name: str) -> Iterator[Difference
         if _may_hold_files(old, _row_types(old, name)):
             yield _difference(name, Impact.UNSUPPORTED_VALUE, f"{before}: {loss}", _KEEP)
         if _may_hold_files(old, _part_types(old, name)):
-            yield _difference(
-                name, Impact.UNSUPPORTED_VALUE, f"an `all` in {before}: {loss}", _KEEP, RUNTIME
-            )
+            text = f"an `all` in {before}: {loss}"
+            yield _difference(name, Impact.UNSUPPORTED_VALUE, text, _KEEP, RUNTIME)
     elif name in new.tables and _may_hold_files(old, _row_types(old, name)):
         if _may_diverge(new, name) and not _may_diverge(old, name):
             text = f"{before}: without PostgreSQL, other nodes would not get its streamed files"
@@ -50,9 +50,8 @@ def file_differences(old: Schema, new: Schema, name: str) -> Iterator[Difference
 
 def _difference(name: str, impact: Impact, text: str, advice: str, suffix: str = "") -> Difference:
     has_file = partial(_has_file, name + suffix)
-    return Difference(
-        name, impact, text, "", advice, has_file, subject=STREAMED_FILES, table_suffix=suffix
-    )
+    difference = Difference(name, impact, text, advice=advice, affects=has_file)
+    return replace(difference, subject=STREAMED_FILES, table_suffix=suffix)
 
 
 def _has_property(schema: Schema, name: str, wanted: str) -> bool:

@@ -10,7 +10,6 @@ from ..model.program_spec import HandlerInfo
 from ..model.retry_policy import DONE, FAILED
 from ..model.stored_types import TypeName, parse_type
 from ..model.workflow_spec import (
-    PREFIX,
     generated_name,
     in_steps,
     is_generated,
@@ -23,6 +22,7 @@ from ..txn.outbox.job_outbox import ANSWER
 from ..values import Value
 from .difference import Difference, Impact
 from .model import Schema, Signature
+from .source_edits import Advice, ConvertJobs, Rename, SourceEdit
 from .type_changes import TypeChange, TypeChanges, ValueTest
 
 _DRAIN = "stop enqueuing it in one version, and change it once `soma calls list` shows none"
@@ -91,14 +91,9 @@ class _JobComparison:
             bound = positions(self._was, now, min(self._count, len(self._was.params)))
         except SomaError as error:
             text = f"pending jobs would never run, because {error.message}"
-            advice = (
-                "keep the old parameters and make new ones optional (`T?`), or "
-                + self._conversion()
-            )
+            advice = "keep the old parameters and make new ones optional (`T?`), or "
             # They wait for another version.
-            yield self._difference(
-                Impact.ORPHANED_DATA, text, advice=advice, advised=self._migration()
-            )
+            yield self._difference(Impact.ORPHANED_DATA, text, advice=(advice, self._conversion()))
             return
         is_reordered = any(at not in (location, None) for location, at in enumerate(bound))
         if is_reordered and not is_generated(now.name):
@@ -109,22 +104,18 @@ class _JobComparison:
                 yield from self._argument(at, now, location)
         yield from self._result(now)
 
-    def _conversion(self) -> str:
-        return f"convert the arguments by `{self._migration()}`"
-
-    def _migration(self) -> str:
-        params = (f"{name}: {_type_at(self._was, at)}" for at, name in enumerate(self._was.params))
+    def _conversion(self) -> Advice:
+        params = frozendict((x, _type_at(self._was, at)) for at, x in enumerate(self._was.params))
         name = self._new.handlers.get(self._stored, self._was).name
-        step = f"convert jobs {name}({', '.join(params)})"
-        return f"migrate N {{ {step} {{ … }} }}"
+        return "convert the arguments by ", ConvertJobs(name, params)
 
-    def _renaming(self) -> str:
+    def _renaming(self) -> Rename | None:
         added = [one for name, one in self._new.handlers.items() if name not in self._old.handlers]
         alike = [one for one in added if one.params == self._was.params]
         heir = min(alike, key=lambda one: one.name != self._was.name, default=None)
-        if heir is None:
-            return ""
-        return f"on {heir.name}(…) [was {self._stored.removeprefix(f'{heir.cell}.')}]"
+        if heir is None or is_generated(self._was.name):  # no source declares a generated handler
+            return None
+        return Rename("handler", heir.name, self._stored.removeprefix(f"{heir.cell}."))
 
     def _callbacks(self, now: Signature) -> Iterator[Difference]:
         before, after = callbacks(self._old, self._was), callbacks(self._new, now)
@@ -160,13 +151,7 @@ class _JobComparison:
                 yield self._difference(Impact.COMPATIBLE, text, test=test, advice="")
                 continue
             difference = self._difference(
-                change.impact,
-                change.text,
-                change.line,
-                test,
-                self._conversion(),
-                change.is_legacy,
-                self._migration(),
+                change.impact, change.text, change.fix, test, self._conversion(), change.is_legacy
             )
             yield replace(difference, subject=change.subject)
 
@@ -177,14 +162,12 @@ class _JobComparison:
             return
         whole = TypeChange(f"its stored results are {old}, and '{now.name}{DONE}' takes {new}")
         changes = TypeChanges(self._old.types, self._new.types).with_tests(old, new, whole)
-        for change, affects in (
-            pair
-            for pair in changes
-            if pair[0].impact in (Impact.MISREAD_DATA, Impact.UNSUPPORTED_VALUE)
-        ):
+        for change, affects in changes:
+            if change.impact not in (Impact.MISREAD_DATA, Impact.UNSUPPORTED_VALUE):
+                continue
             test = partial(_has_result, affects)
             difference = self._difference(
-                change.impact, change.text, change.line, test, _FINISH, change.is_legacy
+                change.impact, change.text, change.fix, test, _FINISH, change.is_legacy
             )
             yield replace(difference, can_wait=False)
 
@@ -192,11 +175,10 @@ class _JobComparison:
         self,
         impact: Impact,
         text: str,
-        line: str = "",
+        fix: SourceEdit | None = None,
         test: JobTest | None = None,
-        advice: str = _DRAIN,
+        advice: Advice = _DRAIN,
         is_legacy: bool = False,
-        advised: str = "",
     ) -> Difference:
         params = list(self._was.params[: self._count])
         name = without_digest(self._stored)  # `old` may have continued jobs of earlier versions
@@ -210,13 +192,8 @@ class _JobComparison:
         text = f"job '{self._was.name}' of '{self._was.cell}': {text}"
         if is_generated(self._was.name):
             text = in_steps(text)
-            advice = advice and _FINISH
-            advised = ""
-            if PREFIX in line:
-                line = ""
-        return Difference(
-            self._table, impact, text, line, advice, affects, is_legacy, advised=advised
-        )
+            advice = _FINISH if advice else ""
+        return Difference(self._table, impact, text, fix, advice, affects, is_legacy)
 
 
 def callbacks(schema: Schema, handler: Signature) -> list[str]:

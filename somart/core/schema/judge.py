@@ -7,10 +7,11 @@ from typing import NamedTuple
 from ..executor.schema_tables import is_shared
 from .coexistence import allows_rollback
 from .comparison import differences, is_validated_later
-from .difference import Difference, Impact, has_migration, is_renaming
+from .difference import Difference, Impact
 from .file_changes import MISPLACES_FILES
 from .model import Schema, SchemaRecord
 from .row_copies import if_conversion_fails
+from .source_edits import Rename
 from .survey import Finding, Survey
 from .withdrawn import Leftovers, as_leftover
 lazy from ..executor.app import App
@@ -102,11 +103,9 @@ class Judge:
             findings = verdict.tolerated if allows_rollback(difference) else findings
             finding = Finding(as_leftover(difference), finding.rows)
         elif not is_fatal and difference.impact == Impact.ORPHANED_DATA:
-            advice = _STOPPED if difference.stops_runs else _KEPT
-            kept = replace(difference, line="", advice=f"{advice}; otherwise {difference.remedy}")
-            if has_migration(difference.line):
-                kept = replace(kept, advised=difference.line)
-            finding = Finding(kept, finding.rows)
+            after_rollback = _STOPPED if difference.stops_runs else _KEPT
+            advice = f"{after_rollback}; otherwise ", difference.remedies
+            finding = Finding(replace(difference, fix=None, advice=advice), finding.rows)
         if finding not in findings:
             findings.append(finding)
 
@@ -159,11 +158,11 @@ def _without_guess(old: Schema, finding: Finding) -> Finding:
     Stored data cannot tell such a field from a renamed one, and a wrong `was` would misread it.
     """
     difference = finding.difference
-    if difference.impact != Impact.ORPHANED_DATA or not is_renaming(difference.line):
+    if difference.impact != Impact.ORPHANED_DATA or not isinstance(difference.fix, Rename):
         return finding
     for record in old.types.records.values():
         for field in record.fields:
             if field.may_be_missing and difference.subject == f"{record.stored}.{field.stored}":
-                advice = f"declare its former name if you have renamed it, or {difference.advice}"
-                return Finding(replace(difference, line="", advice=advice), finding.rows)
+                advice = "declare its former name if you have renamed it, or ", difference.advice
+                return Finding(replace(difference, fix=None, advice=advice), finding.rows)
     return finding

@@ -17,6 +17,7 @@ from .comparison import differences, is_validated_later
 from .difference import Difference, Impact
 from .file_changes import STREAMED_FILES
 from .model import Schema, Signature, Table, converted_tables
+from .source_edits import ConvertKeys
 
 
 class PendingMigrations:
@@ -138,11 +139,11 @@ def _as_misfit(difference: Difference, number: int, step: ConversionSpec) -> Dif
             "declare the types in its file as the rows are stored, or, if it has run nowhere, write"
             " it again with `soma migrate --write --replace OLD`, where OLD is what is deployed"
         )
-        return replace(difference, text=text, line="", advice=advice, advised="")
-    if step.kind or difference.converts_keys:
+        return replace(difference, text=text, fix=None, advice=advice)
+    if step.kind or isinstance(difference.migration, ConvertKeys):
         return difference
     advice = "declare the parameters of its conversions as the rows and keys are stored"
-    return replace(difference, text=text, advice=advice, advised="")
+    return replace(difference, text=text, advice=advice)
 
 
 def in_old_forms(spec: ProgramSpec, new: Schema, old: Schema) -> Schema:

@@ -29,7 +29,7 @@ class Finding(NamedTuple):
 
     def __str__(self) -> str:
         rows = "1 row" if self.rows == 1 else f"{self.rows} rows"
-        return f"{self.difference.text} ({rows}): {self.difference.remedy}"
+        return f"{self.difference.text} ({rows}): {self.difference.hint}"
 
 
 class Survey:

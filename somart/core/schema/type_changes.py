@@ -29,6 +29,7 @@ from ..validation.mismatch import TypeMismatch
 from ..values import Value, Variant, equal
 from ..values.scalars import PRIMITIVES
 from .difference import Impact
+from .source_edits import UNDECIDED, AddDefault, Rename
 
 EVERY_VALUE: Any = sentinel("EVERY_VALUE")
 
@@ -42,7 +43,7 @@ class TypeChange(NamedTuple):
     """A change, and the declaration that makes it harmless, if there is one."""
 
     text: str
-    line: str = ""
+    fix: Rename | AddDefault | None = None
     impact: Impact = Impact.MISREAD_DATA
     is_legacy: bool = False
     subject: str = ""
@@ -78,7 +79,7 @@ def swapped_back(old: Mapping[str, str], new: Mapping[str, str]) -> Iterator[tup
 def _swaps(what: str, *versions: Iterable[StoredField | StoredRecord]) -> Iterator[TypeChange]:
     for name, stored in swapped_back(*({one.stored: one.name for one in v} for v in versions)):
         text = f"{what} '{name}' would get the stored values of another"
-        yield TypeChange(text, f"{name} … [was {stored}]", Impact.ORPHANED_DATA)
+        yield TypeChange(text, Rename("member", name, stored), Impact.ORPHANED_DATA)
 
 
 class TypeChanges:
@@ -157,10 +158,9 @@ class TypeChanges:
             self._entered.add((old.name, new.name))
             was, now = self._old.records[old.name], self._new.records[new.name]
             if was.stored != now.stored and (is_any or value.get(RECORD_MARK) == was.stored):
-                line = f"cell type {now.name} [was {was.stored}]"
-                yield TypeChange(
-                    f"type '{was.name}' is '{now.name}' now", line, Impact.RENAMED_RECORD
-                )
+                fix = Rename("type", now.name, was.stored)
+                text = f"type '{was.name}' is '{now.name}' now"
+                yield TypeChange(text, fix, Impact.RENAMED_RECORD)
             entered = set(self._entered)
             for change in self._fields(was, now, value, declarable=True):
                 if new.name in self._converted and change.needs_conversion:
@@ -188,11 +188,11 @@ class TypeChanges:
                 yield from self._field(new, was, after[was.stored], value, is_absent)
             elif value is not None:
                 heir = _heir(was, added) if declarable else None
-                line = heir and f"{heir.name}: {heir.type} [was {was.stored}]"
+                fix = Rename("field", heir.name, was.stored, heir.type) if heir else None
                 added = [field for field in added if field is not heir]
                 text, subject = f"field '{was.name}' of '{old.name}'", f"{old.stored}.{was.stored}"
                 removal = TypeChange(
-                    f"{text} was removed", line or "", Impact.ORPHANED_DATA, subject=subject
+                    f"{text} was removed", fix, Impact.ORPHANED_DATA, subject=subject
                 )
                 is_optional = was.declared.optional or was.default is not None
                 yield removal._replace(is_dropped_on_read=can_drop and is_optional)
@@ -207,8 +207,8 @@ class TypeChanges:
             value = None if row is EVERY_VALUE else row.get(now.stored)
             if not (self._field_fits(now, value) or (row is not EVERY_VALUE and now in heirs)):
                 text = f"field '{now.name}' of '{new.name}' is new, and has no default"
-                declaration = f"{now.name}: {now.type} = {_example(now)}" if declarable else ""
-                yield TypeChange(text, declaration)
+                default = AddDefault(now.name, now.type, _example(now))
+                yield TypeChange(text, default if declarable else None)
 
     def _field(
         self, owner: StoredRecord, old: StoredField, new: StoredField, value: Value, is_absent: bool
@@ -241,9 +241,7 @@ class TypeChanges:
     def _variants(self, old: str, new: str, value: Value) -> Iterator[TypeChange]:
         before, after = self._old.sums[old], self._new.sums[new]
         if before.stored != after.stored:
-            yield TypeChange(
-                f"type '{old}' is '{new}' now", f"cell type {new} [was {before.stored}]"
-            )
+            yield TypeChange(f"type '{old}' is '{new}' now", Rename("type", new, before.stored))
         if value is EVERY_VALUE or type(value) is str:
             yield from _unread_strings(new, before, after, value)
         if type(value) is str:
@@ -258,11 +256,10 @@ class TypeChanges:
                 continue
             now = next((one for one in after.variants if one.stored == was.stored), None)
             if now is None:
-                line = f"{added[0].name} [was {was.stored}]" if len(added) == 1 else ""
+                fix = Rename("case", added[0].name, was.stored) if len(added) == 1 else None
                 variant = f"variant '{was.name}' of '{old}'"
-                yield TypeChange(
-                    f"{variant} was removed", line, Impact.UNSUPPORTED_VALUE, subject=variant
-                )
+                text = f"{variant} was removed"
+                yield TypeChange(text, fix, Impact.UNSUPPORTED_VALUE, subject=variant)
             elif [one.name for one in was.fields] != [one.name for one in now.fields]:
                 yield TypeChange(f"variant '{now.name}' of '{new}' has different fields")
             else:
@@ -406,4 +403,4 @@ def _heir(gone: StoredField, added: list[StoredField]) -> StoredField | None:
 def _example(field: StoredField) -> str:
     examples = {"String": '""', "Bool": "false", "List": "[]", "Map": "{}", "Float": "0.0"}
     name = parse_type(field.type).name
-    return examples.get(name, "0" if name in ("Int", "BigInt", "Decimal") else "…")
+    return examples.get(name, "0" if name in ("Int", "BigInt", "Decimal") else UNDECIDED)

@@ -12,8 +12,8 @@ from .comparison import differences
 from .difference import Difference, Impact
 from .model import Schema
 
-_KEPT = "a withdrawn version has stored it, and it is kept"
-_TAKEN = "a withdrawn version has stored it: choose another name"
+_KEPT = "a withdrawn version has stored it, and it is kept; to be rid of it, "
+_TAKEN = "a withdrawn version has stored it: choose another name, or "
 
 
 class Leftovers:
@@ -38,9 +38,8 @@ class Leftovers:
 
 def as_leftover(difference: Difference) -> Difference:
     """Return a difference that concerns only leftovers, with the advice for those."""
-    if allows_rollback(difference):
-        return replace(difference, line="", advice=f"{_KEPT}; to be rid of it, {difference.advice}")
-    return replace(difference, line="", advice=f"{_TAKEN}, or {difference.advice}")
+    explanation = _KEPT if allows_rollback(difference) else _TAKEN
+    return replace(difference, fix=None, advice=(explanation, difference.advice))
 
 
 def _identity(difference: Difference) -> tuple[str, str]:

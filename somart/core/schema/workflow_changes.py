@@ -33,14 +33,12 @@ def workflow_differences(old: Schema, new: Schema, table: str) -> Iterator[Diffe
             yield from _of_variables(table, runs, change, types)
         elif change.invalidates_jobs:
             text = f"{runs} lose their job, whose call may have taken effect"
-            yield Difference(
-                table, Impact.COMPATIBLE, text, "", _REVIEW, partial(_is_at, change.was)
-            )
+            is_there = partial(_is_at, change.was)
+            yield Difference(table, Impact.COMPATIBLE, text, None, _REVIEW, is_there)
     for name in (x for x in before.skippable if x not in after.skippable):
-        text, advice = f"{title}: runs would no longer skip '{name}'", f"keep `skip {name}`, or"
-        yield Difference(
-            table, Impact.ORPHANED_DATA, text, "", f"{advice} {_WAIT}", partial(_skips, name)
-        )
+        text = f"{title}: runs would no longer skip '{name}'"
+        advice = f"keep `skip {name}`, or {_WAIT}"
+        yield Difference(table, Impact.ORPHANED_DATA, text, None, advice, partial(_skips, name))
 
 
 def continued_jobs(old: Schema, new: Schema) -> dict[str, str]:
@@ -61,15 +59,14 @@ def _of_step(table: str, runs: str, change: StepChange) -> Iterator[Difference]:
         if not any(change.if_accepted().problems()):
             annotation = f'[accepts("{w.digest_of_calls(change.new.steps)}")]'
             advice = f"mark the workflow `{annotation}` if the edit suits them, or {_WAIT}"
-        yield Difference(
-            table, Impact.ORPHANED_DATA, text, draft(change), advice, is_there, stops_runs=True
-        )
+        fix = draft(change)
+        yield Difference(table, Impact.ORPHANED_DATA, text, fix, advice, is_there, stops_runs=True)
     elif now is not None and now.position != was.position:
         missed = ", ".join(f"'{name}'" for name in now.before if name not in was.before)
         text = f"{runs} continue without having passed {missed}" if missed else f"{runs} continue"
         warnings = [*change.warnings(now)]
         text, advice = ", and ".join([text, *warnings]), _REVIEW if warnings else ""
-        yield Difference(table, Impact.COMPATIBLE, text, "", advice, is_there)
+        yield Difference(table, Impact.COMPATIBLE, text, None, advice, is_there)
 
 
 def _of_variables(
@@ -97,16 +94,16 @@ def _of_variables(
                 text = f"{runs} continue, although in '{name}' {misfit.text}"
                 yield Difference(table, Impact.COMPATIBLE, text, affects=has_misfit)
                 continue
+            edit = draft(change, name)
             yield Difference(
                 table,
                 misfit.impact,
                 f"{runs} have another '{name}': {misfit.text}",
-                misfit.line or draft(change, name),
-                f"write `{draft(change, name)}`, or {_WAIT}" if misfit.line else _WAIT,
+                misfit.fix or edit,
+                ("write ", edit, f", or {_WAIT}") if misfit.fix else _WAIT,
                 has_misfit,
                 misfit.is_legacy,
                 subject=misfit.subject,
-                advised=draft(change, name) if misfit.line else "",
             )
 
 

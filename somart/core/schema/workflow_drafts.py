@@ -2,47 +2,44 @@
 
 from collections import Counter
 from collections.abc import Collection, Iterator
+from functools import partial
 
 from ..model import workflow_spec as w
 from .model import StoredStep
+from .source_edits import UNDECIDED, ConvertWorkflow, Rename
 from .step_change import StepChange, moved_ahead
 
-_UNDECIDED = "…"
 
-
-def draft(change: StepChange, *retyped: str) -> str:
+def draft(change: StepChange, *retyped: str) -> Rename | ConvertWorkflow:
     """Return a renaming or a move. A move that could repeat or skip anything is left open."""
-    move = f"{change.was.stored} -> {_move(change, retyped)}"
-    return _renaming(change) or f"migrate N {{ convert workflow {change.new.name} {{ {move} }} }}"
+    return _renaming(change) or _move(change, retyped)
 
 
-def _renaming(change: StepChange) -> str:
+def _renaming(change: StepChange) -> Rename | None:
     def likeness(step: StoredStep) -> object:
         return step.before, step.undos, step.callee, step.in_undo, w.form_at(step.position)
 
     for old in (step for step in change.old.steps if step.stored not in change.new_steps):
         for new in (step for step in change.new.steps if step.stored not in change.old_steps):
             if likeness(old) == likeness(new):
-                return f"step {new.name} [was {old.stored}]"
-    return ""
+                return Rename("step", new.name, old.stored)
+    return None
 
 
-def _move(change: StepChange, retyped: Collection[str]) -> str:
+def _move(change: StepChange, retyped: Collection[str]) -> ConvertWorkflow:
     was, target = change.was, change.now or _successor(change)
+    move_to = partial(ConvertWorkflow, change.new.name, was.stored)
     if target is None:
         end = w.FAILED if was.in_undo else w.DONE
         has_work = was.ahead or not was.is_described or (was.in_undo and was.undos)
-        return end if end in change.new.ends and not has_work else _UNDECIDED
+        return move_to(end if end in change.new.ends and not has_work else UNDECIDED)
     loses_compensation = change.mismatched_undos(target) or change.absorbing_undos(target)
     if loses_compensation or change.skips_condition(target) or not _is_exact(change, target):
-        return _UNDECIDED
-    kept, words = change.kept_undos(target), [target.name]
+        return move_to(UNDECIDED)
+    kept = change.kept_undos(target)
     unpassed = [name for name in target.undos if name[-1] != "?" and name not in kept]
-    if skipped := change.repeated(target) + unpassed:
-        words.append(f"[{', '.join(f'skip {name}' for name in skipped)}]")
-    if values := ", ".join(_values(change, target, retyped)):
-        words.append(f"{{ {values} }}")
-    return " ".join(words)
+    skipped = (*change.repeated(target), *unpassed)
+    return move_to(target.name, skipped, frozendict(_values(change, target, retyped)))
 
 
 def _successor(change: StepChange) -> StoredStep | None:
@@ -71,15 +68,17 @@ def _is_exact(change: StepChange, target: StoredStep) -> bool:
     return moved == bypassed and not (change.skipped(target) or moved_ahead(target, was))
 
 
-def _values(change: StepChange, target: StoredStep, retyped: Collection[str]) -> Iterator[str]:
+def _values(
+    change: StepChange, target: StoredStep, retyped: Collection[str]
+) -> Iterator[tuple[str, str]]:
     names = target.variables if change.keeps_jobs(target) else target.inputs
     for name in names:
         if name in retyped:
-            yield f"{name}: {_UNDECIDED}"
+            yield name, UNDECIDED
         elif former := change.renamed_flags(target).get(name):
-            yield f"{name}: old.{former}"
+            yield name, f"old.{former}"
         elif name.startswith(w.UNDO_FLAG):
             if name.removeprefix(w.UNDO_FLAG) in change.was.undos:
-                yield f"{name}: true"
+                yield name, "true"
         elif name not in change.was.variables:
-            yield f"{name}: {'()' if target.variables.get(name, '').endswith('?') else _UNDECIDED}"
+            yield name, "()" if target.variables.get(name, "").endswith("?") else UNDECIDED
