@@ -203,20 +203,20 @@ class MissingMigrations:
             table = self.drafts.slots[source]
             task = f"what to store for each row of '{table.name}', with `slot.set(key, value)`"
             self.drafts.draft(self._file(table.cell, "", ()), self._requested, task)
-        for index, (file, source, lost, heirs) in enumerate(self._losses):
+        for index, (file, origin, lost, heirs) in enumerate(self._losses):
             gains = {
                 name: member
                 for name, member in self._gains
                 if name in self._added or (lost.name and member.name == lost.name)
-                if self.drafts.can_fill(source, name)
+                if self.drafts.can_fill(origin, name)
             }
-            if source in self._requested[:1]:
-                self._losses[index] = _Loss(file, source, lost, [*heirs, *self._requested])
+            if origin in self._requested[:1]:
+                self._losses[index] = _Loss(file, origin, lost, [*heirs, *self._requested])
             elif gains and not heirs:
-                removal = f"{lost.text} in slot '{source.rpartition('.')[2]}'"
+                removal = f"{lost.text} in slot '{origin.rpartition('.')[2]}'"
                 task = f"delete this line to delete {removal}, or else {_moving(gains.values())}"
-                self.drafts.draft(file, [source, *gains], f"{task}, by a `set` in its place")
-                self._losses[index] = _Loss(file, source, lost, gains)
+                self.drafts.draft(file, [origin, *gains], f"{task}, by a `set` in its place")
+                self._losses[index] = _Loss(file, origin, lost, gains)
 
     def discarded(self) -> Iterator[tuple[MigrationFile, str, Member]]:
         """Yield each field and slot that a file removes and no step moves, with its table."""

@@ -1,4 +1,4 @@
-"""No decision rests on the wording of a message, or on a kind that does not exist."""
+"""No decision rests on the wording of a message or advice, or on a kind that does not exist."""
 
 import ast
 import re
@@ -25,6 +25,17 @@ SUSPECT = re.compile(
 )
 """Selects the files to parse, which takes most of the time."""
 
+ABOUT_SCHEMAS = re.compile(
+    r"\b(?:Difference|TypeChange|MigrationFinding|source_edits|SchemaMismatch)\b"
+)
+"""Selects the files that handle the differences between schemas, or the findings about them."""
+ADVICE = re.compile(
+    r"(?:\b|_)(?:line|text|source|advice|advised|draft|fix|remedy|remedies|obstacle)$"
+    r"|^(?:source_of|format_advice)\("
+)
+"""Matches the expressions that hold a description or a proposed edit in those files."""
+PROPOSED_SOURCE = re.compile(r"\[was |migrate N")
+
 WIRE = "released nodes send only this text"
 LAYOUT = "it only shortens or splits a message for display"
 EXCEPTIONS = {
@@ -48,6 +59,7 @@ EXCEPTIONS = {
     "runner._check_block": LAYOUT,
     "cell_migrations.storage_problem": LAYOUT,
     "type_check.problem": LAYOUT,
+    "data_check._of_migrations": LAYOUT,
 }
 """The functions that may parse a message, each with its reason."""
 
@@ -74,6 +86,19 @@ def parses_message(node):
     return any(MESSAGE.search(ast.unparse(operand)) for operand in parsed_operands(node))
 
 
+def parses_advice(node):
+    """Return whether a node searches or edits the text of advice, or searches for an edit."""
+    operands = parsed_operands(node)
+    match node:
+        case ast.Call(ast.Attribute(text, "replace" | "count" | "index"), [_, *_]):
+            operands = [text]
+        case ast.Call(ast.Attribute(_, "sub" | "subn"), [_, *_, text]):
+            operands = [text]
+    if operands and PROPOSED_SOURCE.search(ast.unparse(node)):
+        return True
+    return any(ADVICE.search(ast.unparse(operand)) for operand in operands)
+
+
 def unknown_kinds(node):
     """Return the misspellings in a type's `kind in (…)`. mypy checks only `==` and `!=`."""
     match node:
@@ -97,13 +122,14 @@ def test_the_source_tests_fields_and_known_kinds():
     parsers = set()
     for path in (*ROOT.glob("somac/**/*.py"), *ROOT.glob("somart/**/*.py")):
         source = path.read_text("utf-8")
-        if not SUSPECT.search(source):
+        is_about_schemas = ABOUT_SCHEMAS.search(source)
+        if not (is_about_schemas or SUSPECT.search(source)):
             continue
         tree = ast.parse(source)
         for node in ast.walk(tree):
             if type(node) in (ast.Call, ast.Compare):
                 assert not unknown_kinds(node), f"{path}:{node.lineno}"
-                if parses_message(node):
+                if parses_message(node) or (is_about_schemas and parses_advice(node)):
                     parsers.add(f"{path.stem}.{function_at(tree, node.lineno)}")
     assert parsers == set(EXCEPTIONS), "give the error or the finding a field or a class"
 
@@ -125,3 +151,23 @@ def test_what_the_rules_reject(code, is_rejected):
     node = ast.parse(code, mode="eval").body
     assert bool(parses_message(node) or unknown_kinds(node)) == is_rejected
     assert SUSPECT.search(code) or not is_rejected
+
+
+@pytest.mark.parametrize(
+    ("code", "is_rejected"),
+    [
+        ("_MIGRATION in source", True),
+        ('self.advised.startswith("migrate N { convert keys ")', True),
+        ("PREFIX in line", True),
+        ('obstacle.partition(": ")', True),
+        ('difference.text.replace("slot", "table")', True),
+        ('PATTERN.sub("", finding.draft.source)', True),
+        ('"drop" in source_of(edit)', True),
+        ('"[was " in anything', True),
+        ("isinstance(difference.migration, ConvertKeys)", False),
+        ('name.rpartition(".")', False),
+        ('replace(difference, advice="")', False),
+    ],
+)
+def test_what_the_rule_for_schema_advice_rejects(code, is_rejected):
+    assert parses_advice(ast.parse(code, mode="eval").body) == is_rejected
