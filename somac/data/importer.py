@@ -43,7 +43,7 @@ from .import_mapping import (
 from .import_mirror import Mirror
 from .import_options import ImportOptions
 from .import_sources import TITLE_HINT, SourceRow, SourceTable, is_whole_database, read_source
-from .import_tables import DERIVED_TABLE, TableTargets
+from .import_tables import LOG_OR_HISTORY_TABLE, TableMatcher
 from .sql.catalog import Database, LoadGroup, Table, load_order
 from .sql.declared_reading import read_as_declared
 from .table_cells import identity, load_json
@@ -92,7 +92,7 @@ class Importer:
         """Whether each List slot had records before."""
         node = send(ImportRequest("begin"))
         self._targets, self._codecs = node.targets, Codecs(node.types or StoredTypes())
-        self._slots = TableTargets(self._targets, self._codecs, self._warn)
+        self._matcher = TableMatcher(self._targets, self._codecs, self._warn)
         self._batch_chars = node.batch_chars
         self._migrations = {} if options.skips_migrations else node.migrations
         self._has_record = False
@@ -242,7 +242,7 @@ class Importer:
 
     def _decoded(self) -> Generator[Pending]:
         if is_whole_database(self._options):
-            with self._slots.open(self._options) as database:
+            with self._matcher.open(self._options) as database:
                 types, renamed = self._codecs.types, self._options.fields
                 read_as_declared(database, self._target_of, types, renamed)
                 yield from self._database_rows(database)
@@ -285,7 +285,7 @@ class Importer:
         elif self._options.into and len(database.tables) > 1:
             return  # the slot is meant for another table
         else:
-            derived = DERIVED_TABLE.fullmatch(table.name)
+            derived = LOG_OR_HISTORY_TABLE.fullmatch(table.name)
             is_export = next(iter(table.columns)) in EXPORT_KEYS and any(
                 is_export_name(name, target) for name in (table.name, derived[1] if derived else "")
             )
@@ -297,7 +297,7 @@ class Importer:
     def _target_of(self, table: Table) -> Target | None:
         if self._options.into:
             return self._require(self._options.into)
-        return self._slots.target_of(table)
+        return self._matcher.target_of(table)
 
     def _reserve(self, target: str, used: int) -> None:
         if self._last_ids[target] < used < RESTORED_LAST:
@@ -370,7 +370,7 @@ class Importer:
         self._tables.add(name)
         if options.into and len(self._tables) > 1:
             raise SomaError("--into needs a source with one table: pass --query, or one file")
-        derived = None if options.into else DERIVED_TABLE.fullmatch(name)
+        derived = None if options.into else LOG_OR_HISTORY_TABLE.fullmatch(name)
         if derived and (
             is_export_name(derived[1], target) if target else not find_target(self._targets, name)
         ):
