@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from somart.core.model.stored_types import FORM_PART_LEVELS
+from somart.core.model.stored_types import MAX_SUBFORM_DEPTH
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -120,7 +120,7 @@ class Target:
         declared = s.item_of(field.type) if field.type.name == s.LIST.name else field.type
         if inner := self._pages.types.fields(declared).values():
             return all(self._can_be_sent(member, depth + 1) for member in inner)
-        return self._pages.types.ends_within(field.type, FORM_PART_LEVELS)
+        return self._pages.types.ends_within(field.type, MAX_SUBFORM_DEPTH)
 
     def _default(self, param: n.Param) -> n.Expr:
         if not param.may_be_missing:

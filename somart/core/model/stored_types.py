@@ -39,7 +39,7 @@ NORMALIZERS: dict[str, tuple[str, Callable[[str], str]]] = {
     "trim": ("without spaces around it", str.strip),
 }
 """The builtins by which handlers give a String one spelling, each with its result in words."""
-FORM_PART_LEVELS = 4
+MAX_SUBFORM_DEPTH = 4
 """How deeply a Map or a variant may nest other values, and still have controls in a form."""
 
 Constraint = tuple[str, str]

@@ -415,8 +415,8 @@ class RecordType(Type):
         """Its name among those labels. That of a variant is `Type.Variant`."""
         self.descriptions: dict[tuple[str, bool], dict[str, Value]] = {}
         """The cache of `form_descriptions.py`."""
-        self.parts: dict[str, RecordType | None] = {}
-        """The cache of `form_parts.py`."""
+        self.subforms: dict[str, RecordType | None] = {}
+        """The cache of `subforms.py`."""
         self.is_added: Callable[[str], bool] = lambda _field: False
         self.has_form: Callable[[Value], bool] = lambda _value: False
         """Tests for a value that needs no conversion (`form_tests.py`)."""

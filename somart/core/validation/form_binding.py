@@ -10,10 +10,10 @@ from ..values import Value
 from .browser_controls import as_browsers_send, item_type, normalized, zone_in
 from .declared_types import BoolType, ListType, RecordType, is_file
 from .form_controls import Control, control_name, controls_of
-from .form_parts import as_parts, marker_of
 from .form_values import Fields, shown_texts, shown_values
 from .forms import Form, grouped
 from .list_versions import list_version, sent_versions, unversioned
+from .subforms import marker_of, subform_value
 from .sum_types import SumType
 
 REMOVE_FIELD = "_remove"
@@ -76,12 +76,12 @@ class Binding:
 
     def is_untouched(self, control: Control, sent: list[Value], stored: Value) -> bool:
         """Return whether a control was sent as it was shown, or is not on the page."""
-        if is_sent_in_parts(control, sent):
-            parts = as_parts(control.kind, stored)
-            return self.is_record_untouched(control.in_parts, nested_form(sent), parts)
+        if is_sent_as_subform(control, sent):
+            value = subform_value(control.kind, stored)
+            return self.is_record_untouched(control.as_subform, nested_form(sent), value)
         if any(type(value) is not str for value in sent):
             return False
-        if not control.has_text:
+        if not control.can_prefill:
             return not any(sent)
         base, shown = control.kind.base, shown_texts(control, stored, self.zone)
         if isinstance(base, ListType):
@@ -123,9 +123,9 @@ class Binding:
     def erases_secret(self, control: Control, sent: list[Value], stored: Value) -> bool:
         """Return whether a handwritten control for a Map or a variant has left a secret empty."""
         blank = [name for name, values in nested_form(sent).items() if "" in values]
-        if not (control.parts and any(control.is_secret or is_secret_field(x) for x in blank)):
+        if not (control.subform and any(control.is_secret or is_secret_field(x) for x in blank)):
             return False
-        return self.holds_unshown(control.in_parts, as_parts(control.kind, stored))
+        return self.holds_unshown(control.as_subform, subform_value(control.kind, stored))
 
     def holds_unshown(self, control: Control, stored: Value) -> bool:
         """Return whether a stored value has a file, a secret or another part without a text."""
@@ -133,7 +133,7 @@ class Binding:
         if stored is UNBOUND or not stored:
             return False
         if control.record is None:
-            return not control.has_text
+            return not control.can_prefill
         if type(stored) is list:
             return any(self.holds_unshown(control.row(at), row) for at, row in enumerate(stored))
         inner = controls_of(control.record, control)
@@ -149,9 +149,9 @@ def nested_form(sent: list[Value]) -> Form:
     return next((part for part in sent if isinstance(part, Form)), Form())
 
 
-def is_sent_in_parts(control: Control, sent: list[Value]) -> bool:
-    """Return whether a page has drawn the `parts` of a control. Others send `a[key]`, or JSON."""
-    return control.parts is not None and marker_of(control.parts) in nested_form(sent)
+def is_sent_as_subform(control: Control, sent: list[Value]) -> bool:
+    """Return whether a page has rendered a control's subform. Others send `a[key]`, or JSON."""
+    return control.subform is not None and marker_of(control.subform) in nested_form(sent)
 
 
 def with_stored(

@@ -68,7 +68,7 @@ def _kind(record: RecordType, control: Control) -> str:
     if is_binary(control.kind):
         return "file"
     if not control.kind.plain:
-        return "parts" if control.parts else "none"
+        return "parts" if control.subform else "none"
     if control.hides_input:
         return "password"
     if isinstance(item.base, SumType | BoolType):

@@ -18,14 +18,14 @@ from urllib.parse import parse_qsl, urlencode
 from ..values import Value, text
 from .browser_controls import as_browsers_send, item_type, normalized
 from .declared_types import RecordType
-from .form_binding import UNBOUND, Binding, is_sent_in_parts, nested_form, stored_field
+from .form_binding import UNBOUND, Binding, is_sent_as_subform, nested_form, stored_field
 from .form_controls import Control, controls_of
 from .form_descriptions import description, field_label
 from .form_messages import FormError, conflict
-from .form_parts import as_parts, marker_of
 from .form_values import Fields, items_of, shown_texts, shown_values
 from .forms import Form, grouped, listed_items, unsent_control
 from .mismatch import TypeMismatch
+from .subforms import marker_of, subform_value
 from .sum_types import SumType
 
 _DIGEST_LENGTH = 12
@@ -49,7 +49,7 @@ def _merged_fields(
     for control in controls_of(record, parent):
         if control.record and not control.is_list:
             yield from _merged_fields(control.record, shown.get(control.field), control)
-        elif control.record or control.parts or control.has_text:
+        elif control.record or control.subform or control.can_prefill:
             yield control, shown.get(control.field)
 
 
@@ -100,14 +100,14 @@ class Merge:
 
 
 def _is_merged(control: Control, sent: list[Value]) -> bool:
-    return control.record is not None or control.has_text or is_sent_in_parts(control, sent)
+    return control.record is not None or control.can_prefill or is_sent_as_subform(control, sent)
 
 
 def _as_sent(control: Control, value: Value, zone: tzinfo) -> list[Value]:
     """Return what a browser sends for the untouched controls of a value, as in a grouped form."""
-    if control.parts:
-        (form,) = _as_sent(control.in_parts, as_parts(control.kind, value), zone)
-        form.setdefault(marker_of(control.parts), [""])
+    if control.subform:
+        (form,) = _as_sent(control.as_subform, subform_value(control.kind, value), zone)
+        form.setdefault(marker_of(control.subform), [""])
         return [form]
     if (record := control.record) is None:
         return list(shown_texts(control, value, zone))
@@ -126,8 +126,8 @@ def _digest(control: Control, sent: list[Value], zone: str) -> str:
 
 def _meaning(control: Control, sent: list[Value], zone: str) -> list[Value]:
     """Return what was entered, apart from its spelling. Empty controls and rows give nothing."""
-    if is_sent_in_parts(control, sent):
-        control = control.in_parts
+    if is_sent_as_subform(control, sent):
+        control = control.as_subform
     if (record := control.record) is None:
         words = [word for value in sent if (word := _word(control, value, zone))]
         # A selection is sent in the order of its options.
@@ -144,7 +144,7 @@ def _meaning(control: Control, sent: list[Value], zone: str) -> list[Value]:
 
 
 def _word(control: Control, value: Value, zone: str) -> str:
-    if type(value) is not str or not control.has_text:
+    if type(value) is not str or not control.can_prefill:
         return "entered" if value else ""
     item = item_type(control.kind)
     # HTML drops a line break that directly follows `<textarea>`.
@@ -156,10 +156,10 @@ def _word(control: Control, value: Value, zone: str) -> str:
 
 def _summary(record: RecordType, control: Control, value: Value, zone: tzinfo) -> str:
     """Return a stored value for the message of a conflict."""
-    if control.parts:
-        parts = as_parts(control.kind, value) or {}
-        members = controls_of(control.parts, control.in_parts)
-        texts = (_summary(control.parts, x, parts.get(x.field), zone) for x in members)
+    if control.subform:
+        values = subform_value(control.kind, value) or {}
+        members = controls_of(control.subform, control.as_subform)
+        texts = (_summary(control.subform, x, values.get(x.field), zone) for x in members)
         return ", ".join(filter(None, texts))
     if (inner := control.record) is None:
         choices = description(record, control)["choices"]

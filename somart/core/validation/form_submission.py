@@ -15,7 +15,7 @@ from .form_binding import (
     REMOVE_FIELD,
     UNBOUND,
     Binding,
-    is_sent_in_parts,
+    is_sent_as_subform,
     nested_form,
     stored_field,
     with_stored,
@@ -32,7 +32,6 @@ from .form_messages import (
     error_for,
     unmet_constraint,
 )
-from .form_parts import ENTRIES, as_parts, from_entries, from_payload
 from .form_values import (
     Fields,
     as_declared,
@@ -47,6 +46,7 @@ from .form_values import (
 from .forms import Form, grouped, listed_items, outer_name, read_field, unsent_control
 from .list_versions import list_version, unversioned_form
 from .mismatch import TypeMismatch
+from .subforms import ENTRIES, from_entries, from_payload, subform_value
 from .sum_types import SumType
 from .work_budget import spend
 
@@ -147,11 +147,11 @@ class _SubmissionReader:
         kind, is_bound = control.kind, stored is not UNBOUND
         is_cleared = not record.partial and _may_send_nothing(kind)
         is_read = is_used and bool(sent or is_bound or record.needs(control.field) or is_cleared)
-        if is_sent_in_parts(control, sent):
-            return self._parts(record, control, nested_form(sent), is_used, stored)
+        if is_sent_as_subform(control, sent):
+            return self._subform(record, control, nested_form(sent), is_used, stored)
         if (inner := control.record) is None:
             outcome = self._single(record, control, sent, is_read, stored)
-            if not control.parts:
+            if not control.subform:
                 return outcome
             shown = record.defaults.get(control.field) if stored is UNBOUND else stored
             shows = with_stored_parts(outcome.shows, control, shown, self._binding.zone)
@@ -179,12 +179,12 @@ class _SubmissionReader:
         value, error = self._control(record, control.field, sent) if is_read else (_OMITTED, None)
         return _Outcome(value, field_value(record, control, texts, stored, error), error is None)
 
-    def _parts(
+    def _subform(
         self, record: RecordType, control: Control, form: Form, is_used: bool, stored: Value
     ) -> _Outcome:
-        """Read a Map, a variant or a List of these, from the controls of its parts."""
-        assert control.parts is not None
-        read = self._entries if ENTRIES in control.parts.fields else self._variant
+        """Read a Map, a variant or a List of these, from the controls of its subform."""
+        assert control.subform is not None
+        read = self._entries if ENTRIES in control.subform.fields else self._variant
         value, shows, is_valid = read(record, control, grouped(form), is_used, stored)
         error = self._conflicts.get(control.name)
         if isinstance(value, FormError):
@@ -196,10 +196,10 @@ class _SubmissionReader:
         self, record: RecordType, control: Control, form: Form, is_used: bool, stored: Value
     ) -> _Outcome:
         """Read the rows of a Map or a List. If they do not fit together, the value is an error."""
-        assert control.parts is not None
+        assert control.subform is not None
         kind, label = control.kind, field_label(record, control.field)
-        (rows,) = controls_of(control.parts, control.in_parts)
-        old_rows = stored_field(as_parts(kind, stored), ENTRIES)
+        (rows,) = controls_of(control.subform, control.as_subform)
+        old_rows = stored_field(subform_value(kind, stored), ENTRIES)
         sent = nested_form(form.get(ENTRIES, []))
         entries, shown, is_valid = self._rows(rows, label, sent, is_used, old_rows)
         value = None if entries is None else from_entries(kind, entries)
@@ -215,11 +215,11 @@ class _SubmissionReader:
         self, record: RecordType, control: Control, form: Form, is_used: bool, stored: Value
     ) -> _Outcome:
         """Read the chosen variant. If one is required and missing, the value is an error."""
-        assert control.parts is not None
-        old = as_parts(control.kind, stored)
-        selection, *payloads = controls_of(control.parts, control.in_parts)
+        assert control.subform is not None
+        old = subform_value(control.kind, stored)
+        selection, *payloads = controls_of(control.subform, control.as_subform)
         sent = form[selection.wire]
-        value, shown, is_valid = self._single(control.parts, selection, sent, is_used, UNBOUND)
+        value, shown, is_valid = self._single(control.subform, selection, sent, is_used, UNBOUND)
         shows = {selection.field: shown}
         for payload in payloads:
             assert payload.record is not None
@@ -264,7 +264,7 @@ class _SubmissionReader:
             return self._rejected(label, INVALID._replace(message="These rows cannot be read."), [])
         for at, old in old_rows.items():
             if at not in sent and control.row(at).name in self._binding.removed:
-                self.removed_rows.append(control.row(at, version).page_name)
+                self.removed_rows.append(control.row(at, version).versioned_name)
             elif self._binding.holds_unshown(control.row(at), old):  # it may send nothing
                 sent.setdefault(at, Form())
         rows = []

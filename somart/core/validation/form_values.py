@@ -15,9 +15,9 @@ from .declared_types import RESULT, WITHIN, BoolType, RecordType, Type, is_file
 from .form_controls import Control, control_name, controls_of, nested_record
 from .form_descriptions import description, field_label
 from .form_messages import FormError
-from .form_parts import ENTRIES, as_parts
 from .list_versions import list_version
 from .mismatch import TypeMismatch
+from .subforms import ENTRIES, subform_value
 
 Fields = dict[str, Value]
 
@@ -68,14 +68,19 @@ def field_value(
     if isinstance(control.kind.base, BoolType):
         with suppress(TypeMismatch):
             is_checked = control.kind.base.read(last.strip())
-    field: Fields = {"name": control.page_name, "text": last, "texts": texts, "checked": is_checked}
+    field: Fields = {
+        "name": control.versioned_name,
+        "text": last,
+        "texts": texts,
+        "checked": is_checked,
+    }
     field["error"] = error.message if error else None
     field["code"] = error.code if error else None
     field["files"] = list(_stored_files(control, stored, removed))
     field["parts"] = []
     field |= description(record, control)
     is_kept_unshown = control.hides_input and type(stored) in (str, bytes, dict, list) and stored
-    if control.may_be_left_out or is_kept_unshown:
+    if control.is_in_optional_group or is_kept_unshown:
         field["required"] = False
     if field["kind"] == "text" and any("\n" in word or "\r" in word for word in texts):
         field["kind"] = "textarea"  # an input would drop the line breaks
@@ -88,7 +93,7 @@ def _stored_files(control: Control, stored: Value, removed: Container[str]) -> I
         if is_file(control.kind) and type(file) is dict:
             own = control.row(at, version) if control.is_list else control
             name = text(file.get("name", ""))
-            yield {"name": name, "control": own.page_name, "removed": own.name in removed}
+            yield {"name": name, "control": own.versioned_name, "removed": own.name in removed}
 
 
 def as_declared(kind: Type, stored: Value) -> Value:
@@ -129,7 +134,7 @@ def _filled_fields(
         field, value = control.field, shown.get(control.field)
         if (inner := control.record) is None:
             fields[field] = field_value(record, control, shown_texts(control, value, zone), value)
-            if control.parts:
+            if control.subform:
                 fields[field] = with_stored_parts(fields[field], control, value, zone)
         elif control.is_list:
             fields[field] = filled_rows(control, inner, value, zone)
@@ -140,8 +145,10 @@ def _filled_fields(
 
 def with_stored_parts(field: Fields, control: Control, stored: Value, zone: tzinfo) -> Fields:
     """Return the `FormField` of a control with the `parts` that show a stored value."""
-    assert control.parts is not None
-    shows = _filled_fields(control.parts, as_parts(control.kind, stored), control.in_parts, zone)
+    assert control.subform is not None
+    shows = _filled_fields(
+        control.subform, subform_value(control.kind, stored), control.as_subform, zone
+    )
     return with_parts(field, control, shows)
 
 
@@ -150,11 +157,11 @@ def with_parts(field: Fields, control: Control, shows: Fields) -> Fields:
 
     These are a List of entries, or a selection and then the fields of each variant.
     """
-    assert control.parts is not None
-    first, *payloads = _described_parts(control.parts, control.in_parts, shows)
+    assert control.subform is not None
+    first, *payloads = _described_parts(control.subform, control.as_subform, shows)
     if ENTRIES in shows:
         # Without entries, nothing else would tell that the page has this control.
-        marker = {"kind": "hidden", "name": control_name(control.page_name, ENTRIES)}
+        marker = {"kind": "hidden", "name": control_name(control.versioned_name, ENTRIES)}
         return field | {"parts": [marker, first | {"label": field["label"]}]}
     selection = first | {member: field[member] for member in ("label", "required", "optional")}
     variants = [
@@ -174,7 +181,7 @@ def _described_parts(record: RecordType, parent: Control | None, shows: Fields) 
             rows = [_described_parts(control.record, control.row(0), row) for row in part]
             unnamed = _filled_fields(control.record, None, None, UTC)
             blank = _described_parts(control.record, None, unnamed)
-            part = {"kind": "rows", "name": control.row_name, "label": label}
+            part = {"kind": "rows", "name": control.name_in_row, "label": label}
             part |= {"rows": rows, "blank": blank}
         elif control.record:
             inner = _described_parts(control.record, control, part)
@@ -204,7 +211,7 @@ def items_of(control: Control, value: Value) -> list[Value]:
 
 def shown_texts(control: Control, value: Value, zone: tzinfo) -> list[str]:
     """Return the texts with which a page shows a value."""
-    if not control.has_text:
+    if not control.can_prefill:
         return []
     return [_text_of(control.kind, item, zone) for item in items_of(control, value)]
 

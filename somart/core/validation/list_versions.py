@@ -14,29 +14,29 @@ from ..values import Value, text
 from ..values.file_references import content_of, file_values
 from .declared_types import is_file
 from .form_controls import Control, controls_of
-from .form_parts import as_parts
 from .forms import LIST_VERSION, MAX_FORM_DEPTH, Form
+from .subforms import subform_value
 
 _POSITION = re.compile(rf"\[([0-9]{{1,18}})({LIST_VERSION})\]")
 
 
 def list_version(control: Control, stored: Value) -> str:
     """Return the suffix for the positions of a stored List, or "" if a page shows all of it."""
-    if type(stored) is not list or not _has_unshown_parts(control):
+    if type(stored) is not list or not _has_unshown_values(control):
         return ""
     return "~" + sha256(ascii(list(_identities(control, stored))).encode()).hexdigest()[:8]
 
 
-def _has_unshown_parts(control: Control) -> bool:
+def _has_unshown_values(control: Control) -> bool:
     if control.record is None:
         return is_file(control.kind)
-    parts = controls_of(control.record, control)
-    return any(_is_kept_blindly(part) or _has_unshown_parts(part) for part in parts)
+    members = controls_of(control.record, control)
+    return any(_is_kept_blindly(member) or _has_unshown_values(member) for member in members)
 
 
 def _is_kept_blindly(control: Control) -> bool:
     """Return whether a page shows nothing of a field, not even the name of a file."""
-    return control.record is None and not (control.has_text or is_file(control.kind))
+    return control.record is None and not (control.can_prefill or is_file(control.kind))
 
 
 def _identities(control: Control, stored: Value) -> Iterator[tuple[str, ...]]:
@@ -44,8 +44,8 @@ def _identities(control: Control, stored: Value) -> Iterator[tuple[str, ...]]:
 
     A digest of a secret would let a reader guess it, so the texts beside it stand for it.
     """
-    if control.parts:
-        yield from _identities(control.in_parts, as_parts(control.kind, stored))
+    if control.subform:
+        yield from _identities(control.as_subform, subform_value(control.kind, stored))
     elif control.record is None:
         for file in file_values(stored):
             content = content_of(file)
@@ -57,7 +57,10 @@ def _identities(control: Control, stored: Value) -> Iterator[tuple[str, ...]]:
     elif type(stored) is dict:
         parts = list(controls_of(control.record, control))
         if any(_is_kept_blindly(part) and stored.get(part.field) for part in parts):
-            yield control.name, *(text(stored.get(part.field)) for part in parts if part.has_text)
+            yield (
+                control.name,
+                *(text(stored.get(part.field)) for part in parts if part.can_prefill),
+            )
         for part in parts:
             yield from _identities(part, stored.get(part.field))
 

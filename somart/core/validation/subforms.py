@@ -1,4 +1,4 @@
-"""Presents a value that no single control can show as a record, whose fields have controls.
+"""Subforms: the record types whose fields are the controls for a value that needs several.
 
 Map<String, Int>       →   { _entries: List<{ key: String, value: Int }> }
 List<List<Int>>        →   { _entries: List<{ value: List<Int> }> }
@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from ..model.stored_types import (
-    FORM_PART_LEVELS,
+    MAX_SUBFORM_DEPTH,
     NO_OPTIONS,
     StoredRecord,
     StoredSum,
@@ -32,13 +32,13 @@ from .sum_types import SumType
 ENTRIES, VARIANT = "_entries", "_variant"
 
 
-def parts_record(record: RecordType, field: str) -> RecordType | None:
-    """Return the parts of a field that is no scalar, file or record, unless it nests too deeply."""
-    if field not in record.parts:
+def subform_of(record: RecordType, field: str) -> RecordType | None:
+    """Return the subform of a field that is no scalar, file or record, unless it is too deep."""
+    if field not in record.subforms:
         kind = record.fields[field]
-        has_parts = _fits(kind, FORM_PART_LEVELS)
-        record.parts[field] = _parts_of(kind.base, record.types) if has_parts else None
-    return record.parts[field]
+        is_shallow = _fits(kind, MAX_SUBFORM_DEPTH)
+        record.subforms[field] = _subform_type(kind.base, record.types) if is_shallow else None
+    return record.subforms[field]
 
 
 def _fits(kind: Type, levels: int) -> bool:
@@ -55,7 +55,7 @@ def _members(base: Type) -> Iterable[Type]:
     return [*x.fields.values() for x in records if isinstance(x, RecordType)]
 
 
-def _parts_of(base: Type, types: StoredTypes) -> RecordType:
+def _subform_type(base: Type, types: StoredTypes) -> RecordType:
     if isinstance(base, SumType):
         payloads = {name: OptionalType(x) for name, x in base.payloads.items() if x.fields}
         return _record(types, {VARIANT: OptionalType(_names_of(base)), **payloads})
@@ -83,13 +83,13 @@ def _key_type(base: MapType) -> Type:
     return base.key or StringType("String")
 
 
-def marker_of(parts: RecordType) -> str:
-    """Return the field that a page always sends for the controls of a `parts_record`."""
-    return ENTRIES if ENTRIES in parts.fields else VARIANT
+def marker_of(subform: RecordType) -> str:
+    """Return the field that a page always sends for the controls of a subform."""
+    return ENTRIES if ENTRIES in subform.fields else VARIANT
 
 
-def as_parts(kind: Type, value: Value) -> Value:
-    """Return a value as its `parts_record` has it. An absent one is returned unchanged."""
+def subform_value(kind: Type, value: Value) -> Value:
+    """Return a value as the record of its subform. An absent one is returned unchanged."""
     base = kind.base
     if isinstance(base, MapType) and type(value) is dict:
         entries = ({"key": _typed_key(base, key), "value": item} for key, item in value.items())
