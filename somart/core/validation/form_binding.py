@@ -50,7 +50,7 @@ class Binding:
             return self._versions[control.name] != {list_version(control, stored)}
         # A position alone does not identify the file to remove.
         positions = (control_name(control.name, at) for at in range(len(stored)))
-        return is_file(control.kind) and not self.removed.isdisjoint(positions)
+        return is_file(control.type) and not self.removed.isdisjoint(positions)
 
     def sent_version(self, control: Control) -> str:
         """Return the version with which the page has named the rows of a List, or ""."""
@@ -69,7 +69,7 @@ class Binding:
         """Return a control's stored value without what the user has asked to remove."""
         if control.name in self.removed:
             return UNBOUND
-        if type(stored) is list and is_file(control.kind):
+        if type(stored) is list and is_file(control.type):
             named = ((control_name(control.name, at), file) for at, file in enumerate(stored))
             return [file for name, file in named if name not in self.removed]
         return stored
@@ -77,13 +77,13 @@ class Binding:
     def is_untouched(self, control: Control, sent: list[Value], stored: Value) -> bool:
         """Return whether a control was sent as it was shown, or is not on the page."""
         if is_sent_as_subform(control, sent):
-            value = subform_value(control.kind, stored)
+            value = subform_value(control.type, stored)
             return self.is_record_untouched(control.as_subform, nested_form(sent), value)
         if any(type(value) is not str for value in sent):
             return False
         if not control.can_prefill:
             return not any(sent)
-        base, shown = control.kind.base, shown_texts(control, stored, self.zone)
+        base, shown = control.type.base, shown_texts(control, stored, self.zone)
         if isinstance(base, ListType):
             before = [self._as_read(control, word) for word in shown if word]
             after = [self._as_read(control, word) for word in sent if word]
@@ -98,7 +98,7 @@ class Binding:
         return self._as_read(control, sent[-1]) in (word, word.removeprefix("\n"))
 
     def _as_read(self, control: Control, word: str) -> str:
-        return as_browsers_send(normalized(item_type(control.kind), word, self.zone_name))
+        return as_browsers_send(normalized(item_type(control.type), word, self.zone_name))
 
     def is_record_untouched(self, parent: Control, form: Form, stored: Value) -> bool:
         """Return the same for a nested record. The page shows an absent one with its defaults."""
@@ -107,7 +107,7 @@ class Binding:
         shown = shown_values(record, stored)
         form = grouped(form, record.by_wire_name)
         for control in controls_of(record, parent):
-            sent, value = form.get(control.wire, []), shown.get(control.field)
+            sent, value = form.get(control.wire_name, []), shown.get(control.field)
             if control.name in self.removed:
                 return False
             if control.record is None:
@@ -125,7 +125,7 @@ class Binding:
         blank = [name for name, values in nested_form(sent).items() if "" in values]
         if not (control.subform and any(control.is_secret or is_secret_field(x) for x in blank)):
             return False
-        return self.holds_unshown(control.as_subform, subform_value(control.kind, stored))
+        return self.holds_unshown(control.as_subform, subform_value(control.type, stored))
 
     def holds_unshown(self, control: Control, stored: Value) -> bool:
         """Return whether a stored value has a file, a secret or another part without a text."""

@@ -22,9 +22,9 @@ class Control(NamedTuple):
     """The control, or the group of controls, for one `field` of a record."""
 
     field: str
-    wire: str
+    wire_name: str
     """The name of the field in requests, which `wire("…")` can change."""
-    kind: Type
+    type: Type
     name: str
     """The path from the form to the control, such as `lines[0][qty]`."""
     versioned_name: str
@@ -42,34 +42,34 @@ class Control(NamedTuple):
     @property
     def record(self) -> RecordType | None:
         """The record whose fields form this group, or each of its rows."""
-        return nested_record(self.kind)
+        return nested_record(self.type)
 
     @property
     def is_list(self) -> bool:
-        return isinstance(self.kind.base, ListType)
+        return isinstance(self.type.base, ListType)
 
     @property
-    def hides_input(self) -> bool:
+    def is_write_only(self) -> bool:
         """Whether a page never shows what was entered, as for a password or a file."""
-        item = item_type(self.kind)
+        item = item_type(self.type)
         accepts_strings = is_string(item) or type(item.base) is Type  # the latter is `Any`
         return not item.plain or (accepts_strings and self.is_secret)
 
     @property
     def can_prefill(self) -> bool:
         """Whether a page can show a stored value as a string, which the browser sends back."""
-        return self.kind.plain and not self.hides_input
+        return self.type.plain and not self.is_write_only
 
     @property
     def as_subform(self) -> Control:
         """This control as a group, whose record is its `subform`."""
         assert self.subform is not None
-        return self._replace(kind=self.subform, subform=None)
+        return self._replace(type=self.subform, subform=None)
 
     def row(self, position: int, version: str = "") -> Control:
         """Return the control for one item of a List. `version` is as in `versioned_name`."""
         return self._replace(
-            kind=item_type(self.kind),
+            type=item_type(self.type),
             name=control_name(self.name, position),
             versioned_name=control_name(self.versioned_name, f"{position}{version}"),
             name_in_row="",
@@ -79,7 +79,7 @@ class Control(NamedTuple):
 
 def controls_of(record: RecordType, parent: Control | None = None) -> Iterator[Control]:
     """Yield a control for each field of a form's record, or of the group `parent`."""
-    is_optional = parent is not None and (parent.is_in_optional_group or parent.kind.optional)
+    is_optional = parent is not None and (parent.is_in_optional_group or parent.type.optional)
     for wire_name, field in record.by_wire_name.items():
         declared = record.fields[field]
         names = wire_name if nested_record(declared) else f"{wire_name} {field}"

@@ -27,7 +27,7 @@ def description(record: RecordType, control: Control) -> dict[str, Value]:
 
 
 def _described(record: RecordType, control: Control) -> dict[str, Value]:
-    item = item_type(control.kind)
+    item = item_type(control.type)
     rules = _constraints(item)
     return {
         "limit": int(rules["max_length"]) if "max_length" in rules else None,
@@ -37,7 +37,7 @@ def _described(record: RecordType, control: Control) -> dict[str, Value]:
         "label": field_label(record, control.field),
         "kind": _kind(record, control),
         "required": _is_required(record, control),
-        "optional": control.kind.optional,
+        "optional": control.type.optional,
         "multiple": control.is_list,
         "choices": _choices(record, control),
     }
@@ -63,16 +63,16 @@ def _step(item: Type) -> str | None:
 
 def _kind(record: RecordType, control: Control) -> str:
     """Return the `type` of an HTML input, "textarea", "select", "parts", or "none"."""
-    item = item_type(control.kind)
+    item = item_type(control.type)
     rules = _constraints(item)
-    if is_binary(control.kind):
+    if is_binary(control.type):
         return "file"
-    if not control.kind.plain:
+    if not control.type.plain:
         return "parts" if control.subform else "none"
-    if control.hides_input:
+    if control.is_write_only:
         return "password"
     if isinstance(item.base, SumType | BoolType):
-        return "checkbox" if unsent_control(control.kind) is False else "select"
+        return "checkbox" if unsent_control(control.type) is False else "select"
     if "email" in rules:
         return "email"
     is_long = int(rules.get("max_length", 0)) >= _LONG_TEXT and "pattern" not in rules
@@ -83,7 +83,7 @@ def _kind(record: RecordType, control: Control) -> str:
 
 def _is_required(record: RecordType, control: Control) -> bool:
     """Return whether an empty control is an error."""
-    kind = control.kind
+    kind = control.type
     if kind.optional:
         return False
     empty = "" if is_string(kind) else unsent_control(kind)
@@ -93,7 +93,7 @@ def _is_required(record: RecordType, control: Control) -> bool:
 def _choices(record: RecordType, control: Control) -> list[dict[str, str]]:
     if _kind(record, control) != "select":
         return []
-    base = item_type(control.kind).base
+    base = item_type(control.type).base
     if isinstance(base, SumType):
         labels = {x.name: record.types.label(base.name, x.name) for x in base.variants.values()}
     else:

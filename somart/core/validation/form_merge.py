@@ -65,7 +65,7 @@ class Merge:
         """Return a submission as if its page had shown the others' changes."""
         form = grouped(form, record.by_wire_name)
         for control in controls_of(record, parent):
-            sent = form.get(control.wire, [])
+            sent = form.get(control.wire_name, [])
             value = (
                 record.defaults.get(control.field)
                 if stored is None
@@ -75,12 +75,12 @@ class Merge:
                 continue
             if control.record and not control.is_list:
                 if inner := self.form(control.record, nested_form(sent), value, control):
-                    form[control.wire] = [inner]
+                    form[control.wire_name] = [inner]
             elif control.name in self._seen and _is_merged(control, sent):
                 if merged := self._field(record, control, sent, value):
-                    form[control.wire] = merged
+                    form[control.wire_name] = merged
                 else:
-                    form.pop(control.wire, None)
+                    form.pop(control.wire_name, None)
         return form
 
     def _field(
@@ -89,7 +89,7 @@ class Merge:
         binding, seen = self._binding, self._seen[control.name]
         current = _as_sent(control, stored, binding.zone)
         mine, theirs = (_digest(control, each, binding.zone_name) for each in (sent, current))
-        is_on_page = sent or control.is_list or unsent_control(control.kind) is not None
+        is_on_page = sent or control.is_list or unsent_control(control.type) is not None
         if theirs in (seen, mine) or not is_on_page:
             return sent
         if mine == seen and not binding.removes_from(control):
@@ -106,7 +106,7 @@ def _is_merged(control: Control, sent: list[Value]) -> bool:
 def _as_sent(control: Control, value: Value, zone: tzinfo) -> list[Value]:
     """Return what a browser sends for the untouched controls of a value, as in a grouped form."""
     if control.subform:
-        (form,) = _as_sent(control.as_subform, subform_value(control.kind, value), zone)
+        (form,) = _as_sent(control.as_subform, subform_value(control.type, value), zone)
         form.setdefault(marker_of(control.subform), [""])
         return [form]
     if (record := control.record) is None:
@@ -116,7 +116,7 @@ def _as_sent(control: Control, value: Value, zone: tzinfo) -> list[Value]:
         parts = {str(at): _as_sent(control.row(at), row, zone) for at, row in rows}
     else:
         shown, inner = shown_values(record, value), controls_of(record, control)
-        parts = {part.wire: _as_sent(part, shown.get(part.field), zone) for part in inner}
+        parts = {part.wire_name: _as_sent(part, shown.get(part.field), zone) for part in inner}
     return [Form((name, sent) for name, sent in parts.items() if sent)]
 
 
@@ -131,10 +131,10 @@ def _meaning(control: Control, sent: list[Value], zone: str) -> list[Value]:
     if (record := control.record) is None:
         words = [word for value in sent if (word := _word(control, value, zone))]
         # A selection is sent in the order of its options.
-        return sorted(words) if isinstance(item_type(control.kind).base, SumType) else words
+        return sorted(words) if isinstance(item_type(control.type).base, SumType) else words
     if not control.is_list:
         form, inner = grouped(nested_form(sent), record.by_wire_name), controls_of(record, control)
-        parts = [_meaning(part, form.get(part.wire, []), zone) for part in inner]
+        parts = [_meaning(part, form.get(part.wire_name, []), zone) for part in inner]
         return parts if any(parts) else []
     try:
         rows = listed_items(grouped(nested_form(sent)))
@@ -146,18 +146,18 @@ def _meaning(control: Control, sent: list[Value], zone: str) -> list[Value]:
 def _word(control: Control, value: Value, zone: str) -> str:
     if type(value) is not str or not control.can_prefill:
         return "entered" if value else ""
-    item = item_type(control.kind)
+    item = item_type(control.type)
     # HTML drops a line break that directly follows `<textarea>`.
     word = as_browsers_send(normalized(item, value, zone)).lstrip("\n")
     with suppress(TypeMismatch):
         word = text(item.base.read(word)) if word else ""
-    return "" if word == "false" and unsent_control(control.kind) is False else word
+    return "" if word == "false" and unsent_control(control.type) is False else word
 
 
 def _summary(record: RecordType, control: Control, value: Value, zone: tzinfo) -> str:
     """Return a stored value for the message of a conflict."""
     if control.subform:
-        values = subform_value(control.kind, value) or {}
+        values = subform_value(control.type, value) or {}
         members = controls_of(control.subform, control.as_subform)
         texts = (_summary(control.subform, x, values.get(x.field), zone) for x in members)
         return ", ".join(filter(None, texts))

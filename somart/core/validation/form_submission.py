@@ -130,7 +130,7 @@ class _SubmissionReader:
         form = grouped(form, record.by_wire_name)
         outcomes = {}
         for control in controls_of(record, parent):
-            sent, old = form.get(control.wire, []), stored_field(stored, control.field)
+            sent, old = form.get(control.wire_name, []), stored_field(stored, control.field)
             outcomes[control.field] = self._field(record, control, sent, is_used, old)
         shows = {field: outcome.shows for field, outcome in outcomes.items()}
         is_valid = all(outcome.is_valid for outcome in outcomes.values())
@@ -144,7 +144,7 @@ class _SubmissionReader:
     def _field(
         self, record: RecordType, control: Control, sent: list[Value], is_used: bool, stored: Value
     ) -> _Outcome:
-        kind, is_bound = control.kind, stored is not UNBOUND
+        kind, is_bound = control.type, stored is not UNBOUND
         is_cleared = not record.partial and _may_send_nothing(kind)
         is_read = is_used and bool(sent or is_bound or record.needs(control.field) or is_cleared)
         if is_sent_as_subform(control, sent):
@@ -171,7 +171,7 @@ class _SubmissionReader:
         self, record: RecordType, control: Control, sent: list[Value], is_read: bool, stored: Value
     ) -> _Outcome:
         """Read a field that has one `FormField`."""
-        texts = _texts(control.kind, sent)
+        texts = _texts(control.type, sent)
         if conflict := self._conflicts.get(control.name):
             return _Outcome(None, field_value(record, control, texts, stored, conflict), False)
         if is_read and stored is not UNBOUND:
@@ -197,7 +197,7 @@ class _SubmissionReader:
     ) -> _Outcome:
         """Read the rows of a Map or a List. If they do not fit together, the value is an error."""
         assert control.subform is not None
-        kind, label = control.kind, field_label(record, control.field)
+        kind, label = control.type, field_label(record, control.field)
         (rows,) = controls_of(control.subform, control.as_subform)
         old_rows = stored_field(subform_value(kind, stored), ENTRIES)
         sent = nested_form(form.get(ENTRIES, []))
@@ -216,15 +216,15 @@ class _SubmissionReader:
     ) -> _Outcome:
         """Read the chosen variant. If one is required and missing, the value is an error."""
         assert control.subform is not None
-        old = subform_value(control.kind, stored)
+        old = subform_value(control.type, stored)
         selection, *payloads = controls_of(control.subform, control.as_subform)
-        sent = form[selection.wire]
+        sent = form[selection.wire_name]
         value, shown, is_valid = self._single(control.subform, selection, sent, is_used, UNBOUND)
         shows = {selection.field: shown}
         for payload in payloads:
             assert payload.record is not None
             is_chosen = type(value) is Variant and value.name == payload.field
-            fields = nested_form(form.get(payload.wire, []))
+            fields = nested_form(form.get(payload.wire_name, []))
             old_fields = stored_field(old, payload.field)
             outcome = self.record(payload.record, fields, payload, is_chosen, old_fields)
             shows[payload.field] = outcome.shows
@@ -276,9 +276,9 @@ class _SubmissionReader:
         if not (is_used and all(outcome.is_valid for outcome in rows)):
             return _Outcome(None, shows, not is_used)
         values = [outcome.value for outcome in rows if outcome.value is not None]
-        if control.kind.optional and not values and stored != []:
+        if control.type.optional and not values and stored != []:
             return _Outcome(None, shows, True)
-        error = unmet_constraint(control.kind, values)
+        error = unmet_constraint(control.type, values)
         return self._rejected(label, error, shows) if error else _Outcome(values, shows, True)
 
     def _rejected(self, label: str, error: FormError, shows: Value) -> _Outcome:
@@ -289,7 +289,7 @@ class _SubmissionReader:
         self, record: RecordType, control: Control, sent: list[Value], stored: Value
     ) -> _Outcome:
         """Read a field that is not a record, and that has a stored value."""
-        kind, binding = control.kind, self._binding
+        kind, binding = control.type, self._binding
         if binding.is_stale(control, stored):
             return _Outcome(None, field_value(record, control, [], stored, STALE), False)
         kept, texts = binding.remaining(control, stored), _texts(kind, sent)

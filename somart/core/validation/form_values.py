@@ -61,13 +61,13 @@ def field_value(
     removed: Container[str] = (),
 ) -> Fields:
     """Return the `FormField` of a control, without the texts of a secret or a file."""
-    if control.hides_input:
+    if control.is_write_only:
         texts = []
     last = texts[-1] if texts else ""
-    is_checked = control.hides_input and control.name in removed
-    if isinstance(control.kind.base, BoolType):
+    is_checked = control.is_write_only and control.name in removed
+    if isinstance(control.type.base, BoolType):
         with suppress(TypeMismatch):
-            is_checked = control.kind.base.read(last.strip())
+            is_checked = control.type.base.read(last.strip())
     field: Fields = {
         "name": control.versioned_name,
         "text": last,
@@ -79,7 +79,7 @@ def field_value(
     field["files"] = list(_stored_files(control, stored, removed))
     field["parts"] = []
     field |= description(record, control)
-    is_kept_unshown = control.hides_input and type(stored) in (str, bytes, dict, list) and stored
+    is_kept_unshown = control.is_write_only and type(stored) in (str, bytes, dict, list) and stored
     if control.is_in_optional_group or is_kept_unshown:
         field["required"] = False
     if field["kind"] == "text" and any("\n" in word or "\r" in word for word in texts):
@@ -90,7 +90,7 @@ def field_value(
 def _stored_files(control: Control, stored: Value, removed: Container[str]) -> Iterator[Fields]:
     version = list_version(control, stored)
     for at, file in enumerate(items_of(control, stored)):
-        if is_file(control.kind) and type(file) is dict:
+        if is_file(control.type) and type(file) is dict:
             own = control.row(at, version) if control.is_list else control
             name = text(file.get("name", ""))
             yield {"name": name, "control": own.versioned_name, "removed": own.name in removed}
@@ -118,7 +118,7 @@ def filled_form(
 
 def _omitted(record: RecordType, given: Fields, parent: Control | None) -> Iterator[str]:
     for control in controls_of(record, parent):
-        key = control.wire if control.wire in given else control.field
+        key = control.wire_name if control.wire_name in given else control.field
         if key not in given:
             yield control.name
         elif control.record and type(given[key]) is dict:
@@ -147,7 +147,7 @@ def with_stored_parts(field: Fields, control: Control, stored: Value, zone: tzin
     """Return the `FormField` of a control with the `parts` that show a stored value."""
     assert control.subform is not None
     shows = _filled_fields(
-        control.subform, subform_value(control.kind, stored), control.as_subform, zone
+        control.subform, subform_value(control.type, stored), control.as_subform, zone
     )
     return with_parts(field, control, shows)
 
@@ -213,7 +213,7 @@ def shown_texts(control: Control, value: Value, zone: tzinfo) -> list[str]:
     """Return the texts with which a page shows a value."""
     if not control.can_prefill:
         return []
-    return [_text_of(control.kind, item, zone) for item in items_of(control, value)]
+    return [_text_of(control.type, item, zone) for item in items_of(control, value)]
 
 
 def _text_of(kind: Type, value: Value, zone: tzinfo) -> str:

@@ -29,14 +29,14 @@ def list_version(control: Control, stored: Value) -> str:
 
 def _has_unshown_values(control: Control) -> bool:
     if control.record is None:
-        return is_file(control.kind)
+        return is_file(control.type)
     members = controls_of(control.record, control)
     return any(_is_kept_blindly(member) or _has_unshown_values(member) for member in members)
 
 
 def _is_kept_blindly(control: Control) -> bool:
     """Return whether a page shows nothing of a field, not even the name of a file."""
-    return control.record is None and not (control.can_prefill or is_file(control.kind))
+    return control.record is None and not (control.can_prefill or is_file(control.type))
 
 
 def _identities(control: Control, stored: Value) -> Iterator[tuple[str, ...]]:
@@ -45,7 +45,7 @@ def _identities(control: Control, stored: Value) -> Iterator[tuple[str, ...]]:
     A digest of a secret would let a reader guess it, so the texts beside it stand for it.
     """
     if control.subform:
-        yield from _identities(control.as_subform, subform_value(control.kind, stored))
+        yield from _identities(control.as_subform, subform_value(control.type, stored))
     elif control.record is None:
         for file in file_values(stored):
             content = content_of(file)

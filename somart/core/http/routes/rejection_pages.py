@@ -65,12 +65,12 @@ def _is_secret(name: str, controls: list[Control]) -> bool:
     """A declaration decides if there is one, since it knows of `wire` and `not_secret`."""
     control = None
     for key in re.split(r"[\[\]]+", name, maxsplit=MAX_FORM_DEPTH):
-        if inner := next((other for other in controls if other.wire == key), None):
+        if inner := next((other for other in controls if other.wire_name == key), None):
             control = inner
             controls = list(controls_of(inner.record, inner)) if inner.record else []
-    if control is None or control.record or not control.kind.plain:
+    if control is None or control.record or not control.type.plain:
         return is_secret_field(name) or (control is not None and control.is_secret)
-    return control.hides_input
+    return control.is_write_only
 
 
 def error_page(message: str, submission: Submission, root: str, login: str = "") -> Response:
