@@ -68,12 +68,8 @@ def field_value(
     if isinstance(control.type.base, BoolType):
         with suppress(TypeMismatch):
             is_checked = control.type.base.read(last.strip())
-    field: Fields = {
-        "name": control.versioned_name,
-        "text": last,
-        "texts": texts,
-        "checked": is_checked,
-    }
+    name = control.versioned_name
+    field: Fields = {"name": name, "text": last, "texts": texts, "checked": is_checked}
     field["error"] = error.message if error else None
     field["code"] = error.code if error else None
     field["files"] = list(_stored_files(control, stored, removed))
@@ -146,9 +142,8 @@ def _filled_fields(
 def with_stored_parts(field: Fields, control: Control, stored: Value, zone: tzinfo) -> Fields:
     """Return the `FormField` of a control with the `parts` that show a stored value."""
     assert control.subform is not None
-    shows = _filled_fields(
-        control.subform, subform_value(control.type, stored), control.as_subform, zone
-    )
+    values = subform_value(control.type, stored)
+    shows = _filled_fields(control.subform, values, control.as_subform, zone)
     return with_parts(field, control, shows)
 
 

@@ -55,14 +55,11 @@ def _identities(control: Control, stored: Value) -> Iterator[tuple[str, ...]]:
         for at, row in enumerate(stored):
             yield from _identities(control.row(at), row)
     elif type(stored) is dict:
-        parts = list(controls_of(control.record, control))
-        if any(_is_kept_blindly(part) and stored.get(part.field) for part in parts):
-            yield (
-                control.name,
-                *(text(stored.get(part.field)) for part in parts if part.can_prefill),
-            )
-        for part in parts:
-            yield from _identities(part, stored.get(part.field))
+        members = list(controls_of(control.record, control))
+        if any(_is_kept_blindly(member) and stored.get(member.field) for member in members):
+            yield control.name, *(text(stored.get(x.field)) for x in members if x.can_prefill)
+        for member in members:
+            yield from _identities(member, stored.get(member.field))
 
 
 def sent_versions(names: Iterable[str]) -> dict[str, set[str]]:
