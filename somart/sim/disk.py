@@ -117,11 +117,11 @@ class SimulatedIndex:
     def flags(self) -> int:
         return self._current().flags()
 
-    def entries(self, wanted: IndexRange) -> list[bytes]:
-        return self._current().entries(wanted)
+    def entries(self, wanted: IndexRange, limit: int | None, backwards: bool) -> list[bytes]:
+        return self._current().entries(wanted, limit, backwards)
 
     def count(self, wanted: IndexRange, without: Collection[Key]) -> int:
-        return sum(key_of(entry) not in without for entry in self.entries(wanted.reading("keys")))
+        return sum(key_of(entry) not in without for entry in self._current().entries(wanted))
 
 
 class SimulatedDisk:

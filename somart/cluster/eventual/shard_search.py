@@ -8,8 +8,9 @@ from collections.abc import Iterable
 from operator import itemgetter
 from typing import Any, NamedTuple
 
-from ...core.backends.tables.index_read import read_page
+from ...core.backends.tables.index_reader import TableIndexReader
 from ...core.backends.tables.table import Table
+from ...core.storage.index_questions import EntriesOf
 from ...core.storage.index_ranges import IndexRange
 from ...core.storage.indexes import FIRST, SEPARATOR, flags_of, index_key_of, key_of
 from ...core.storage.rows import TableEntry
@@ -63,6 +64,8 @@ def search(
     if query.entries is None:
         keys = table.keys(None if after is None else after[1], limit, query.descending)
         return [(0, key) for key in keys if query.before is None or key < query.before], 0
-    wanted = query.entries.reading("keys", limit, query.descending)
-    matches, flags = read_page(table, wanted if after is None else wanted.after(entry_at(after)))
-    return [_position(entry) for entry, _ in matches], flags
+    rest = query.entries
+    if after is not None:
+        rest = rest.after(entry_at(after), query.descending)
+    entries, flags = TableIndexReader(table, rest).read(EntriesOf(rest, limit, query.descending))
+    return list(map(_position, entries)), flags

@@ -16,7 +16,8 @@ from ...core.protocols.conflict_resolution import HlcTimestamp
 from ...core.protocols.key_versions import KeyState
 from ...core.protocols.wire.messages import Write
 from ...core.storage.fetching import gather
-from ...core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable
+from ...core.storage.index_questions import IndexReader, IndexResult, IndexRow, Question, RowsOf
+from ...core.storage.index_ranges import IndexRange, IndexUnusable
 from ...core.storage.interface import ALL, KeyRange, NotFetched
 from ...core.storage.rows import Item, Key, TableEntry, is_reserved_key
 from ...core.txn.transaction import CURRENT
@@ -144,11 +145,11 @@ class ShardedReader(TableReader):
             gather([partial(self.get, table, key) for key in wanted.among])  # in one round trip
             return super()._range(table, wanted, values)
         if wanted != ALL:
-            after, before, limit, descending, *_ = wanted
+            after, before, descending = wanted.after, wanted.before, wanted.last
             query = ShardQuery(None, descending, values, before)
             with suppress(IndexUnusable):
                 matches, _ = self._search(
-                    remote, table, query, before if descending else after, limit
+                    remote, table, query, before if descending else after, wanted.limit
                 )
                 rows = [(key, row) for (_, key), row in matches if after is None or key > after]
                 if descending:
@@ -159,16 +160,10 @@ class ShardedReader(TableReader):
     def stream(self, table: Table) -> Iterable[Item]:
         return super().stream(table) if self._owners(table) is None else self.scan(table)
 
-    def read_index(self, table: Table, wanted: IndexRange) -> IndexPage:
-        """Owners may have different versions of a row, so even a count compares the rows."""
+    def read_index[R](self, table: Table, question: Question[R]) -> IndexResult[R]:
         if (remote := self._owners(table)) is None:
-            return super().read_index(table, wanted)
-        if any(column.has_items for column in wanted.index.columns[wanted.fixed :]):
-            raise IndexUnusable
-        query = ShardQuery(IndexRange(*wanted[:3]), wanted.backwards)
-        limit = wanted.limit if wanted.lists_entries else None
-        rows, flags = self._search(remote, table, query, None, limit)
-        return wanted.page((wanted.match(entry_at(at), row) for at, row in rows), flags)
+            return super().read_index(table, question)
+        return _OwnersIndex(partial(self._search, remote, table)).read(question)
 
     def _copy(self, remote: RemoteReader, table: Table, values: bool) -> Table:
         """Return a copy of all keys of a table and, with `values`, of their entries."""
@@ -298,3 +293,19 @@ class ShardedReader(TableReader):
         if local or self._owners(table) is None:
             return super().key_version(table)
         return self._copies.get(table)
+
+
+class _OwnersIndex(IndexReader):
+    """An index on other nodes. Their versions of a row may differ, so even a count needs `scan`."""
+
+    def __init__(self, search: Callable[[ShardQuery, None, int | None], tuple[Rows, int]]) -> None:
+        self._search = search
+
+    def scan(self, question: RowsOf) -> list[IndexRow]:
+        wanted = question.range
+        if any(column.has_items for column in wanted.index.columns[wanted.fixed :]):
+            raise IndexUnusable
+        query = ShardQuery(IndexRange(wanted.index, wanted.low, wanted.high), question.backwards)
+        rows, flags = self._search(query, None, question.limit)
+        self.flags |= flags
+        return question.merged([[(entry_at(position), row) for position, row in rows]])

@@ -5,14 +5,15 @@ negative positions. A *deferred* row is left to ordinary transactions, and is in
 """
 
 from collections.abc import AsyncGenerator, Generator, Iterable, Iterator, Mapping, Sequence
-from itertools import chain
+from itertools import chain, islice
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
 import apsw
 
 from ..base import limits
-from ..storage.index_ranges import IndexPage, IndexRange, IndexUnusable
+from ..storage.index_questions import IndexReader, IndexResult, IndexRow, Question, RowsOf
+from ..storage.index_ranges import IndexUnusable
 from ..storage.indexes import FIRST, Index
 from ..storage.interface import ALL, KeyRange, TableHandle
 from ..storage.rows import Item, Key, TableEntry
@@ -204,7 +205,8 @@ class StagedRows:
         return [key for key, _ in self.scan(table, wanted)]
 
     def scan(self, table: TableHandle, wanted: KeyRange = ALL) -> list[Item]:
-        bounds = {op: key for op, key in zip("><", wanted, strict=False) if key is not None}
+        ends = (">", wanted.after), ("<", wanted.before)
+        bounds = {op: key for op, key in ends if key is not None}
         sql = f"""select key, kind, content from {self._names[table]}
             where {"".join(f"key {op} ? and " for op in bounds)} {_LIVE}
             order by key {"desc" if wanted.last else ""} limit coalesce(?, -1)"""
@@ -218,18 +220,13 @@ class StagedRows:
             yield from page
             wanted = wanted._replace(after=page[-1][0])
 
-    def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
-        if wanted.index not in self.layouts[table].indexes or wanted.form in ("fold", "key_set"):
+    def read_index[R](self, table: TableHandle, question: Question[R]) -> IndexResult[R]:
+        if (index := question.range.index) not in self.layouts[table].indexes:
             raise IndexUnusable
-        name = self._index_name(table, wanted.index)
+        name = self._index_name(table, index)
         if self._run(f"select 1 from {name} where entry < ? limit 1", (FIRST,)).get:
             raise IndexUnusable  # a marker
-        sql = f"""select entry, kind, content from {name} cross join {self._names[table]}
-            using (position) where entry >= ? and entry < ? and {_LIVE}
-            order by entry {"desc" if wanted.backwards else ""} limit coalesce(?, -1)"""
-        limit = wanted.limit if wanted.lists_entries and not wanted.tests else None
-        rows = (x for x in self._run(sql, (wanted.low, wanted.high, limit)) if wanted.has(x[0]))
-        return wanted.page((wanted.match(x, TableEntry(decode(*row))) for x, *row in rows), 0)
+        return _StagedIndex(self._connection, name, self._names[table]).read(question)
 
     def count(self, table: TableHandle, local: bool = False) -> int:
         if table not in self._counts:
@@ -238,3 +235,20 @@ class StagedRows:
         return self._counts[table]
 
     estimate = count
+
+
+class _StagedIndex(IndexReader):
+    """The index in the SQL table `entries`, of the rows in the SQL table `rows`."""
+
+    def __init__(self, connection: apsw.Connection, entries: str, rows: str) -> None:
+        self._run: Any = connection.execute
+        self._source = f"{entries} cross join {rows} using (position)"
+
+    def scan(self, question: RowsOf) -> Iterator[IndexRow]:
+        wanted = question.range
+        sql = f"""select entry, kind, content from {self._source}
+            where entry >= ? and entry < ? and {_LIVE}
+            order by entry {"desc" if question.backwards else ""} limit coalesce(?, -1)"""
+        stored = self._run(sql, (wanted.low, wanted.high, None if wanted.tests else question.limit))
+        rows = ((entry, TableEntry(decode(*row))) for entry, *row in stored if wanted.has(entry))
+        return islice(rows, question.limit)

@@ -6,6 +6,7 @@ all the slots of the family.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from itertools import islice
 from typing import Any
@@ -13,7 +14,8 @@ from typing import Any
 from ..base import limits
 from ..errors import UNAVAILABLE
 from ..storage.fetching import gather
-from ..storage.index_ranges import IndexPage, IndexRange, IndexUnusable
+from ..storage.index_questions import IndexResult, Question, RowsOf
+from ..storage.index_ranges import IndexUnusable
 from ..storage.indexes import key_of
 from ..storage.interface import ALL, KeyRange, Reader
 from ..storage.overlay import first_of_range
@@ -130,21 +132,22 @@ class ConvertedSlot:
             if after is None:
                 return
 
-    def read_index(self, wanted: IndexRange) -> IndexPage:
-        """Return a page of an index, like `Reader.read_index`.
+    def read_index(self, question: Question[Any]) -> IndexResult[Any]:
+        """Read a range of an index, like `Reader.read_index`.
 
         Raises IndexUnusable unless the conversions leave all its fields unchanged, because it has
         entries for old and new rows.
         """
+        wanted = question.range
         fields = wanted.index.fields
         unchanged = self._indexed
         if self.derived or (
             unchanged is not None and (fields is None or not {*fields} <= {*unchanged})
         ):
             raise IndexUnusable
-        matches, flags = self._reader.read_index(self._table, wanted._replace(substrings=()))
-        if wanted.form == "rows":
-            matches = [
-                (entry, self._converted_in_place(key_of(entry), row)) for entry, row in matches
-            ]
-        return IndexPage(matches, flags)
+        if wanted.substrings:
+            question = replace(question, range=wanted._replace(substrings=()))
+        value, flags = self._reader.read_index(self._table, question)
+        if isinstance(question, RowsOf):
+            value = [(entry, self._converted_in_place(key_of(entry), row)) for entry, row in value]
+        return IndexResult(value, flags)

@@ -9,7 +9,7 @@ from typing import Any
 
 from ..errors import UNAVAILABLE, SomaError
 from ..model.migration_spec import WrongVersion
-from ..storage.index_ranges import IndexPage, IndexRange
+from ..storage.index_questions import IndexResult, Question
 from ..storage.interface import ALL, KeyRange, TableHandle, TransactionReader
 from ..storage.readers import header_of
 from ..storage.rows import Item, Key, TableEntry, is_reserved_key
@@ -150,9 +150,9 @@ class MigratingReader:
         """Return whether some rows of a table may await a migration."""
         return self._converted(table) is not None
 
-    def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
+    def read_index[R](self, table: TableHandle, question: Question[R]) -> IndexResult[R]:
         slot = None if table in self._up_to_date else self._converted(table)
-        return self.raw.read_index(table, wanted) if slot is None else slot.read_index(wanted)
+        return self.raw.read_index(table, question) if slot is None else slot.read_index(question)
 
     def count(self, table: TableHandle, local: bool = False) -> int:
         slot = self._converted(table)

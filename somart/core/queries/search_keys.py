@@ -10,7 +10,8 @@ from functools import partial
 from ..base import limits
 from ..model.query_plan import Route
 from ..storage.fetching import gather
-from ..storage.index_ranges import IndexPage, IndexRange, IndexUnusable
+from ..storage.index_questions import EntriesAmong, EntriesMatching, IndexResult, KeySetOf
+from ..storage.index_ranges import IndexRange, IndexUnusable
 from ..storage.indexes import Index, key_of
 from ..storage.interface import TableHandle
 from ..txn.transaction import CURRENT
@@ -36,12 +37,13 @@ class SearchKeys:
         source = transaction.base, ranges  # a rehearsal's reader records no reads
         if source == self._source and (limit or not isinstance(self._keys, int)):
             return self._keys
-        read = partial(transaction.search_index, table)
-        pages = gather([partial(read, wanted.reading("key_set", limit)) for wanted in ranges])
-        if any(page.flags & x.forbidden for page, x in zip(pages, ranges, strict=True)):
+        questions = [KeySetOf(wanted, limit) for wanted in ranges]
+        results = gather([partial(transaction.search_index, table, one) for one in questions])
+        if any(result.flags & x.forbidden for result, x in zip(results, ranges, strict=True)):
             raise IndexUnusable
-        unlisted = sum(page.unlisted_keys for page in pages)
-        self._keys = unlisted or frozenset().union(*(page.key_set for page in pages))
+        unlisted = sum(size for size, _ in results if isinstance(size, int))
+        listed = [keys for keys, _ in results if not isinstance(keys, int)]
+        self._keys = unlisted or frozenset().union(*listed)
         self._source = source
         return self._keys
 
@@ -68,13 +70,15 @@ class Candidates:
         assert not isinstance(keys, int)
         return keys
 
-    def entries_in(self, wanted: IndexRange) -> IndexPage:
+    def entries_in(
+        self, wanted: IndexRange, limit: int, backwards: bool
+    ) -> IndexResult[list[bytes]]:
         """Read a page of another index, restricted to these keys."""
         read = partial(CURRENT.get().search_index, self._table)
         if isinstance(self._read(self._limit), int):
             with suppress(IndexUnusable):  # the store cannot test rows that it has not indexed yet
-                return read(wanted._replace(matching=self._ranges[0]))
-        return read(wanted._replace(among=self.keys()))
+                return read(EntriesMatching(wanted, limit, backwards, search=self._ranges[0]))
+        return read(EntriesAmong(wanted, limit, backwards, keys=self.keys()))
 
 
 class KeyOrder:
@@ -92,16 +96,16 @@ class KeyOrder:
         read = candidates.entries_in
         narrowed = [wanted._replace(intersection=None) for wanted in self._ranges]
         # One more entry shows whether the last group is complete.
-        pages = gather([partial(read, x.reading("keys", limit + 1, backwards)) for x in narrowed])
+        pages = gather([partial(read, wanted, limit + 1, backwards) for wanted in narrowed])
         groups: dict[bytes, set[str]] = {}
         incomplete = set()
-        for wanted, (matches, flags) in zip(narrowed, pages, strict=True):
+        for wanted, (entries, flags) in zip(narrowed, pages, strict=True):
             if flags:
                 raise IndexUnusable
-            for entry, _ in matches:
+            for entry in entries:
                 groups.setdefault(self._rank(wanted.index, entry), set()).add(key_of(entry))
-            if len(matches) > limit:
-                incomplete.add(self._rank(wanted.index, matches[-1][0]))
+            if len(entries) > limit:
+                incomplete.add(self._rank(wanted.index, entries[-1]))
         ranks = sorted(groups, reverse=backwards)
         end = min(map(ranks.index, incomplete), default=len(ranks))
         return [groups[rank] for rank in ranks[:end]], bool(incomplete)

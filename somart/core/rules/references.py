@@ -11,6 +11,7 @@ from ..base import limits
 from ..model.index_spec import parse_index
 from ..model.rule_spec import RuleRead, RuleSpec
 from ..storage.fetching import gather
+from ..storage.index_questions import EntriesOf, KeySetOf, RowsOf
 from ..storage.index_ranges import IndexRange, IndexUnusable
 from ..storage.indexes import index_of, key_of, keys_of
 from ..storage.interface import TableHandle
@@ -43,7 +44,7 @@ class Referrers:
         ranges = self._ranges(target) if rest is None else [rest]
         for wanted in ranges:
             with suppress(IndexUnusable):
-                matches, flags = transaction.read_index(table, wanted.reading("rows", limit))
+                matches, flags = transaction.read_index(table, RowsOf(wanted, limit))
                 if not flags & wanted.forbidden:
                     rest = wanted.after(matches[-1][0]) if len(matches) == limit else None
                     return [(key_of(entry), row) for entry, row in matches], rest
@@ -58,13 +59,13 @@ class Referrers:
         limit = limits.POSTGRES_KEY_LOCKS + 1 if self._is_in_database else None
         for wanted in self._ranges(target):
             with suppress(IndexUnusable):
-                page = transaction.read_index(table, wanted.reading("keys", limit))
-                if wanted.exact and not page.flags:
-                    if len(page.matches) == limit:
+                entries, flags = transaction.read_index(table, EntriesOf(wanted, limit))
+                if wanted.exact and not flags:
+                    if len(entries) == limit:
                         keys = self._key_set(wanted)
                         transaction.counted(table, keys[limit:])
                         return keys
-                    return keys_of(entry for entry, _ in page.matches)
+                    return keys_of(entries)
         return None
 
     def keys_of_any(self, targets: list[Value]) -> list[Key] | None:
@@ -87,10 +88,11 @@ class Referrers:
 
         They are not added to `rows_read`. Raises IndexUnusable.
         """
-        page = CURRENT.get().search_index(self._source.table, wanted.reading("key_set"))
-        if page.flags:
+        keys, flags = CURRENT.get().search_index(self._source.table, KeySetOf(wanted))
+        if flags:
             raise IndexUnusable
-        return sorted(page.key_set)
+        assert not isinstance(keys, int)
+        return sorted(keys)
 
     def _ranges(self, target: Value) -> Iterator[IndexRange]:
         """Yield a range for each type that the column may have: the key "7" is also the Int 7."""

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
 from ..storage.index_keys import FAILED, encode_value
+from ..storage.index_questions import RowsOf
 from ..storage.index_ranges import IndexUnusable
 from ..storage.indexes import key_of
 from ..storage.rows import Item, Key, TableEntry
@@ -39,8 +40,8 @@ class UniqueCheck(Check):
         """Return enough rows with these values to show a duplicate, if the index can tell."""
         with suppress(IndexUnusable):
             wanted = self._unique.index.select(values)
-            wanted = wanted.reading("rows", 2 if wanted.exact else None)
-            matches, flags = CURRENT.get().read_index(source.table, wanted)
+            question = RowsOf(wanted, 2 if wanted.exact else None)
+            matches, flags = CURRENT.get().read_index(source.table, question)
             if not flags & FAILED:
                 return [(key_of(entry), row) for entry, row in matches]
         return None

@@ -12,8 +12,19 @@ from typing import Any, NamedTuple
 
 from ..values import Value
 from .fetching import gather
+from .index_folds import Total
 from .index_keys import INVERTED, OTHER, VARIANT, decode_value, encode_value, successor
-from .index_ranges import IndexPage, IndexRange, IndexUnusable, Match, is_sortable
+from .index_questions import (
+    CountOf,
+    DistinctOf,
+    EntriesOf,
+    GroupsOf,
+    IndexResult,
+    IndexRow,
+    Question,
+    RowsOf,
+)
+from .index_ranges import IndexRange, IndexUnusable, is_sortable
 from .indexes import SEPARATOR, IndexColumn, key_of, keys_of
 from .interface import KeyRange, Reader, TableHandle
 from .rows import Key, TableEntry
@@ -58,8 +69,9 @@ class Cursor:
                     _KeyStream(reader, table, one._replace(last=backwards), values)
                 )
             else:
-                wanted = one.reading("rows" if values else "keys", None, backwards)
-                self._streams.append(_IndexStream(reader, table, wanted, order, ties, self._merges))
+                self._streams.append(
+                    _IndexStream(reader, table, one, order, backwards, values, ties, self._merges)
+                )
 
     @property
     def done(self) -> bool:
@@ -69,7 +81,7 @@ class Cursor:
     def rows_to_sort(self) -> int:
         """Count the rows of the ranges that even a short page reads whole."""
         of_indexes = (one for one in self._streams if isinstance(one, _IndexStream))
-        whole = (part for stream in of_indexes for part, is_whole in stream.rest if is_whole)
+        whole = (part.range for stream in of_indexes for part in stream.rest if part.is_whole)
         return sum(gather([partial(count, self._reader, self._table, part) for part in whole]))
 
     def read(self, most: int | None = None) -> list[Row]:
@@ -141,11 +153,16 @@ class _KeyStream:
             self.rest = rest._replace(before=last) if rest.last else rest._replace(after=last)
 
 
-class _IndexStream:
-    """One index range, like `_KeyStream`.
+class _Unread(NamedTuple):
+    """A part of an index range. If it `is_whole`, it must be read at once to be sorted."""
 
-    `rest` is a stack of its unread parts, each with whether it must be read whole to be sorted.
-    """
+    range: IndexRange
+    backwards: bool
+    is_whole: bool = False
+
+
+class _IndexStream:
+    """One index range, like `_KeyStream`. `rest` is a stack of its unread parts."""
 
     def __init__(
         self,
@@ -153,57 +170,61 @@ class _IndexStream:
         table: TableHandle,
         wanted: IndexRange,
         order: int | None,
+        backwards: bool,
+        values: bool,
         ties: int,
         is_merged: bool,
     ) -> None:
-        self._is_merged = is_merged
+        self._backwards, self._values, self._is_merged = backwards, values, is_merged
         self._reader, self._table, self._wanted = reader, table, wanted
         self._is_ordered = order is not None
         self._end = wanted.index.ordering
         self._first = self._end - (order or 0)
         self._columns = wanted.index.columns[self._first : self._end]
         is_whole = self._is_ordered and wanted.fixed < self._first
-        self._reversed = self._end - ties if wanted.backwards else 0
-        if wanted.backwards and wanted.fixed >= self._reversed:
-            wanted = wanted._replace(backwards=False)
-        self.rest = [(wanted, is_whole)]
+        self._reversed = self._end - ties if backwards else 0
+        self.rest = [_Unread(wanted, backwards and wanted.fixed < self._reversed, is_whole)]
         self.rows: list[tuple[bytes, Key, Any]] = []
 
     def fill(self, most: int | None) -> None:
         while self.rest and (most is None or len(self.rows) < most):
-            part, is_whole = self.rest[-1]
+            wanted, backwards, is_whole = self.rest[-1]
             # Backwards, one more entry shows whether the last row has further ties.
-            size = None if most is None or is_whole else most - len(self.rows) + part.backwards
-            part = part.reading(part.form, size, part.backwards)
-            matches, flags = _page(self._reader, self._table, part)
+            size = None if most is None or is_whole else most - len(self.rows) + backwards
+            if self._values:
+                page, flags = _read(self._reader, self._table, RowsOf(wanted, size, backwards))
+            else:
+                question = EntriesOf(wanted, size, backwards)
+                entries, flags = _read(self._reader, self._table, question)
+                page = list(zip(entries, repeat(None)))
             if flags and not all(is_sortable(column, flags) for column in self._columns):
                 raise IndexUnusable
-            rest: list[tuple[IndexRange, bool]] = []
-            if len(matches) == size:
-                matches, rest = self._divide(part, matches)
-            self.rows += self._sorted(matches)
+            rest: list[_Unread] = []
+            if len(page) == size:
+                page, rest = self._divide(wanted, backwards, page)
+            self.rows += self._sorted(page)
             self.rest[-1:] = rest
 
     def _divide(
-        self, part: IndexRange, matches: list[Match]
-    ) -> tuple[list[Match], list[tuple[IndexRange, bool]]]:
-        """Return the matches of a full page that no unread entry precedes, and the rest."""
-        last = matches[-1][0]
+        self, part: IndexRange, backwards: bool, page: list[IndexRow]
+    ) -> tuple[list[IndexRow], list[_Unread]]:
+        """Return the rows of a full page that no unread entry precedes, and the rest."""
+        last = page[-1][0]
         truncated = self._truncated_prefix(last)
-        if not (self._is_ordered and (truncated or part.backwards)):
-            return matches, [(part.after(last), False)]
+        if not (self._is_ordered and (truncated or backwards)):
+            return page, [_Unread(part.after(last, backwards), backwards)]
         tie = truncated
-        if part.backwards:
+        if backwards:
             equal = b"".join(part.index.parts(last)[: self._reversed])
             if not truncated or len(truncated) > len(equal):
                 tie, truncated = equal, b""
         low, high = max(part.low, tie), min(part.high, successor(tie))
-        settled = [match for match in matches if not match[0].startswith(tie)]
-        if part.backwards and len(settled) == len(matches) - 1:
-            return settled, [(part._replace(high=high), False)]
-        beyond = part._replace(high=low) if part.backwards else part._replace(low=high)
-        ties = part._replace(low=low, high=high, backwards=False)
-        return settled, [(beyond, False), (ties, bool(truncated))]
+        settled = [row for row in page if not row[0].startswith(tie)]
+        if backwards and len(settled) == len(page) - 1:
+            return settled, [_Unread(part._replace(high=high), backwards)]
+        beyond = part._replace(high=low) if backwards else part._replace(low=high)
+        ties = part._replace(low=low, high=high)
+        return settled, [_Unread(beyond, backwards), _Unread(ties, False, bool(truncated))]
 
     def _truncated_prefix(self, entry: bytes) -> bytes:
         """Return an entry up to its first hash that affects the order, or nothing."""
@@ -214,7 +235,7 @@ class _IndexStream:
                 return b"".join(parts[:n]) + parts[n][: index.room]
         return b""
 
-    def _sorted(self, matches: list[Match]) -> list[tuple[bytes, Key, Any]]:
+    def _sorted(self, matches: list[IndexRow]) -> list[tuple[bytes, Key, Any]]:
         if not matches:
             return []
         entries, values = zip(*matches, strict=True)
@@ -234,7 +255,7 @@ class _IndexStream:
             return repeat(b"")
         index, fixed = self._wanted.index, self._wanted.fixed
         may_repeat = index.has_items and any(one.has_items for one in index.columns[fixed:])
-        if self._wanted.backwards or fixed < self._first or may_repeat:
+        if self._backwards or fixed < self._first or may_repeat:
             return None
         if not self._is_merged and max(map(len, entries)) <= index.room:
             return repeat(b"")
@@ -256,11 +277,11 @@ class _IndexStream:
         return found, key, row
 
 
-def _page(reader: Reader, table: TableHandle, wanted: IndexRange) -> IndexPage:
-    page = reader.read_index(table, wanted)
-    if page.flags & wanted.forbidden:
+def _read[T](reader: Reader, table: TableHandle, question: Question[T]) -> IndexResult[T]:
+    result = reader.read_index(table, question)
+    if result.flags & question.range.forbidden:
         raise IndexUnusable
-    return page
+    return result
 
 
 def _value(column: IndexColumn, part: bytes, key: Key, row: TableEntry | None) -> Value:
@@ -274,12 +295,12 @@ def _value(column: IndexColumn, part: bytes, key: Key, row: TableEntry | None) -
 
 def count(reader: Reader, table: TableHandle, wanted: IndexRange) -> int:
     """Return the number of entries in a range."""
-    return int(_page(reader, table, wanted.reading("count")).matches[0][1])
+    return _read(reader, table, CountOf(wanted)).value
 
 
 def exists(reader: Reader, table: TableHandle, wanted: IndexRange) -> bool:
     """Return whether a range has an entry."""
-    return bool(_page(reader, table, wanted.reading("keys", 1)).matches)
+    return bool(_read(reader, table, EntriesOf(wanted, 1)).value)
 
 
 class Group(NamedTuple):
@@ -304,7 +325,11 @@ def groups(
     Unless they are `counted`, sizes are meaningless and each takes one seek. The first row is
     read for a value that its encoding does not determine, such as a Decimal or a long String.
     """
-    matches, flags = _page(reader, table, wanted.reading("groups" if counted else "distinct", most))
+    if counted:
+        matches, flags = _read(reader, table, GroupsOf(wanted, most))
+    else:
+        entries, flags = _read(reader, table, DistinctOf(wanted, most))
+        matches = list(zip(entries, repeat(1)))
     columns = wanted.index.columns[wanted.fixed :]
     if any(column.flags(flags) & (OTHER | VARIANT) for column in columns):
         raise IndexUnusable
@@ -324,7 +349,7 @@ def groups(
     return gather([partial(group, *match) for match in matches])
 
 
-def _plain_groups(wanted: IndexRange, matches: list[Match], flags: int) -> list[Group] | None:
+def _plain_groups(wanted: IndexRange, matches: list[Total], flags: int) -> list[Group] | None:
     """Return the groups of an index's last column, if their entries determine all values."""
     column, entries = wanted.index.columns[-1], [entry for entry, _ in matches]
     if column.descending or not entries or max(map(len, entries)) > wanted.index.room:

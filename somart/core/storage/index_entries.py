@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from functools import partial, reduce
 from itertools import islice
 from operator import or_
@@ -10,7 +11,8 @@ from sortedcontainers import SortedList  # type: ignore[import-untyped]
 
 from .deleted_runs import deleted_runs
 from .fetching import gather
-from .index_ranges import IndexPage, IndexRange, Match
+from .index_questions import Listing
+from .index_ranges import IndexRange
 from .indexes import FIRST, flags_of, key_of
 from .rows import Key
 
@@ -53,9 +55,11 @@ class SortedEntries:
             return 0
         return reduce(or_, [flags for flags, rows in self._markers.items() if rows], 0)
 
-    def entries(self, wanted: IndexRange) -> list[bytes]:
-        found = self._sorted.irange(wanted.low, wanted.high, (True, False), wanted.backwards)
-        return list(islice(wanted.passing(found), wanted.limit))
+    def entries(
+        self, wanted: IndexRange, limit: int | None = None, backwards: bool = False
+    ) -> list[bytes]:
+        found = self._sorted.irange(wanted.low, wanted.high, (True, False), backwards)
+        return list(islice(wanted.passing(found), limit))
 
     def count(self, wanted: IndexRange) -> int:
         if wanted.tests:
@@ -82,24 +86,18 @@ class ChangedEntries(SortedEntries):
                 self.by_key[key] = entries
         self.stale.clear()
 
-    def over(
-        self,
-        read: Callable[[IndexRange], IndexPage],
-        wanted: IndexRange,
-        row_of: Callable[[Key], object],
-    ) -> IndexPage:
-        """Return the rows or keys of a range, with these rows in place of those from `read`."""
-        if wanted.among is None:
-            entries = self.entries(wanted)
-        else:
-            in_range = self.entries(wanted._replace(limit=None))
-            entries = [entry for entry in in_range if key_of(entry) in wanted.among][: wanted.limit]
-        own = [wanted.match(entry, row_of(key_of(entry))) for entry in entries]
-        rest = wanted.through(own[-1][0]) if len(own) == wanted.limit else wanted
-        others: list[Match] = []
+    def over[Item](
+        self, read: Callable[[Listing[Item]], list[Item]], question: Listing[Item], own: list[Item]
+    ) -> list[Item]:
+        """Return a listing with the `own` items of these rows in place of those from `read`."""
+        entry_of, backwards, rest = question.entry_of, question.backwards, question
+        if len(own) == question.limit:
+            rest = replace(rest, range=rest.range.through(entry_of(own[-1]), backwards))
+        others: list[Item] = []
         while True:
-            matches, flags = read(rest)
-            others += [match for match in matches if key_of(match[0]) not in self.by_key]
-            if len(matches) != rest.limit or len(others) >= (wanted.limit or 0):
-                return wanted.page(own + others, flags | self.flags())
-            rest = rest.after(matches[-1][0])._replace(limit=4 * len(matches))
+            page = read(rest)
+            others += [item for item in page if key_of(entry_of(item)) not in self.by_key]
+            if len(page) != rest.limit or len(others) >= (question.limit or 0):
+                return question.merged([own, others])
+            following = rest.range.after(entry_of(page[-1]), backwards)
+            rest = replace(rest, range=following, limit=4 * len(page))

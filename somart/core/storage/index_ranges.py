@@ -1,19 +1,15 @@
-"""Ranges of an index: how conditions become bounds, and what a read of a range returns."""
+"""Ranges of an index: how conditions become bounds. `index_questions.py` reads them."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from functools import partial
-from itertools import groupby
-from operator import itemgetter
-from typing import Any, Literal, NamedTuple
+from typing import Any, NamedTuple
 
 from ..base import limits
 from ..values import Value
 from ..values.string_order import ends_in_microseconds
 from .entry_tests import EntryTest, passing
 from .index_encoders import prefix_encoder
-from .index_folds import Ranking
 from .index_keys import (
     ANY_VALUE,
     BYTES,
@@ -32,20 +28,11 @@ from .index_keys import (
     encode_value,
     successor,
 )
-from .indexes import FIRST, SEPARATOR, Index, IndexColumn, index_key_of
+from .indexes import FIRST, SEPARATOR, Index, IndexColumn
 from .narrowing import Intersection, Substrings
 
-Form = Literal["rows", "keys", "count", "groups", "distinct", "fold", "key_set"]
 ColumnTest = tuple[str, Value]
 """An operator and its right operand: ==, <, <=, >, >=, `starts_with`, or != with `()`."""
-
-Match = tuple[bytes, Any]
-"""An entry with its row (`rows`) or None (`keys`), or the first entry of an index key with the
-number of its entries (`groups`) or any positive number (`distinct`). `count` gives a single match,
-an empty entry with the number. `fold` gives the totals of `index_folds.py`, or none if the index
-has markers. `key_set` gives an empty entry with the keys of the rows that have an entry in each of
-the `item_ranges`. If they exceed the `limit`, a remote store gives their number instead.
-"""
 
 _COMPARABLE = {
     UNIT: ANY_VALUE,
@@ -67,20 +54,16 @@ class ItemRange(NamedTuple):
 
 
 class IndexRange(NamedTuple):
-    """The entries from `low` up to but excluding `high`, or the first `limit` matches among them.
+    """The entries from `low` up to but excluding `high` that pass the `tests`.
 
     * `fixed`: how many leading columns have the same value in all of them.
     * `conditions`: the comparisons that it stands for, each with the number of its column.
     * `forbidden`: the type flags with which one of those could fail.
     * `exact`: whether the rows of all entries satisfy the conditions on the index key.
     * `machine`: the table of the states, if the index has any.
-    * `backwards`: reverses the order of `rows` and `keys`, including that of ties.
-    * `intersection`, `substrings`: let a store skip some of the `rows` or `keys`.
-    * `among`: restricts `keys` to the entries of these rows, which come from a `key_set`.
-    * `matching`: does the same for a `key_set` of which the store has given only the size.
-    * `ranking`: restricts a `fold` to its first groups.
-    * `tests`: restrict `rows`, `keys` and a `count` to the entries that pass them. The `key_set` of
-      a whole index without items may have one, of its first column.
+    * `intersection`, `substrings`: let a store skip some entries when it lists them.
+
+    The key set of a whole index without items may have one test, of its first column.
     """
 
     index: Index  # type: ignore[assignment]
@@ -93,21 +76,7 @@ class IndexRange(NamedTuple):
     machine: Any = None
     intersection: Intersection | None = None
     substrings: Substrings = ()
-    among: frozenset[str] | None = None
-    matching: IndexRange | None = None
-    ranking: Ranking | None = None
     tests: tuple[EntryTest, ...] = ()
-    form: Form = "rows"
-    limit: int | None = None
-    backwards: bool = False
-
-    @property
-    def lists_entries(self) -> bool:
-        return self.form in ("rows", "keys")
-
-    def reading(self, form: Form, limit: int | None = None, backwards: bool = False) -> IndexRange:
-        """Return a request for this range."""
-        return _range_of((*self[:14], form, limit and min(limit, 1 << 62), backwards))
 
     def passing(self, entries: Iterable[bytes]) -> Iterable[bytes]:
         """Return those of some entries within its bounds that pass its tests, lazily."""
@@ -133,8 +102,20 @@ class IndexRange(NamedTuple):
                 ranges.append(ItemRange(start, successor(start), whole))
         return ranges
 
+    def of_each_item(self) -> list[IndexRange]:
+        """Return the ranges whose common rows are its key set. They have no intersection."""
+        if not self.index.has_items:
+            return [self._replace(intersection=None)]
+        last = len(self.index.columns) - 1
+        conditions = tuple(condition for condition in self.conditions if condition[0] != last)
+        plain = self._replace(conditions=conditions, intersection=None)
+        return [
+            plain._replace(low=item.low, high=item.high, fixed=last + 1 if item.whole else last)
+            for item in self.item_ranges()
+        ]
+
     def intervals(self) -> list[tuple[bytes, bytes]]:
-        """Return the bounds of the entries in the `key_set` of an index without items."""
+        """Return the bounds of the entries in the key set of an index without items."""
         if not self.tests:
             return [(self.low, self.high)]
         (test,) = self.tests
@@ -142,72 +123,23 @@ class IndexRange(NamedTuple):
         return list(zip(test.edges[::2], test.edges[1::2], strict=True))
 
     def is_in_key_set(self, entries: Sequence[bytes]) -> bool:
-        """Return whether a row with these entries belongs to the range's `key_set`."""
+        """Return whether a row with these entries belongs to the range's key set."""
         if not self.index.has_items:
             return any(map(self.has, entries))
         return all(any(x.low <= entry < x.high for entry in entries) for x in self.item_ranges())
 
-    def after(self, entry: bytes) -> IndexRange:
-        """Return what follows an entry in its direction."""
+    def after(self, entry: bytes, backwards: bool = False) -> IndexRange:
+        """Return what follows an entry in a direction."""
         if carried := self.index.carried:  # an update of those must not bring the row back
             start = b"".join(self.index.parts(entry)[:-carried])
-            if self.backwards:
+            if backwards:
                 return self._replace(high=max(start, self.low))
             return self._replace(low=min(successor(start), self.high))
-        return self._replace(high=entry) if self.backwards else self._replace(low=entry + b"\0")
+        return self._replace(high=entry) if backwards else self._replace(low=entry + b"\0")
 
-    def through(self, entry: bytes) -> IndexRange:
-        """Return the part up to and including an entry in its direction."""
-        return self._replace(low=entry) if self.backwards else self._replace(high=entry + b"\0")
-
-    def page(self, matches: Iterable[Match], flags: int) -> IndexPage:
-        """Return the result for the matches of disjoint sets of rows."""
-        if self.form == "count":
-            return IndexPage([(b"", sum(number for _, number in matches))], flags)
-        if self.form == "key_set":
-            return IndexPage([(b"", _united([keys for _, keys in matches]))], flags)
-        if self.form == "fold" and (packing := self.index.packing):
-            totals = [] if flags else packing.leaders(packing.merge(matches), self.ranking)
-            return IndexPage(totals[: self.limit], flags)
-        found = sorted(matches, key=itemgetter(0), reverse=self.backwards)
-        if not self.lists_entries:
-            groups = (list(one) for _, one in groupby(found, lambda match: index_key_of(match[0])))
-            found = [(group[0][0], sum(number for _, number in group)) for group in groups]
-        return IndexPage(found[: self.limit], flags)
-
-    def match(self, entry: bytes, row: Any) -> Match:
-        """Return what one entry contributes to `page`."""
-        return entry, row if self.form == "rows" else None if self.form == "keys" else 1
-
-
-def _united(parts: Sequence[frozenset[str] | int]) -> frozenset[str] | int:
-    """Return the union of disjoint sets of keys, or its size if any part is only a size."""
-    sets = [part for part in parts if not isinstance(part, int)]
-    sizes = [part for part in parts if isinstance(part, int)]
-    return sum(sizes) + sum(map(len, sets)) if sizes else frozenset().union(*sets)
-
-
-_range_of: Callable[[tuple[Any, ...]], IndexRange] = partial(tuple.__new__, IndexRange)
-"""Takes all fields, and is several times faster than the constructor."""
-
-
-class IndexPage(NamedTuple):
-    """The result of a read, and the type flags of the whole index. Only the last page is short."""
-
-    matches: list[Match]
-    flags: int
-
-    @property
-    def unlisted_keys(self) -> int:
-        """The size of a `key_set` that has stayed in the store, or else 0."""
-        keys = self.matches[0][1]
-        return keys if isinstance(keys, int) else 0
-
-    @property
-    def key_set(self) -> frozenset[str]:
-        """The result of a read in that form, unless it has `unlisted_keys`."""
-        keys: frozenset[str] = self.matches[0][1]
-        return keys
+    def through(self, entry: bytes, backwards: bool) -> IndexRange:
+        """Return the part up to and including an entry in a direction."""
+        return self._replace(low=entry) if backwards else self._replace(high=entry + b"\0")
 
 
 class IndexUnusable(Exception):
@@ -305,7 +237,7 @@ def intersected(
     """Return a range whose entries must also occur with other values in the column `number`.
 
     The range fixes that column, or bounds it by a prefix. It stays `exact` if no value is left out,
-    but a store must apply the intersection only to a `key_set`.
+    but a store must apply the intersection only to a key set.
     """
     column, own_parts = wanted.index.columns[number], wanted.index.parts(wanted.low)
     head = b"".join(own_parts[:number])
@@ -338,19 +270,21 @@ def prefix_selector(
     """Specialise `general`, which selects by equality with the operands at `positions`.
 
     For Ints, Strings and Bools, only the bounds and conditions of a range depend on the values.
+    The index must have no states.
     """
     fixed = len(positions)
     columns = [(column.spec, column.encode) for column in index.columns[:fixed]]
     encode = prefix_encoder(columns, positions, index.room)
-    other_fields: dict[tuple[type, ...], tuple[Any, ...]] = {}
+    by_classes: dict[tuple[type, ...], IndexRange] = {}
 
     def select_prefix(operands: Sequence[Value]) -> IndexRange:
         prefix, conditions, classes = encode(operands)
-        if rest := other_fields.get(classes):
-            return _range_of((index, prefix + FIRST, prefix + b"\xff", fixed, conditions, *rest))
+        if like := by_classes.get(classes):
+            low, high = prefix + FIRST, prefix + b"\xff"
+            return IndexRange(index, low, high, fixed, conditions, like.forbidden, like.exact)
         wanted = general(operands)
         if {*classes} <= {int, str, bool}:
-            other_fields[classes] = wanted[IndexRange._fields.index("forbidden") :]
+            by_classes[classes] = wanted
         return wanted
 
     return select_prefix

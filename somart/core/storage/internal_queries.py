@@ -4,6 +4,7 @@ from contextlib import suppress
 from heapq import nsmallest
 
 from .hints import hinted, pages
+from .index_questions import RowsOf
 from .index_ranges import IndexRange, IndexUnusable
 from .indexes import key_of
 from .interface import HintSource, Reader, TableHandle
@@ -28,5 +29,5 @@ def indexed_rows(
     reader: Reader, table: TableHandle, wanted: IndexRange, limit: int | None = None
 ) -> list[Item]:
     """Return the first rows of a range of one of the runtime's indexes. Raises IndexUnusable."""
-    matches = reader.read_index(table, wanted.reading("rows", limit)).matches
-    return [(key_of(entry), row) for entry, row in matches]
+    rows = reader.read_index(table, RowsOf(wanted, limit)).value
+    return [(key_of(entry), row) for entry, row in rows]

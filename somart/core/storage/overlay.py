@@ -5,17 +5,30 @@ still committing, and for the earlier values that a snapshot keeps.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 from heapq import merge
 from operator import itemgetter
-from typing import Any
+from typing import Any, override
 
 from .fetching import gather
+from .index_questions import (
+    CountOf,
+    EntriesAmong,
+    EntriesOf,
+    IndexReader,
+    IndexResult,
+    IndexRow,
+    KeySetOf,
+    Question,
+    RowsOf,
+)
+from .index_ranges import IndexRange
+from .indexes import key_of
 from .readers import ALL, KeyRange, TransactionReaderOf
 from .rows import Item, Key, TableEntry, is_reserved_key
 from .table_writes import Changed, TableWrites
 lazy from .index_entries import ChangedEntries
-lazy from .index_ranges import IndexPage, IndexRange, IndexUnusable, Match
 
 _MISSING: Any = sentinel("_MISSING")
 _RECOUNTED = 64
@@ -90,31 +103,14 @@ class Overlay[T]:
 
     # --- indexes ----------------------------------------------------------------------------------
 
-    def read_index(self, table: T, wanted: IndexRange) -> IndexPage:
+    def read_index[R](self, table: T, question: Question[R]) -> IndexResult[R]:
+        wanted = question.range
         if not (self.writes and (self._changed(table) or self._changed(wanted.machine))):
-            return self.base.read_index(table, wanted)
-        if wanted.matching is not None:  # `base` would test the words of the old rows
-            raise IndexUnusable
+            return self.base.read_index(table, question)
         if wanted.intersects_links:  # `base` would skip the entries that a new link completes
-            wanted = wanted._replace(intersection=None)
-        read = partial(self.base.read_index, table)
+            question = replace(question, range=wanted._replace(intersection=None))
         own = self._changed_entries(table, wanted)
-        if wanted.lists_entries:
-            return own.over(read, wanted, partial(self._row, table))
-        if wanted.form == "key_set":
-            page = read(wanted._replace(limit=None))
-            written = {key for key, entries in own.by_key.items() if wanted.is_in_key_set(entries)}
-            matches: list[Match] = [(b"", page.key_set.difference(own.by_key)), (b"", written)]
-        elif wanted.form == "count" and len(own.by_key) <= _RECOUNTED:
-            reads = [partial(_entries, self.base.get, table, wanted, key) for key in own.by_key]
-            found: list[Any] = gather([partial(read, wanted), *reads])
-            page, *replaced = found
-            hidden = sum(wanted.has(entry) for old in replaced for entry in old)
-            matches = [*page.matches, (b"", own.count(wanted) - hidden)]
-        else:
-            page = own.over(read, wanted.reading("keys"), partial(self._row, table))
-            matches = [(entry, 1) for entry, _ in page.matches]
-        return wanted.page(matches, page.flags | own.flags())
+        return _OverlaidIndex(self.base, table, own, self._row).read(question)
 
     def _changed_entries(self, table: T, wanted: IndexRange) -> ChangedEntries:
         """Return the entries of the rows whose value or state differs from that in `base`."""
@@ -166,6 +162,60 @@ class Overlay[T]:
 
     def abort(self) -> None:
         self.base.abort()
+
+
+class _OverlaidIndex[T](IndexReader):
+    """An index of `base`, with the `own` entries of the changed rows, which `get` returns."""
+
+    def __init__(
+        self,
+        base: TransactionReaderOf[T],
+        table: T,
+        own: ChangedEntries,
+        get: Callable[[T, Key], TableEntry | None],
+    ) -> None:
+        self._base, self._table, self._own, self._get = base, table, own, get
+        self.flags = own.flags()
+
+    def _read_base[R](self, question: Question[R]) -> R:
+        value, flags = self._base.read_index(self._table, question)
+        self.flags |= flags
+        return value
+
+    def scan(self, question: RowsOf) -> list[IndexRow]:
+        entries = self._own.entries(question.range, question.limit, question.backwards)
+        rows = [(entry, self._get(self._table, key_of(entry))) for entry in entries]
+        return self._own.over(self._read_base, question, rows)
+
+    @override
+    def entries(self, question: EntriesOf) -> list[bytes]:
+        entries = self._own.entries(question.range, question.limit, question.backwards)
+        return self._own.over(self._read_base, question, entries)
+
+    @override
+    def entries_among(self, question: EntriesAmong) -> list[bytes]:
+        in_range = self._own.entries(question.range, None, question.backwards)
+        entries = [entry for entry in in_range if key_of(entry) in question.keys]
+        return self._own.over(self._read_base, question, entries[: question.limit])
+
+    @override
+    def count(self, question: CountOf) -> int:
+        wanted, changed = question.range, self._own.by_key
+        if len(changed) > _RECOUNTED:
+            return super().count(question)
+        reads = [partial(_entries, self._base.get, self._table, wanted, key) for key in changed]
+        results: list[Any] = gather([partial(self._read_base, question), *reads])
+        stored, *replaced = results
+        hidden = sum(wanted.has(entry) for old in replaced for entry in old)
+        return int(stored) - hidden + self._own.count(wanted)
+
+    @override
+    def key_set(self, question: KeySetOf) -> frozenset[str] | int:
+        wanted, changed = question.range, self._own.by_key
+        stored = self._read_base(KeySetOf(wanted))
+        assert not isinstance(stored, int)
+        written = {key for key, entries in changed.items() if wanted.is_in_key_set(entries)}
+        return stored.difference(changed) | written
 
 
 def _present(own: Changed) -> list[Item]:

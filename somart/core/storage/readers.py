@@ -7,7 +7,7 @@ from ..model.slot_properties import SlotRules
 from .narrowing import Substrings
 from .rows import Item, Key, TableEntry
 from .table_writes import TableWrites
-lazy from .index_ranges import IndexPage, IndexRange
+lazy from .index_questions import IndexResult, Question
 
 # `T` is a `TableHandle`. mypy rejects the table classes if that protocol is declared as a bound.
 
@@ -73,8 +73,8 @@ class ReaderOf[T](Protocol):
     def stream(self, table: T) -> Iterable[Item]:
         """Return the same as `scan` of all keys; lazily if the table is larger than memory."""
 
-    def read_index(self, table: T, wanted: IndexRange) -> IndexPage:
-        """Read a page of an index, for `cursor.py`. Raises IndexUnusable."""
+    def read_index[R](self, table: T, question: Question[R]) -> IndexResult[R]:
+        """Read a range of an index, through an `IndexReader`. Raises IndexUnusable."""
 
     def count(self, table: T, local: bool = False) -> int:
         """Return the number of keys. With `local`, a sharded table counts this node's share."""

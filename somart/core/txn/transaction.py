@@ -7,23 +7,24 @@ transaction's own writes, and the store applies the writes atomically after the 
 from collections.abc import AsyncIterator, Callable, Collection, Generator, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import islice
 from time import thread_time
 from types import CoroutineType, coroutine
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 
 from ..base import limits
 from ..context.call_context import CAUSE, CallContext
 from ..errors import FINAL, READ_LIMIT, SomaError, type_error
 from ..storage.fetching import combined, fetch_all, gather
+from ..storage.index_questions import IndexResult, Limited, Question, size_of
 from ..storage.interface import ALL, KeyRange, NotFetched, RowKey, TableHandle, TransactionReader
 from ..storage.overlay import Overlay
 from ..storage.readers import header_of
 from ..storage.rows import Item, Key, TableEntry, distinct_rows
 from ..storage.table_writes import TableWrites
-lazy from ..storage.index_ranges import IndexPage, IndexRange
+lazy from ..storage.index_ranges import IndexRange
 lazy from .event_hub import Event
 lazy from .eviction_cursor import EvictionCursor
 
@@ -445,29 +446,33 @@ class Transaction(Overlay[TableHandle]):
             return self.counted(table, rows)
         return (self.counted(table, [row])[0] for row in rows)
 
-    def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
+    def read_index[R](self, table: TableHandle, question: Question[R]) -> IndexResult[R]:
         if not (self.writes or self.row_limit):  # a join does this for each of its rows
-            page = self.base.read_index(table, wanted)
-            self.rows_read += len(page.matches)
-            return page
-        is_count = wanted.form == "count"
-        page = super().read_index(table, wanted if is_count else self._limited(wanted))
-        self.counted(table, page.matches)
-        return page
+            result = self.base.read_index(table, question)
+            self.rows_read += size_of(result.value)
+            return result
+        if isinstance(question, Limited) and self._exceeds_row_limit(question.limit):
+            question = cast("Question[R]", replace(question, limit=self.row_limit + 1))
+        result = super().read_index(table, question)
+        self.count_row(table, size_of(result.value))
+        return result
 
-    def search_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
+    def search_index[R](self, table: TableHandle, question: Question[R]) -> IndexResult[R]:
         """Read keys without adding them to `rows_read`, as a search does before it loads rows."""
-        return super().read_index(table, wanted)
+        return super().read_index(table, question)
 
-    def _limited[R: (KeyRange, IndexRange)](self, wanted: R) -> R:
+    def _exceeds_row_limit(self, limit: int | None) -> bool:
+        return self.row_limit > 0 and (limit is None or limit > self.row_limit)
+
+    def _limited(self, wanted: KeyRange) -> KeyRange:
         """Shorten a range to what exceeds the row limit, so that the rest is never loaded."""
-        if self.row_limit and (wanted.limit is None or wanted.limit > self.row_limit):
+        if self._exceeds_row_limit(wanted.limit):
             return wanted._replace(limit=self.row_limit + 1)
         return wanted
 
-    def count_row(self, table: TableHandle) -> None:
-        """Add a lookup to `rows_read`. Raises SomaError beyond `row_limit`."""
-        self.rows_read += 1
+    def count_row(self, table: TableHandle, lookups: int = 1) -> None:
+        """Add some lookups to `rows_read`. Raises SomaError beyond `row_limit`."""
+        self.rows_read += lookups
         if self.row_limit:
             self._check_row_limit(table)
 

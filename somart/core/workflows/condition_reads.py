@@ -10,7 +10,7 @@ from ..storage.rows import Item, Key, TableEntry
 from ..txn.transaction import CURRENT, Transaction, drive
 from ..values import Value
 from .run_table import uncounted
-lazy from ..storage.index_ranges import IndexPage, IndexRange
+lazy from ..storage.index_questions import IndexResult, Question
 
 
 class ConditionReads(Overlay[TableHandle]):
@@ -67,10 +67,10 @@ class ConditionReads(Overlay[TableHandle]):
     def count(self, table: TableHandle, local: bool = False) -> int:
         return self.base.count(self._whole(table), local)
 
-    def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
-        if wanted.machine is not None:
-            self._whole(wanted.machine)
-        return self.base.read_index(self._whole(table), wanted)
+    def read_index[R](self, table: TableHandle, question: Question[R]) -> IndexResult[R]:
+        if question.range.machine is not None:
+            self._whole(question.range.machine)
+        return self.base.read_index(self._whole(table), question)
 
     def touch(self, table: TableHandle, key: Key) -> None:
         """Leave the order of eviction alone, since this read is not the program's."""

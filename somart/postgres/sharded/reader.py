@@ -1,6 +1,7 @@
 """The `Reader` of a sharded store. It passes each read on to the databases that can answer it."""
 
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from functools import partial, reduce
 from itertools import chain
 from operator import or_
@@ -11,7 +12,8 @@ import trio
 from ...core.base import limits
 from ...core.errors import UNAVAILABLE, SomaError
 from ...core.storage.fetching import Missing, fetch_all, gather
-from ...core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable
+from ...core.storage.index_questions import FoldOf, IndexResult, Listing, Question
+from ...core.storage.index_ranges import IndexRange, IndexUnusable
 from ...core.storage.interface import ALL, KeyRange, NotFetched, RunPlan, TableHandle
 from ...core.storage.overlay import first_of_range
 from ...core.storage.rows import Item, Key, TableEntry
@@ -20,6 +22,7 @@ from ...core.txn.transaction import CURRENT, ReadOnlyTransaction
 from ..store.cached.cached_read import CachedRead
 from ..store.cached.ranges import PageRead
 from ..store.layout.table import PostgresTable, RowId, in_table
+from ..store.reads.index_reader import DatabaseIndexReader
 from ..store.reads.reader import NodeTable, PostgresPreview, PostgresReader
 from .layout import Names, in_order, key_of_entries, key_of_range
 from .table import ShardedTable
@@ -250,12 +253,9 @@ class ShardedReader:
 
     # --- ranges -----------------------------------------------------------------------------------
 
-    def _record(
-        self, names: Names, reads: Sequence[PageRead | CachedRead], last: bytes | None
-    ) -> None:
-        """Record a read of each database. Changes beyond a page's `last` row are no conflict."""
-        for name, read in zip(names, reads, strict=True):
-            self.part(name).record(read if last is None or len(names) == 1 else read.through(last))
+    def _record(self, name: str, read: PageRead | CachedRead, last: bytes | None) -> None:
+        """Record a read. Changes beyond the `last` row of a merged page are no conflict."""
+        self.part(name).record(read if last is None else read.through(last))
 
     def _range(self, table: ShardedTable, wanted: KeyRange, values: bool) -> list[Any]:
         names = self._sources(table, key_of_range(wanted))
@@ -263,9 +263,10 @@ class ShardedReader:
         reads, pages = zip(*results, strict=True)
         rows = dict(chain(*pages)) if values else dict.fromkeys(chain(*pages))
         keys, last = first_of_range(sorted(rows), wanted), None
-        if keys and len(keys) == wanted.limit:
+        if len(names) > 1 and keys and len(keys) == wanted.limit:
             last = reads[0].tables[0].encode_key(keys[0 if wanted.last else -1])
-        self._record(names, reads, last)
+        for name, read in zip(names, reads, strict=True):
+            self._record(name, read, last)
         return [(key, rows[key]) for key in keys] if values else keys
 
     def keys(self, table: ShardedNodeTable, wanted: KeyRange = ALL) -> list[Key]:
@@ -295,28 +296,34 @@ class ShardedReader:
         sizes = [table.part(name).estimate for name in self.placement.members]
         return max(sizes) if self.placement.is_reference(table.name) else sum(sizes)
 
-    def read_index(self, table: ShardedNodeTable, wanted: IndexRange) -> IndexPage:
+    def read_index[R](self, table: ShardedNodeTable, question: Question[R]) -> IndexResult[R]:
         if not isinstance(table, ShardedTable):
-            return self.own.read_index(table, wanted)
-        machine = wanted.machine
+            return self.own.read_index(table, question)
+        wanted, machine = question.range, question.range.machine
         names = self._sources(table, self._key_of_entries(table, wanted))
         if machine is not None and not self._is_beside(machine, table):
             raise IndexUnusable
+        of_each: Question[Any] = question
+        if isinstance(of_each, FoldOf) and len(names) > 1:
+            of_each = FoldOf(wanted)  # a group may span shards, so only its total can be ranked
 
-        def read(
-            part: PostgresReader, own: PostgresTable
-        ) -> tuple[PageRead | CachedRead, IndexPage]:
+        def ask(part: PostgresReader, own: PostgresTable) -> tuple[DatabaseIndexReader, R]:
+            index = part.index_reader(own, wanted.index)
+            if machine is None:
+                return index, of_each.ask(index)
             name = next(name for name, one in table.parts.items() if one is own)
-            states = machine and machine.parts[name]
-            ranking = wanted.ranking if len(names) == 1 else None  # a group may span shards
-            return part.index_read(own, wanted._replace(machine=states, ranking=ranking))
+            with_states = wanted._replace(machine=machine.parts[name])
+            return index, replace(of_each, range=with_states).ask(index)
 
-        reads, pages = zip(*self._each(table, names, read), strict=True)
-        matches, flags = zip(*pages, strict=True)
-        page = wanted.page(chain(*matches), reduce(or_, flags))
-        is_full = wanted.lists_entries and len(page.matches) == wanted.limit
-        self._record(names, reads, page.matches[-1][0] if is_full else None)
-        return page
+        indexes, values = zip(*self._each(table, names, ask), strict=True)
+        value: Any = question.merged(values)
+        last = None
+        if len(names) > 1 and isinstance(question, Listing) and len(value) == question.limit:
+            last = question.entry_of(value[-1])
+        for name, index in zip(names, indexes, strict=True):
+            for read in index.reads:
+                self._record(name, read, last)
+        return IndexResult(value, reduce(or_, [index.flags for index in indexes]))
 
     def _is_beside(self, machine: TableHandle, table: ShardedTable) -> bool:
         """Return whether each row is in the same database as the state of its key."""

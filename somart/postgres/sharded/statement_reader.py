@@ -4,7 +4,8 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import NoReturn
 
-from ...core.storage.index_ranges import IndexPage, IndexRange
+from ...core.storage.index_questions import IndexResult, Question
+from ...core.storage.index_ranges import IndexRange
 from ...core.storage.interface import ALL, KeyRange, NotFetched, RunPlan
 from ...core.storage.rows import Item, Key, TableEntry
 from ...core.txn.prefetch.fetched_tables import FetchedTable, Listing
@@ -75,8 +76,8 @@ class ShardStatementReader(ShardedReader):
     def count(self, table: ShardedNodeTable, local: bool = False) -> int:
         return self.statement.count(self._table(table, ALL))
 
-    def read_index(self, table: ShardedNodeTable, wanted: IndexRange) -> IndexPage:
-        return self.statement.read_index(self._table(table, wanted), wanted)
+    def read_index[R](self, table: ShardedNodeTable, question: Question[R]) -> IndexResult[R]:
+        return self.statement.read_index(self._table(table, question.range), question)
 
     def fetched_table(self, table: ShardedNodeTable) -> FetchedTable | None:
         """See `StatementReader.fetched_table`."""

@@ -17,6 +17,7 @@ from somart.core.model.slot_properties import SlotRules
 from somart.core.storage import cursor as cursor_module
 from somart.core.storage.cursor import Cursor, count, groups
 from somart.core.storage.index_keys import encode_value
+from somart.core.storage.index_questions import KeySetOf
 from somart.core.storage.index_ranges import IndexUnusable, intersected, select
 from somart.core.storage.indexes import index_of
 from somart.core.storage.interface import Mode, RunPlan
@@ -203,8 +204,8 @@ def test_a_merge_of_many_ranges_reads_about_one_entry_of_each(seed, monkeypatch)
         for n in range(2000)
     }
     rows.commit(stored)
-    read, page = [], cursor_module._page
-    monkeypatch.setattr(cursor_module, "_page", lambda *a: read.append(page(*a)) or read[-1])
+    read, page = [], cursor_module._read
+    monkeypatch.setattr(cursor_module, "_read", lambda *a: read.append(page(*a)) or read[-1])
     ranges = [select(index, [tag], []) for tag in tags]
     cursor = Cursor(rows.begin(), rows.table, ranges, 1, backwards)
     found = cursor.read(size)
@@ -244,12 +245,12 @@ def test_a_write_that_changes_a_key_set_conflicts_on_every_replica():
     rows, changes = Rows(index.text), 0
     for _ in range(200):
         reader = rows.begin()
-        before = reader.read_index(rows.table, wanted.reading("key_set"))
+        before = reader.read_index(rows.table, KeySetOf(wanted))
         (span,) = [part.span() for part in reader.base.reads.parts]
         row = {"g": rng.randrange(2), "words": rng.sample(["a", "ab", "b", "c"], 2)}
         key = rng.choice("klmn")
         rows.commit({key: rng.choice([row, row, None])})
-        is_changed = rows.begin().read_index(rows.table, wanted.reading("key_set")) != before
+        is_changed = rows.begin().read_index(rows.table, KeySetOf(wanted)) != before
         assert is_changed == (reader.base.reads.conflict() is not None)
         assert span.conflicts_with(key, rows.table.entry(key), None) or not is_changed
         changes += is_changed

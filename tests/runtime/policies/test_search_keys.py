@@ -291,7 +291,7 @@ def test_the_database_counts_and_pages_many_keys_without_sending_them(backend, m
 
     def record(read, *result):
         receive(read, *result)
-        unlisted.append(read.page.unlisted_keys)
+        unlisted.append(read.unlisted_keys)
 
     async def main():
         async with filled(backend) as app:

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from somart.core.model.slot_properties import SlotRules
 from somart.core.storage.entities import HistoryRecord
-from somart.core.storage.index_ranges import IndexPage, IndexRange
+from somart.core.storage.index_questions import IndexReader, IndexRow, RowsOf
 from somart.core.storage.indexes import FIRST, flags_of
 from somart.core.storage.interface import KeyRange
 from somart.core.storage.rows import Item, Key, TableEntry, TransitionEntry, is_reserved_key
@@ -66,19 +66,22 @@ class Snapshot(NamedTuple):
     def count(self, table: str) -> int:
         return len(self.scan(table, KeyRange()))
 
-    def read_index(self, table: str, wanted: IndexRange) -> IndexPage:
-        matches, flags = [], 0
-        for key, row in self.scan(table, KeyRange()):
-            entries = wanted.index.entries(key, row, self.get(wanted.index.machine, key))
-            if wanted.form == "key_set" and wanted.is_in_key_set(entries):
-                matches.append((b"", {key}))
-            is_listed = wanted.form != "key_set" and (wanted.among is None or key in wanted.among)
-            for entry in entries:
+
+class SnapshotIndex(IndexReader):
+    """An index of a table in a snapshot, which is computed from all its rows."""
+
+    def __init__(self, snapshot: Snapshot, table: str) -> None:
+        self._snapshot, self._table = snapshot, table
+
+    def scan(self, question: RowsOf) -> list[IndexRow]:
+        snapshot, wanted, rows = self._snapshot, question.range, []
+        for key, row in snapshot.scan(self._table, KeyRange()):
+            for entry in wanted.index.entries(key, row, snapshot.get(wanted.index.machine, key)):
                 if entry < FIRST:
-                    flags |= flags_of(entry)
-                elif is_listed and wanted.low <= entry < wanted.high:
-                    matches.append(wanted.match(entry, row))
-        return wanted.page(matches, flags)
+                    self.flags |= flags_of(entry)
+                elif wanted.has(entry):
+                    rows.append((entry, row))
+        return question.merged([rows])
 
 
 Read = Callable[[Snapshot], Any]

@@ -6,6 +6,7 @@ a backend on a database server. Several stores on one `RemoteDatabase` are state
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from random import Random
 from typing import Any
@@ -16,7 +17,7 @@ from somart.core.base import limits
 from somart.core.errors import UNAVAILABLE, UNKNOWN, SomaError
 from somart.core.model.slot_properties import SlotRules
 from somart.core.storage.entities import HistoryRecord, MachineLayout, OverdueEntities, StateSummary
-from somart.core.storage.index_ranges import IndexPage, IndexRange
+from somart.core.storage.index_questions import IndexResult, Question
 from somart.core.storage.indexes import Index
 from somart.core.storage.interface import (
     ALL,
@@ -40,6 +41,7 @@ from tests.system.simulation.remote_database import (
     RemoteDatabase,
     RemoteTable,
     Snapshot,
+    SnapshotIndex,
 )
 
 _PROVISIONAL = 1 << 62
@@ -129,9 +131,9 @@ class RemoteReader:
     def stream(self, table: RemoteTable) -> list[Item]:
         return self.scan(table)
 
-    def read_index(self, table: RemoteTable, wanted: IndexRange) -> IndexPage:
-        request = "index", wanted._replace(conditions=())
-        return self._read(table, request, lambda s: s.read_index(table.name, wanted))
+    def read_index(self, table: RemoteTable, question: Question[Any]) -> IndexResult[Any]:
+        request = "index", replace(question, range=question.range._replace(conditions=()))
+        return self._read(table, request, lambda s: SnapshotIndex(s, table.name).read(question))
 
     def count(self, table: RemoteTable, local: bool = False) -> int:
         return len(self.keys(table))

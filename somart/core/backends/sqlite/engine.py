@@ -565,7 +565,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
     def sweep_on(self) -> int:
         """See `Maintained.sweep_on`."""
         before = self.commits.last
-        if any(table.behind for table in self._tables.values()):
+        if any(table.has_expiry_backlog for table in self._tables.values()):
             self.sweep()
         return DURABLE if self.commits.last == before else self.commits.last
 

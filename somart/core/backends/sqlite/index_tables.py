@@ -88,35 +88,35 @@ class SqlIndex:
 
     def flags(self) -> int:
         flags, low = 0, MARKER
-        while found := self.entries(IndexRange(self.index, low, FIRST, limit=1)):
+        while found := self.entries(IndexRange(self.index, low, FIRST), 1, False):
             flags, low = flags | flags_of(found[0]), successor(index_key_of(found[0]))
         return flags
 
-    def entries(self, wanted: IndexRange) -> list[bytes]:
+    def entries(self, wanted: IndexRange, limit: int | None, backwards: bool) -> list[bytes]:
         with self.file.reading(self) as source:
             if wanted.tests:
-                with closing(self._passing(source, wanted)) as entries:
-                    return list(islice(entries, wanted.limit))
-            direction = "DESC" if wanted.backwards else ""
+                with closing(self._passing(source, wanted, backwards)) as entries:
+                    return list(islice(entries, limit))
+            direction = "DESC" if backwards else ""
             sql = f"SELECT entry FROM {source} ORDER BY entry {direction} LIMIT ?"
-            found = self.file.run(sql, (wanted.low, wanted.high, wanted.limit or -1))
+            found = self.file.run(sql, (wanted.low, wanted.high, limit or -1))
             return [entry for (entry,) in found]
 
     def count(self, wanted: IndexRange, without: Collection[Key]) -> int:
         with self.file.reading(self) as source:
             if wanted.tests:
-                total = sum(1 for _ in self._passing(source, wanted))
+                total = sum(1 for _ in self._passing(source, wanted, False))
             else:
                 sql = f"SELECT count(*) FROM {source}"
                 ((total,),) = self.file.run(sql, (wanted.low, wanted.high))
             hidden = (*self.entries_of(key, self.file.row) for key in without)
             return int(total) - sum(map(wanted.has, hidden))
 
-    def _passing(self, source: str, wanted: IndexRange) -> Generator[bytes]:
+    def _passing(self, source: str, wanted: IndexRange, backwards: bool) -> Generator[bytes]:
         """Yield the entries of a range with tests. SQLite skips those that lack an equal value."""
         parts = [test.part for test in wanted.tests if test.part]
         searches = "".join(" AND instr(entry, ?)" for _ in parts)
-        direction = "DESC" if wanted.backwards else ""
+        direction = "DESC" if backwards else ""
         sql = f"SELECT entry FROM {source}{searches} ORDER BY entry {direction}"
         with closing(self.file.run(sql, (wanted.low, wanted.high, *parts))) as found:
             yield from wanted.passing(map(itemgetter(0), found))

@@ -164,7 +164,7 @@ class DiskTable:
         """The time of the last expiry check."""
         self._ends = self._earliest_expiry(0)
         """A lower bound on the next expiry time, or 0 if no entry expires."""
-        self.behind = False
+        self.has_expiry_backlog = False
         """Whether expired entries remain to be deleted."""
         self._number, self._reserved = stored if numbers is None else numbers
         """The counts of visible keys (including undeleted expired ones) and of reserved keys."""
@@ -245,7 +245,7 @@ class DiskTable:
 
     def visible(self) -> int:
         """See `Table.visible`."""
-        if not self.behind:
+        if not self.has_expiry_backlog:
             return self._number
         left = self._rows.count_expired(self.now)
         return (
@@ -477,8 +477,8 @@ class DiskTable:
             return []
         own = self._unstored
         found = [key for key in self._rows.over(now, room + len(own) + 1) if key not in own]
-        self.behind = len(found) > room
-        if not self.behind:
+        self.has_expiry_backlog = len(found) > room
+        if not self.has_expiry_backlog:
             self._ends = self._earliest_expiry(now)
         return found[:room] + [key for key, entry in own.items() if _is_expired(entry, now)]
 

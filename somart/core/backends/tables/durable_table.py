@@ -205,9 +205,9 @@ class StoredTable(Table):
         return super().total() if self._disk is None else self._disk.total()
 
     @property
-    def behind(self) -> bool:
-        """See `Table.behind`."""
-        return self._disk is not None and self._disk.behind
+    def has_expiry_backlog(self) -> bool:
+        """See `Table.has_expiry_backlog`."""
+        return self._disk is not None and self._disk.has_expiry_backlog
 
     def held(self, key: Key) -> TableEntry | None:
         """See `Table.held`."""
@@ -311,7 +311,7 @@ class StoredTable(Table):
         if self._disk is None or self.strong:
             super().expire(now)
             return
-        if self._disk.behind and now < self._disk.now:
+        if self._disk.has_expiry_backlog and now < self._disk.now:
             self._notify_reset()  # hidden rows reappear
         for key in self._disk.take_expired(now, max(0, limits.ENDED_AT_ONCE - len(self.dead))):
             self._write(self._disk, key, None)

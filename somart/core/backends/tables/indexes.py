@@ -13,7 +13,8 @@ from ...errors import SomaError
 from ...model.query import is_searched
 from ...model.slot_properties import SlotRules
 from ...storage.index_entries import ChangedEntries, SortedEntries
-from ...storage.index_ranges import IndexIncomplete, IndexPage, IndexRange, IndexUnusable
+from ...storage.index_questions import EntriesOf, Listing
+from ...storage.index_ranges import IndexIncomplete, IndexRange, IndexUnusable
 from ...storage.indexes import Index, index_of
 from ...storage.rows import Key, TableEntry
 
@@ -35,7 +36,7 @@ class StoredIndex(Protocol):
 
     def flags(self) -> int: ...
 
-    def entries(self, wanted: IndexRange) -> list[bytes]: ...
+    def entries(self, wanted: IndexRange, limit: int | None, backwards: bool) -> list[bytes]: ...
 
     def count(self, wanted: IndexRange, without: Collection[Key]) -> int:
         """Count the entries of a range, except those of some rows."""
@@ -101,18 +102,20 @@ class DiskEntries:
     def flags(self) -> int:
         return self._stored.flags() | self._recent.flags()
 
-    def entries(self, wanted: IndexRange) -> list[bytes]:
+    def entries(
+        self, wanted: IndexRange, limit: int | None = None, backwards: bool = False
+    ) -> list[bytes]:
         if not self._recent.by_key:
-            return self._stored.entries(wanted)
-        page = self._recent.over(self._read, wanted._replace(form="keys"), lambda _key: None)
-        return [entry for entry, _ in page.matches]
+            return self._stored.entries(wanted, limit, backwards)
+        recent = self._recent.entries(wanted, limit, backwards)
+        return self._recent.over(self._read_stored, EntriesOf(wanted, limit, backwards), recent)
 
-    def _read(self, wanted: IndexRange) -> IndexPage:
-        return IndexPage([(entry, None) for entry in self._stored.entries(wanted)], 0)
+    def _read_stored(self, question: Listing[bytes]) -> list[bytes]:
+        return self._stored.entries(question.range, question.limit, question.backwards)
 
     def count(self, wanted: IndexRange) -> int:
         recent = self._recent
-        if recent.by_key and (few := len(self.entries(wanted.reading("keys", _FEW)))) < _FEW:
+        if recent.by_key and (few := len(self.entries(wanted, _FEW))) < _FEW:
             return few
         return self._stored.count(wanted, recent.by_key) + recent.count(wanted)
 

@@ -29,39 +29,44 @@ class IntersectedEntries:
         self._source, self._index, self._entries_of = source, wanted.index, entries_of
         self._others = wanted.intersection
 
-    def entries(self, wanted: IndexRange) -> list[bytes]:
+    def entries(
+        self, wanted: IndexRange, limit: int | None = None, backwards: bool = False
+    ) -> list[bytes]:
         """Return the first entries of a part of the range."""
-        wanted = wanted._replace(intersection=None)
-        start, shortest = self._shortest(wanted)
-        candidates = self._partners(wanted, shortest) if start else self._in_order(wanted)
+        start, shortest = self._shortest(wanted, limit)
+        if start:
+            candidates = self._partners(wanted, shortest, backwards)
+        else:
+            candidates = self._in_order(wanted, limit or limits.ROWS_PER_PAGE, backwards)
         head = self._others.head
         whole = [head + part for part in self._others.parts if head + part != start]
         partial = [head + prefix for prefix in self._others.prefixes if head + prefix != start]
         shared = (entry for entry in candidates if self._occurs_with(entry, whole, partial))
-        return list(islice(shared, wanted.limit))
+        return list(islice(shared, limit))
 
-    def _shortest(self, wanted: IndexRange) -> tuple[bytes, list[bytes]]:
+    def _shortest(self, wanted: IndexRange, limit: int | None) -> tuple[bytes, list[bytes]]:
         """Return the start and the entries of a short other range, or nothing to read `wanted`."""
         if self._others.own:
-            for size in probe_sizes(wanted.limit):
-                if len(self._source.entries(wanted._replace(limit=size))) < size:
+            for size in probe_sizes(limit):
+                if len(self._source.entries(wanted, size)) < size:
                     break
                 for start in self._others.starts():
                     if len(entries := self._beginning_with(start, size)) < size:
                         return start, entries
         return b"", []
 
-    def _in_order(self, wanted: IndexRange) -> Iterator[bytes]:
-        rest = wanted._replace(limit=wanted.limit or limits.ROWS_PER_PAGE)
-        while entries := self._source.entries(rest):
+    def _in_order(self, rest: IndexRange, size: int, backwards: bool) -> Iterator[bytes]:
+        while entries := self._source.entries(rest, size, backwards):
             yield from entries
-            rest = rest.after(entries[-1])._replace(limit=limits.ROWS_PER_PAGE)
+            rest, size = rest.after(entries[-1], backwards), limits.ROWS_PER_PAGE
 
-    def _partners(self, wanted: IndexRange, others: list[bytes]) -> Iterator[bytes]:
+    def _partners(
+        self, wanted: IndexRange, others: list[bytes], backwards: bool
+    ) -> Iterator[bytes]:
         """Yield the entries of a range that continue like some entries of another, in order."""
         own = self._others.head + self._others.own
-        for suffix in sorted(set(map(self._suffix, others)), reverse=wanted.backwards):
-            for entry in sorted(self._continuing(own, suffix), reverse=wanted.backwards):
+        for suffix in sorted(set(map(self._suffix, others)), reverse=backwards):
+            for entry in sorted(self._continuing(own, suffix), reverse=backwards):
                 if wanted.low <= entry < wanted.high:
                     yield entry
 
@@ -82,8 +87,7 @@ class IntersectedEntries:
     def _continuing(self, start: bytes, suffix: bytes) -> list[bytes]:
         low = start + suffix
         high = low + b"\0" if self._index.has_items else successor(low)
-        return self._source.entries(IndexRange(self._index, low, high, form="keys"))
+        return self._source.entries(IndexRange(self._index, low, high))
 
     def _beginning_with(self, start: bytes, most: int) -> list[bytes]:
-        wanted = IndexRange(self._index, start, successor(start), form="keys", limit=most)
-        return self._source.entries(wanted)
+        return self._source.entries(IndexRange(self._index, start, successor(start)), most)

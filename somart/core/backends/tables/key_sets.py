@@ -5,6 +5,7 @@ from itertools import chain
 
 from ...base import limits
 from ...storage.index_entries import SortedEntries
+from ...storage.index_questions import EntriesAmong
 from ...storage.index_ranges import IndexRange, ItemRange
 from ...storage.indexes import SEPARATOR, keys_of
 from ...storage.rows import Key
@@ -27,8 +28,7 @@ class KeySets:
         """Return the keys of the rows that have an entry in each of the `item_ranges`."""
 
         def size(item: ItemRange) -> int:
-            probe = _bounded(wanted, item).reading("keys", limits.SEARCH_RARE_ENTRIES)
-            return len(self._source.entries(probe))
+            return len(self._source.entries(_bounded(wanted, item), limits.SEARCH_RARE_ENTRIES))
 
         items = wanted.item_ranges()
         shortest, *others = sorted(items, key=size) if len(items) > 1 else items
@@ -46,7 +46,7 @@ class KeySets:
         if len(keys) >= limits.SEARCH_RARE_ENTRIES:
             return keys & self._all_keys(wanted)
         if not whole:
-            return set(keys_of(self.entries_among(wanted._replace(among=frozenset(keys)))))
+            return set(keys_of(self.entries_among(EntriesAmong(wanted, keys=frozenset(keys)))))
         present = set()
         for key in keys:
             entry = whole + key.encode("utf-8", "surrogatepass")
@@ -54,34 +54,33 @@ class KeySets:
                 present.add(key)
         return present
 
-    def entries_among(self, wanted: IndexRange) -> list[bytes]:
-        """Return the first entries of a range that belong to the keys `among`."""
-        among = wanted.among
-        assert among is not None
+    def entries_among(self, question: EntriesAmong) -> list[bytes]:
+        """Return the first entries of a range that belong to some keys."""
+        wanted, among, limit = question.range, question.keys, question.limit
         budget = _ENTRIES_PER_ROW * len(among)
-        needed = min(wanted.limit or 0, len(among))
+        needed = min(limit or 0, len(among))
         read = 0
         entries: list[bytes] = []
-        for batch in self._batches(wanted):
+        for batch in self._batches(wanted, question.backwards):
             # The keys so far tell how much more must be read for the missing ones.
             ahead = read * max(needed - len(entries), 0) // (len(entries) + 1)
             if read + ahead >= budget:  # the keys are so few that their rows are the shorter way
                 of_rows = chain.from_iterable(map(self._entries_of, among))
                 within = [entry for entry in of_rows if wanted.low <= entry < wanted.high]
-                return sorted(within, reverse=wanted.backwards)[: wanted.limit]
+                return sorted(within, reverse=question.backwards)[:limit]
             read += len(batch)
             entries += [x for x, key in zip(batch, keys_of(batch), strict=True) if key in among]
-            if wanted.limit is not None and len(entries) >= wanted.limit:
+            if limit is not None and len(entries) >= limit:
                 break
-        return entries[: wanted.limit]
+        return entries[:limit]
 
-    def _batches(self, wanted: IndexRange) -> Iterator[list[bytes]]:
-        rest = wanted._replace(among=None, limit=limits.QUERY_PROBE_KEYS)
-        while entries := self._source.entries(rest):
+    def _batches(self, rest: IndexRange, backwards: bool = False) -> Iterator[list[bytes]]:
+        size = limits.QUERY_PROBE_KEYS
+        while entries := self._source.entries(rest, size, backwards):
             yield entries
             size = 4 * min(len(entries), limits.ROWS_PER_PAGE)
-            rest = rest.after(entries[-1])._replace(limit=size)
+            rest = rest.after(entries[-1], backwards)
 
 
 def _bounded(wanted: IndexRange, item: ItemRange) -> IndexRange:
-    return IndexRange(wanted.index, item.low, item.high, form="keys")
+    return IndexRange(wanted.index, item.low, item.high)

@@ -10,13 +10,14 @@ from operator import gt, itemgetter, lt
 from typing import Any
 
 from ...base import limits
-from ...storage.index_ranges import IndexPage, IndexRange
+from ...storage.index_questions import IndexResult, Question, size_of
 from ...storage.interface import ALL, KeyRange
 from ...storage.overlay import first_of_range
 from ...storage.rows import Item, Key, TableEntry, is_reserved_key
 from ...storage.table_writes import TableWrites
 from .eviction import EvictionOrder, Victims
-from .index_read import IndexRead, read_page
+from .index_read import IndexRead
+from .index_reader import TableIndexReader
 from .read_set import PageRead, ReadSet
 from .table import Table
 
@@ -99,7 +100,7 @@ class TableReader:
             if hide and not values:
                 _record_hidden(reads, table, hide)
             has_no_room = table.strong and len(reads.parts) >= limits.SPANS
-            if wanted == ALL or has_no_room or _is_long_scan(reads, found):
+            if wanted == ALL or has_no_room or _is_long_scan(reads, len(found)):
                 reads.add_table(table, values)
             else:
                 reads.parts.append(PageRead(table, wanted, values, found, read))
@@ -116,19 +117,20 @@ class TableReader:
 
     # --- indexes ----------------------------------------------------------------------------------
 
-    def read_index(self, table: Table, wanted: IndexRange) -> IndexPage:
+    def read_index[R](self, table: Table, question: Question[R]) -> IndexResult[R]:
+        wanted = question.range
         if wanted.machine is not None:
             self._open(wanted.machine)
         hide = self._open(table)
-        page = read_page(table, wanted, hide)
+        result = TableIndexReader(table, wanted, hide).read(question)
         if self.reads is not None:
-            read = IndexRead(table, wanted, hide, page)
-            if _is_long_scan(self.reads, page.matches):
+            read = IndexRead(table, question, hide, result)
+            if _is_long_scan(self.reads, size_of(result.value)):
                 for one in read.tables:
                     self.reads.add_table(one, values=True)
             else:
                 self.reads.parts.append(read)
-        return page
+        return result
 
     # --- counts -----------------------------------------------------------------------------------
 
@@ -182,7 +184,8 @@ class TableReader:
 
 def read_range(table: Table, wanted: KeyRange, values: bool, hide: int = 0) -> list[Any]:
     """Return the keys of a range, or with `values` its items, without those expired by `hide`."""
-    after, before, limit, backwards, *_ = wanted
+    after, before = wanted.after, wanted.before
+    limit, backwards = wanted.limit, wanted.last
     if backwards:
         after, before = before, after
     precedes = gt if backwards else lt
@@ -207,9 +210,9 @@ def read_range(table: Table, wanted: KeyRange, values: bool, hide: int = 0) -> l
     return rows if values else list(map(itemgetter(0), rows))
 
 
-def _is_long_scan(reads: ReadSet, page: list[Any]) -> bool:
+def _is_long_scan(reads: ReadSet, page_size: int) -> bool:
     """Return whether a page is recorded as a read of its table, to bound the memory of a scan."""
-    return len(reads.parts) >= limits.SPANS and len(page) >= limits.ROWS_PER_PAGE
+    return len(reads.parts) >= limits.SPANS and page_size >= limits.ROWS_PER_PAGE
 
 
 def _record_hidden(reads: ReadSet, table: Table, hide: int) -> None:

@@ -361,7 +361,7 @@ class Table:
         return len(self._entries)
 
     @property
-    def behind(self) -> bool:
+    def has_expiry_backlog(self) -> bool:
         """Whether `expire` has left expired entries, which are hidden and will be deleted later."""
         return False
 

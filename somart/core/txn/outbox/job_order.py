@@ -10,6 +10,7 @@ from functools import partial
 
 from ...base import limits
 from ...storage.fetching import gather
+from ...storage.index_questions import RowsOf
 from ...storage.index_ranges import IndexUnusable, select
 from ...storage.indexes import key_of
 from ...storage.interface import KeyRange, Reader, RowKey, TableHandle
@@ -53,9 +54,9 @@ class PositionReader:
 
     def _last_in(self, outbox: TableHandle, low: str, high: str) -> tuple[str, Key] | None:
         if outbox not in self._scanned:
-            wanted = select(BY_POSITION, (), [(">", low), ("<", high)]).reading("rows", 1, True)
+            wanted = select(BY_POSITION, (), [(">", low), ("<", high)])
             try:
-                matches = self._reader.read_index(outbox, wanted).matches
+                matches = self._reader.read_index(outbox, RowsOf(wanted, 1, backwards=True)).value
                 return next(((row.value[POSITION], key_of(at)) for at, row in matches), None)
             except IndexUnusable:  # the table is small or encrypted, or the index is being built
                 rows = self._reader.scan(outbox, KeyRange(limit=limits.ORDER_SCAN_ROWS + 1))

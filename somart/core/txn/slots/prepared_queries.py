@@ -13,6 +13,7 @@ from ...model.query_plan import Plan, Route
 from ...storage.cursor import Cursor, Group, Row, count, groups
 from ...storage.fetching import gather
 from ...storage.index_folds import Packing, Ranking, Total
+from ...storage.index_questions import FoldOf
 from ...storage.index_ranges import IndexRange, IndexUnusable
 from ...storage.interface import ALL, TableHandle
 from ...storage.rows import Item
@@ -210,19 +211,18 @@ class PreparedQuery:
         if any(x[at] != clause[at] for x in others for at in (*fold.access.bounds, *fold.tested)):
             raise IndexUnusable  # the ranges may overlap
         selected: list[IndexRange] = self._fold_ranges(operands).parts
-        ranges = list({one.low: one.reading("fold") for one in selected}.values())
+        ranges = list({one.low: one for one in selected}.values())
         tested = [clause[at] for at in fold.tested]
         if not all(one.exact for one in ranges) or not all(map(_has_plain_operand, tested)):
             raise IndexUnusable
         are_partial = bool(tested) or len(ranges) > 1
-        if ranking and not are_partial:
-            ranges = [wanted._replace(ranking=ranking) for wanted in ranges]
-        pages = gather([partial(CURRENT.get().read_index, self.table, x) for x in ranges])
-        if any(page.flags for page in pages):
+        questions = [FoldOf(wanted, None if are_partial else ranking) for wanted in ranges]
+        results = gather([partial(CURRENT.get().read_index, self.table, x) for x in questions])
+        if any(result.flags for result in results):
             raise IndexUnusable
         if not ranges or (packing := ranges[0].index.packing) is None:
             return None, []
-        totals = [*page.matches for page in pages]
+        totals = [*result.value for result in results]
         if are_partial:
             totals = packing.merge(
                 (packing.without_keys(total, len(tested)), size)

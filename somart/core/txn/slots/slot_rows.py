@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any, cast
 
-from ...storage.index_ranges import IndexPage, IndexRange
+from ...storage.index_questions import IndexResult, Question, RowsOf
 from ...storage.indexes import key_of
 from ...storage.interface import (
     ALL,
@@ -103,11 +103,11 @@ class _RowRecorder:
         rows = self._base.stream(table)
         return self.record_rows(table, list(rows)) if table is self._table else rows
 
-    def read_index(self, table: TableHandle, wanted: IndexRange) -> IndexPage:
-        page = self._base.read_index(table, wanted)
-        if wanted.form == "rows":
-            self.record_rows(table, [(key_of(entry), row) for entry, row in page.matches])
-        return page
+    def read_index(self, table: TableHandle, question: Question[Any]) -> IndexResult[Any]:
+        result = self._base.read_index(table, question)
+        if isinstance(question, RowsOf):
+            self.record_rows(table, [(key_of(entry), row) for entry, row in result.value])
+        return result
 
     def record_rows(self, table: TableHandle, rows: list[Item]) -> list[Item]:
         if table is self._table:

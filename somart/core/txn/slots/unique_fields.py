@@ -12,6 +12,7 @@ from itertools import chain
 from ...errors import Blame, SomaError, require_failed
 from ...model.index_spec import FIELD, OPTIONAL_FIELD, UNCHECKED, Column, IndexSpec
 from ...storage.index_keys import FAILED
+from ...storage.index_questions import RowsOf
 from ...storage.index_ranges import IndexUnusable
 from ...storage.indexes import key_of
 from ...storage.interface import TableHandle
@@ -121,9 +122,9 @@ class UniqueFields:
         if is_new:
             transaction.assume_absent(table, wanted)
         with suppress(IndexUnusable):
-            page = None if table.log else transaction.read_index(table, wanted)
+            page = None if table.log else transaction.read_index(table, RowsOf(wanted))
             if page is not None and not page.flags & FAILED:
-                return [(key_of(entry), row) for entry, row in page.matches]
+                return [(key_of(entry), row) for entry, row in page.value]
         # Without a stored index, that of the pending rows still keeps a bulk load linear.
         pending = transaction.writes.get(table)
         if pending is None or (own := pending.entries(wanted.index)).flags() & FAILED:

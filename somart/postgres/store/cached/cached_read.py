@@ -12,7 +12,7 @@ from itertools import islice
 from operator import or_
 
 from ....core.base import limits
-from ....core.storage.index_ranges import IndexPage
+from ....core.storage.index_questions import IndexRow
 from ..layout.table import RowId
 from .range_cache import CachedIndex, Page, between
 from .ranges import RangeRead, Request, digest_of
@@ -28,6 +28,8 @@ class CachedRead(RangeRead):
     that was used. If it `is_assumed`, the stored range was not read, but taken to be empty.
     """
 
+    is_usable = True
+
     def __init__(self, index: CachedIndex, request: Request, is_assumed: bool = False) -> None:
         super().__init__((index.table, index.machine) if index.machine else (index.table,), "")
         self.index = index
@@ -41,13 +43,11 @@ class CachedRead(RangeRead):
     def flags(self) -> int:
         return reduce(or_, [int.from_bytes(marker[1:]) for marker in self.markers], 0)
 
-    def page(self) -> IndexPage:
-        """Return the result, once its reader has filled in `entries`."""
-        if self.request.form == "count":
-            return IndexPage([(b"", self.count)], self.flags)
+    @property
+    def rows(self) -> list[IndexRow]:
+        """The positions with their rows, once its reader has filled in `entries`."""
         table, key_of, rows = self.index.table, self.index.key_of, self.entries
-        matches = [(position, rows.get((table, key_of(position)))) for position in self.positions]
-        return IndexPage(matches, self.flags)
+        return [(position, rows.get((table, key_of(position)))) for position in self.positions]
 
     def evaluate(self, pending: WriteLog) -> bool:
         """Fill in the result, and return whether the cache has all of it."""
@@ -153,7 +153,8 @@ class CachedRead(RangeRead):
         else:
             stored = sorted(changes.unmoved(self.positions) + old)
             form = "entries" if request.index_id else "keys"
-            request = Request(form, *request[1:5], len(stored) + 1, False, request.index_id)
+            bounds = request.low, request.high, len(stored) + 1, False
+            request = Request(form, request.table, request.now, *bounds, request.index_id)
             yield str(request), digest_of([(position, 0) for position in stored])
 
     def guesses(self, earlier: WriteLog) -> Iterable[tuple[RowId, int]]:

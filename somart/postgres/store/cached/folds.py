@@ -6,7 +6,7 @@ contains only numbers and hexadecimal digits besides its own words.
 
 from typing import NamedTuple
 
-from ....core.storage.index_folds import ALL_GROUPS
+from ....core.storage.index_folds import ALL_GROUPS, Ranking
 from ....core.storage.index_ranges import IndexRange
 from ....core.storage.indexes import FIRST, MARKER, Index
 from ..layout.index_schema import NO_VALUE
@@ -26,25 +26,24 @@ class RankingSql(NamedTuple):
         return f"order by {score} {direction} fetch first ({self.size}) rows with ties"
 
 
-def fold_query(table: PostgresTable, wanted: IndexRange, now: int, empty_range: str) -> str:
+def fold_query(
+    table: PostgresTable, wanted: IndexRange, ranking: Ranking | None, now: int, empty_range: str
+) -> str:
     """Return the query for the totals of a range, without the rows that have expired by `now`.
 
     Reading `empty_range` first gives the index's markers and pending rows.
     """
     ends = _bytes(wanted.low), _bytes(wanted.high), _bytes(prefix_of(wanted))
-    totals = totals_query(
-        table, wanted.index, wanted.fixed, ends, str(now), _ranking(table, wanted)
-    )
+    ranking_sql = ranking and _ranking(table, wanted.index, ranking)
+    totals = totals_query(table, wanted.index, wanted.fixed, ends, str(now), ranking_sql)
     return f"""select * from soma.query('{empty_range}', true) union all (
         select total, size, {NO_VALUE} from ({totals}) totals order by 1)"""
 
 
-def _ranking(table: PostgresTable, wanted: IndexRange) -> RankingSql | None:
+def _ranking(table: PostgresTable, index: Index, ranking: Ranking) -> RankingSql:
     """The node adds the pending rows to the totals, so it needs all groups if there are any."""
-    if wanted.ranking is None:
-        return None
-    measure, descending, size = wanted.ranking
-    index_id = table.index_id(wanted.index.text)
+    measure, descending, size = ranking
+    index_id = table.index_id(index.text)
     pending = _first_entry(_bytes(index_id), _bytes(index_id + MARKER))
     limit = f"case when ({pending}) is null then {size} else {ALL_GROUPS} end"
     return RankingSql(measure, descending, limit)

@@ -17,8 +17,10 @@ _TESTED_PAGES = 4
 """If so many pages of an order have a page of matches, their words need not be read again."""
 
 
-def key_set_query(table: PostgresTable, wanted: IndexRange, now: int, empty_range: str) -> str:
-    """Return the query for a `key_set`, without the rows that have expired by `now`.
+def key_set_query(
+    table: PostgresTable, wanted: IndexRange, limit: int | None, now: int, empty_range: str
+) -> str:
+    """Return the query for a key set, without the rows that have expired by `now`.
 
     Reading `empty_range` first gives the index's markers and pending rows. The last result has the
     number of keys and, within the limit, the keys. Sorting them makes its digest repeatable.
@@ -33,7 +35,7 @@ def key_set_query(table: PostgresTable, wanted: IndexRange, now: int, empty_rang
         keys = f"({keys}) except {_expired_keys(table, now)}"
     separator = bytes_literal(SEPARATOR)
     joined = f"select {separator} || string_agg(key, {separator} order by key) from matches"
-    listed = f"case when count(*) <= {wanted.limit or 'count(*)'} then ({joined}) end"
+    listed = f"case when count(*) <= {limit or 'count(*)'} then ({joined}) end"
     return f"""with matches as materialized ({keys})
         select * from soma.query('{empty_range}', true) union all
         select {bytes_literal(FIRST)} || coalesce({listed}, ''), count(*), {NO_VALUE}

@@ -6,13 +6,23 @@ A read is validated by repeating it and comparing a digest of the keys and versi
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from copy import copy
 from hashlib import sha256
-from typing import Any, NamedTuple, Self, cast
+from typing import Any, NamedTuple, Self
 
 from ....core.base import limits
 from ....core.storage.entry_tests import EntryTest, passing
-from ....core.storage.index_folds import Ranking
-from ....core.storage.index_ranges import Form, IndexPage, IndexRange, Match
-from ....core.storage.indexes import FIRST, MARKER, SEPARATOR, Index, flags_of, index_key_of, key_of
+from ....core.storage.index_folds import Ranking, Total
+from ....core.storage.index_questions import IndexRow, KeySetOf
+from ....core.storage.index_ranges import IndexRange
+from ....core.storage.indexes import (
+    FIRST,
+    MARKER,
+    SEPARATOR,
+    Index,
+    flags_of,
+    index_key_of,
+    key_of,
+    keys_of,
+)
 from ....core.storage.interface import KeyRange
 from ....core.storage.narrowing import Intersection, Substrings
 from ....core.storage.rows import Item, Key, TableEntry, is_reserved_key
@@ -30,7 +40,7 @@ Decode = Callable[[RowId, tuple[Any, ...]], TableEntry]
 
 
 class Request(NamedTuple):
-    """A `soma.range` of an index or, without `index_id`, of a table's keys. See `IndexRange`.
+    """A `soma.range` of an index or, without `index_id`, of a table's keys.
 
     Rows that have expired by `now` are left out. So are those that fail an `intersection` in its
     `index`, that fail `tests`, that lack `substrings`, or whose keys are not `among` some or
@@ -105,29 +115,6 @@ def key_request(table: PostgresTable, wanted: KeyRange, values: bool, now: int) 
     bounds = low, high, wanted.limit, wanted.last
     form = "rows" if values else "keys"
     return Request(form, table, now, *bounds, substrings=wanted.substrings, among=wanted.among)
-
-
-def index_request(table: PostgresTable, wanted: IndexRange, now: int) -> Request:
-    bounds = wanted.low, wanted.high, wanted.limit, wanted.backwards
-    request = Request(wanted.form, table, now, *bounds, table.indexes[wanted.index].id)
-    if wanted.form == "fold":
-        return request._replace(ranking=wanted.ranking)
-    if wanted.form == "key_set":
-        return request._replace(
-            index=wanted.index, intersection=wanted.intersection, tests=wanted.tests
-        )
-    if wanted.matching is not None:  # the values of conditions need not be hashable
-        return request._replace(matching=wanted.matching._replace(conditions=()))
-    if wanted.among is not None:
-        return request._replace(index=wanted.index, among=wanted.among)
-    if wanted.tests:
-        request = request._replace(index=wanted.index, tests=wanted.tests)
-    # The server sends the states of a page only for an ordinary range.
-    if (wanted.intersection or wanted.substrings) and wanted.lists_entries and not wanted.machine:
-        return request._replace(
-            substrings=wanted.substrings, index=wanted.index, intersection=wanted.intersection
-        )
-    return request
 
 
 def digest_of(found: Sequence[tuple[bytes, int]]) -> bytes:
@@ -278,40 +265,43 @@ class KeyRead(PageRead):
 
 
 class IndexRead(PageRead):
-    """A `page` of an index, which is None if the index cannot be used."""
+    """A read of an index. If it `is_usable`, it has the index's type `flags` and its `totals`.
+
+    Those are the entries and numbers from the server, followed by those of the pending rows.
+    """
 
     def __init__(self, request: Request, wanted: IndexRange) -> None:
         table, self.index = request.table, wanted.index
         super().__init__((table, wanted.machine) if wanted.machine else (table,), request)
-        self.wanted = wanted.reading(cast("Form", request.form), request.limit, request.backwards)
-        self.page: IndexPage | None = None
-        if request.form == "fold":
-            empty_range = str(request._replace(form="rows", high=request.low))
-            self.query = fold_query(table, wanted, request.now, empty_range)
+        self.wanted = wanted
+        self.is_usable, self.flags = False, 0
+        self.totals: list[Total] = []
+
+    @property
+    def count(self) -> int:
+        return sum(number for _, number in self.totals)
 
     def receive(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
         super().receive(rows, decode)
-        if self._is_plain(rows):
-            self._receive_plain(rows, decode)
-            return
         self._decode(rows, decode)
-        self.page, wanted = None, self.wanted
+        self.is_usable, self.flags, self.totals = False, 0, []
         pending = [key_of(entry) for entry, _ in self.found if entry[:1] == _PENDING]
         if self.found[:1] == [(_INCOMPLETE, 0)] or len(pending) >= limits.POSTGRES_PENDING_ROWS:
             return
-        if pending and (wanted.intersects_links or wanted.matching):  # the server cannot test them
-            return
+        if pending and (self.wanted.intersects_links or self.request.matching):
+            return  # the server cannot test them
+        self.is_usable = True
         found = list(self.found)
         for key in pending:
             sources = [self.entries[table, key] for table in self.tables]
-            entries = wanted.index.entries(key, *sources)
+            entries = self.wanted.index.entries(key, *sources)
             found += [(entry, 1) for entry in entries if entry < FIRST]
             found += self._matches_of_pending(key, entries)
-        self.page = page = self._page(found)
-        if wanted.lists_entries:
-            self.seen = {key_of(entry) for entry, _ in page.matches}
-            is_full = len(page.matches) == wanted.limit
-            self.covered = self.request.through(page.matches[-1][0]) if is_full else self.request
+        for entry, number in found:
+            if entry[:1] == MARKER:
+                self.flags |= flags_of(entry)
+            elif entry[:1] not in (_PENDING, _STATE):
+                self.totals.append((entry, number))
 
     def _matches_of_pending(self, key: str, entries: list[bytes]) -> list[tuple[bytes, int]]:
         """Return what the server would have sent for a row if it had its entries."""
@@ -324,28 +314,10 @@ class IndexRead(PageRead):
         return any(entry[:1] == _PENDING for entry, _ in self.found)
 
     def contents(self) -> tuple[list[tuple[bytes, int]], frozenset[bytes]] | None:
-        if self.page is None or self.has_pending:
+        if not self.is_usable or self.has_pending:
             return None
         markers = frozenset(index_key_of(entry) for entry, _ in self.found if entry[:1] == MARKER)
         return [one for one in self.found if one[0][:1] not in (MARKER, _STATE)], markers
-
-    def _is_plain(self, rows: Sequence[tuple[Any, ...]]) -> bool:
-        """Return whether a result has only its count or its rows. Other results precede those."""
-        if self.wanted.form == "count":
-            return bool(rows[0][1] == b"")
-        has_only_rows = self.wanted.form == "rows" and self.wanted.machine is None
-        return has_only_rows and bool(rows) and FIRST <= rows[0][1] != _INCOMPLETE
-
-    def _receive_plain(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
-        if self.wanted.form == "count":
-            self.entries, self.page = {}, IndexPage(list(self.found), 0)
-            return
-        table, keys = self.tables[0], [key_of(row[1]) for row in rows]
-        matches = [(row[1], decode((table, k), row)) for k, row in zip(keys, rows, strict=True)]
-        self.entries = {(table, key): row for key, (_, row) in zip(keys, matches, strict=True)}
-        self.page, self.seen = IndexPage(matches, 0), set(keys)
-        is_full = len(rows) == self.request.limit
-        self.covered = self.request.through(rows[-1][1]) if is_full else self.request
 
     def _decode(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
         table, machine = self.tables[0], self.tables[-1]
@@ -360,100 +332,139 @@ class IndexRead(PageRead):
                 self.entries.setdefault((machine, key), None)
                 self.entries[table, key] = decode((table, key), row)
 
-    def _page(self, found: list[tuple[bytes, int]]) -> IndexPage:
-        wanted, matches, flags = self.wanted, list[Match](), 0
-        for entry, number in found:
-            if entry[:1] == MARKER:
-                flags |= flags_of(entry)
-            elif entry[:1] not in (_PENDING, _STATE):
-                matches.append(self._match(entry, number))
-        return wanted.page(matches, flags)
-
-    def _match(self, entry: bytes, number: int) -> Match:
-        if not self.wanted.lists_entries:
-            return entry, number
-        return self.wanted.match(entry, self.entries.get((self.tables[0], key_of(entry))))
-
     def _trim(self) -> None:
         has = self.request.has
         self.seen = {key_of(entry) for entry, _ in self.found if entry < MARKER or has(entry)}
         states = {_STATE + self.tables[0].encode_key(key) for key in self.seen}
         self._set_found([(e, n) for e, n in self.found if e < FIRST or has(e) or e in states])
 
+    def is_changed_by(self, write: Write) -> bool:
+        if not self.is_usable or self.wanted.intersects_links or self.wanted.machine is not None:
+            return True
+        index = self.wanted.index
+        if self._would_list(write.entries(index)) or not write.knows_replaced(index.reads_values):
+            return True
+        # A count does not tell which rows it has counted.
+        return any(map(self.covered.has, index.entries(write.key, write.replaced)))
+
+    def _would_list(self, entries: list[bytes]) -> bool:
+        """Return whether a row with these entries is in the range, or adds a type flag."""
+        if entries and entries[-1] < FIRST and flags_of(entries[-1]) & ~self.flags:
+            return True
+        return any(map(self.covered.has, entries))
+
+
+class FoldRead(IndexRead):
+    """A read of an index whose `totals` are those of a fold."""
+
+    def __init__(self, request: Request, wanted: IndexRange) -> None:
+        super().__init__(request, wanted)
+        empty_range = str(request._replace(form="rows", high=request.low))
+        self.query = fold_query(request.table, wanted, request.ranking, request.now, empty_range)
+
+
+class ListingRead(IndexRead):
+    """The `positions` in a range of an index and, if it has requested them, their `rows`."""
+
+    positions: list[bytes]
+    rows: list[IndexRow]
+
+    def receive(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
+        request, table = self.request, self.tables[0]
+        has_only_rows = request.form == "rows" and self.wanted.machine is None
+        if has_only_rows and rows and FIRST <= rows[0][1] != _INCOMPLETE:  # others would be first
+            PageRead.receive(self, rows, decode)
+            self.is_usable, self.flags = True, 0
+            self.positions = [row[1] for row in rows]
+            keys = keys_of(self.positions)
+            pairs = zip(keys, rows, strict=True)
+            self.entries = {(table, key): decode((table, key), row) for key, row in pairs}
+        else:
+            super().receive(rows, decode)
+            if not self.is_usable:
+                return
+            in_order = sorted((entry for entry, _ in self.totals), reverse=request.backwards)
+            self.positions = in_order[: request.limit]
+            keys = keys_of(self.positions)
+        self.seen = set(keys)
+        if request.form == "rows":
+            listed = [self.entries.get((table, key)) for key in keys]
+            self.rows = list(zip(self.positions, listed, strict=True))
+        is_full = len(self.positions) == request.limit
+        self.covered = request.through(self.positions[-1]) if is_full else request
+
     def validated_rows(self) -> Iterable[Item]:
         keys = self.seen if self.request.form == "rows" else ()
         return ((key, row) for key in keys if (row := self.entries.get((self.tables[0], key))))
 
     def is_changed_by(self, write: Write) -> bool:
-        wanted, state = self.wanted, None
-        if write.key in self.seen or self.page is None or wanted.intersects_links:
+        wanted = self.wanted
+        if write.key in self.seen or not self.is_usable or wanted.intersects_links:
             return True
-        if wanted.machine is not None:
-            if not (wanted.fixed and wanted.lists_entries):
-                return True
-            state = TableEntry(wanted.conditions[0][2])  # the worst case for a written row
-            if write.table is wanted.machine:
-                return write.entry is None or bool(write.entry.value == state.value)
-        index, key = wanted.index, write.key
-        new = write.entries(index) if state is None else index.entries(key, write.entry, state)
-        if new and new[-1] < FIRST and flags_of(new[-1]) & ~self.page.flags:
+        if wanted.machine is None:
+            return self._would_list(write.entries(wanted.index))
+        if not wanted.fixed:
             return True
-        if any(map(self.covered.has, new)):
-            return True
-        # A count does not tell which rows it has counted.
-        return not wanted.lists_entries and (
-            not write.knows_replaced(index.reads_values)
-            or any(map(self.covered.has, index.entries(key, write.replaced)))
-        )
+        state = TableEntry(wanted.conditions[0][2])  # the worst case for a written row
+        if write.table is wanted.machine:
+            return write.entry is None or bool(write.entry.value == state.value)
+        return self._would_list(wanted.index.entries(write.key, write.entry, state))
 
 
 class KeySetRead(IndexRead):
-    """A read of an index in the form `key_set`."""
+    """The `keys` of a key set or, if they have stayed in the database, their number."""
 
     def __init__(self, request: Request, wanted: IndexRange) -> None:
         super().__init__(request, wanted)
-        self.query = key_set_query(request.table, wanted, request.now, request.empty_range())
+        table, limit = request.table, request.limit
+        self.query = key_set_query(table, wanted, limit, request.now, request.empty_range())
+        self.keys, self.unlisted_keys = frozenset[str](), 0
 
     def receive(self, rows: Sequence[tuple[Any, ...]], decode: Decode) -> None:
         super().receive(rows, decode)
-        if self.page is not None:
-            # A validation would find them all again.
-            self.size += self.page.unlisted_keys or len(self.page.key_set)
+        keys = KeySetOf(self.wanted).merged([decode_key_set(*total) for total in self.totals])
+        self.keys, self.unlisted_keys = (frozenset(), keys) if isinstance(keys, int) else (keys, 0)
+        self.size += self.unlisted_keys or len(self.keys)  # a validation would find them all again
 
     @property
     def known_keys(self) -> Collection[Key]:
-        return () if self.page is None or self.page.unlisted_keys else self.page.key_set
+        return self.keys
 
     @property
     def all_keys(self) -> frozenset[str]:
         """Its keys if they match the stored entries of its range one to one, or else none."""
-        page = self.page
-        if page is None or page.flags or page.unlisted_keys or self.has_pending:
-            return frozenset()
         hides_expired = self.request.table.rules.ttl is not None
-        return frozenset() if hides_expired or self.wanted.index.has_items else page.key_set
+        if self.flags or self.has_pending or hides_expired or self.wanted.index.has_items:
+            return frozenset()
+        return self.keys
 
     def _matches_of_pending(self, key: str, entries: list[bytes]) -> list[tuple[bytes, int]]:
         if not self.wanted.is_in_key_set(entries):
             return []
         return [(FIRST + SEPARATOR + self.request.table.encode_key(key), 1)]
 
-    def _match(self, entry: bytes, number: int) -> Match:
-        return b"", decode_key_set(entry, number)
-
     def is_changed_by(self, write: Write) -> bool:
-        if self.page is None:
+        if not self.is_usable:
             return True
         entries = write.entries(self.wanted.index)
         has_marker = bool(entries) and entries[-1] < FIRST
         if has_marker or self.wanted.is_in_key_set(entries):
             return True
-        if not self.page.unlisted_keys:
-            return write.key in self.page.key_set
+        if not self.unlisted_keys:
+            return write.key in self.keys
         index = self.wanted.index
         return not write.knows_replaced(index.reads_values) or self.wanted.is_in_key_set(
             index.entries(write.key, write.replaced)
         )
+
+
+INDEX_READS: dict[str, type[IndexRead]] = {
+    "rows": ListingRead,
+    "keys": ListingRead,
+    "fold": FoldRead,
+    "key_set": KeySetRead,
+}
+"""The reads of the forms of a request that need more than an `IndexRead`."""
 
 
 class CountRead(PageRead):

@@ -15,7 +15,9 @@ from ....core.backends.tables.table import Table
 from ....core.base import limits
 from ....core.errors import UNAVAILABLE, SomaError
 from ....core.storage.fetching import Missing
-from ....core.storage.index_ranges import IndexPage, IndexRange, IndexUnusable, is_sortable
+from ....core.storage.index_questions import IndexResult, Question
+from ....core.storage.index_ranges import IndexRange, IndexUnusable, is_sortable
+from ....core.storage.indexes import Index
 from ....core.storage.interface import ALL, KeyRange, Mode, NotFetched, RunPlan
 from ....core.storage.rows import HeaderKey, Item, Key, RowHeader, TableEntry
 from ....core.storage.table_writes import TableWrites
@@ -26,21 +28,21 @@ from ..cached.cache import Cache, is_enough, observe, version_of
 from ..cached.cached_read import CachedRead
 from ..cached.range_cache import CachedIndex
 from ..cached.ranges import (
+    INDEX_READS,
     CountRead,
     IndexRead,
     KeyRead,
-    KeySetRead,
     PageRead,
     RangeRead,
     Request,
     VictimRead,
-    index_request,
     key_request,
 )
 from ..cached.write_log import WriteLog
 from ..layout.ids import Draw, IdCounter
 from ..layout.table import NEW_RECORDS, PostgresTable, RowId
 from .fetcher import Fetch, Fetcher
+from .index_reader import DatabaseIndexReader
 
 NodeTable = PostgresTable | Table
 """A table in the database, or one of the node's own."""
@@ -78,7 +80,7 @@ def _weight(read: RangeRead) -> int:
 def _new_read(request: Request, wanted: IndexRange | None) -> PageRead:
     if wanted is None:
         return CountRead(request) if request.form == "count" else KeyRead(request)
-    return KeySetRead(request, wanted) if request.form == "key_set" else IndexRead(request, wanted)
+    return INDEX_READS.get(request.form, IndexRead)(request, wanted)
 
 
 def _neighborhood(request: Request) -> Request:
@@ -606,27 +608,24 @@ class PostgresReader:
     def estimate(self, table: NodeTable) -> int:
         return table.estimate if isinstance(table, PostgresTable) else self.local.estimate(table)
 
-    def index_read(
-        self, table: PostgresTable, wanted: IndexRange
-    ) -> tuple[PageRead | CachedRead, IndexPage]:
-        """Return a read of an index that is not recorded yet. Raises IndexUnusable."""
-        if not table.has_complete(wanted.index):
-            if table.awaits(wanted.index):
+    def index_reader(self, table: PostgresTable, index: Index) -> DatabaseIndexReader:
+        """Return a reader of an index whose reads are not recorded yet. Raises IndexUnusable."""
+        if not table.has_complete(index):
+            if table.awaits(index):
                 message = f"an index of '{table.name}' is being built: retry later"
                 self.outage = SomaError(message, UNAVAILABLE)
                 raise self.outage
             raise IndexUnusable
-        read = self._read(index_request(table, wanted, self._time()), wanted)
-        if isinstance(read, CachedRead):
-            return read, read.page()
-        if not isinstance(read, IndexRead) or read.page is None:
-            raise IndexUnusable
-        return read, IndexPage(list(read.page.matches), read.page.flags)
+        return DatabaseIndexReader(table, self._time(), self._read)
 
-    def read_index(self, table: NodeTable, wanted: IndexRange) -> IndexPage:
+    def read_index[R](self, table: NodeTable, question: Question[R]) -> IndexResult[R]:
         if not isinstance(table, PostgresTable):
-            return self.local.read_index(table, wanted)
-        return self._recorded(*self.index_read(table, wanted))
+            return self.local.read_index(table, question)
+        index = self.index_reader(table, question.range.index)
+        result = index.read(question)
+        for read in index.reads:
+            self.record(read)
+        return result
 
     # --- eviction ---------------------------------------------------------------------------------
 

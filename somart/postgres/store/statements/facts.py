@@ -84,6 +84,10 @@ class Ranges(NamedTuple):
     tests_name: str = ""
 
     @property
+    def ends(self) -> tuple[str, str, str]:
+        return self.low, self.high, self.prefix
+
+    @property
     def names(self) -> tuple[str, ...]:
         """The SQL for `names_of` its tests."""
         return (self.tests_name,) if self.passes else ()
@@ -193,7 +197,7 @@ class RangeFacts:
             ) page order by 1 limit {limit}
         ) merged"""
         suffixes, keys = self._scope.join(query, 2)
-        ends = f"array(select array[{', '.join(ranges[:3])}] from {ranges.source})"
+        ends = f"array(select array[{', '.join(ranges.ends)}] from {ranges.source})"
         columns = f"array_send({ends})", f"int8send({limit})", f"array_send({suffixes})"
         self._scope.send(Output(columns, receive))
         return keys
@@ -225,10 +229,10 @@ class RangeFacts:
                 facts.totals[self._subject, low, high, prefix, applied] = _matches(array)
 
         assert self._index is not None
-        query = totals_query(self._table, self._index, fixed, ranges[:3], self._now, ranking)
+        query = totals_query(self._table, self._index, fixed, ranges.ends, self._now, ranking)
         totals = f"array_send(array(select array[total, int8send(size)] from ({query}) totals))"
         size = f"int8send({ranking.size if ranking else 0})"
-        output = Output((*ranges[:3], size, totals), receive)
+        output = Output((*ranges.ends, size, totals), receive)
         self._scope.send(output.for_each(f"from {ranges.source}") if ranges.source else output)
 
 

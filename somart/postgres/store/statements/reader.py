@@ -2,11 +2,27 @@
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
-from typing import NoReturn
+from typing import NoReturn, override
 
 from ....core.model.migration_spec import FENCE
 from ....core.storage.entry_tests import EntryTest, passing
-from ....core.storage.index_ranges import IndexPage, IndexRange, Match
+from ....core.storage.index_folds import Total
+from ....core.storage.index_questions import (
+    CountOf,
+    DistinctOf,
+    EntriesAmong,
+    EntriesMatching,
+    EntriesOf,
+    FoldOf,
+    GroupsOf,
+    IndexReader,
+    IndexResult,
+    IndexRow,
+    KeySetOf,
+    Question,
+    RowsOf,
+)
+from ....core.storage.index_ranges import IndexRange
 from ....core.storage.indexes import SEPARATOR
 from ....core.storage.interface import ALL, KeyRange
 from ....core.storage.rows import Item, Key, TableEntry
@@ -35,7 +51,7 @@ class _Unfetched(TableEntry):
 
 
 def _key_set_name(table: PostgresTable, wanted: IndexRange) -> KeySetName:
-    return (table, wanted.index), frozenset(item[:2] for item in wanted.item_ranges())
+    return (table, wanted.index), frozenset((item.low, item.high) for item in wanted.item_ranges())
 
 
 class StatementReader(PostgresReader):
@@ -178,51 +194,83 @@ class StatementReader(PostgresReader):
             return self.local.has(table, key)
         return self.get(table, key) is not None
 
-    def read_index(self, table: NodeTable, wanted: IndexRange) -> IndexPage:
+    def read_index[R](self, table: NodeTable, question: Question[R]) -> IndexResult[R]:
         if not isinstance(table, PostgresTable):
-            return self.local.read_index(table, wanted)
-        subject = table, wanted.index
-        if (flags := self._facts.flags.get(subject)) is None:
-            self.abandon()
-        if wanted.form == "count":
-            number = self._count(subject, wanted.low, wanted.high, wanted.tests)
-            return IndexPage([(b"", number)], flags)
-        if wanted.form == "key_set":
-            keys = self._facts.key_sets.get(_key_set_name(table, wanted))
-            if keys is None or (isinstance(keys, int) and (wanted.limit or keys) >= keys):
-                self.abandon()
-            return IndexPage([(b"", keys)], flags)
-        if wanted.among is not None or wanted.matching is not None:
-            return IndexPage([(entry, None) for entry in self._ordered(table, wanted)], flags)
-        if wanted.form == "fold":
-            fold = subject, wanted.low, wanted.high, prefix_of(wanted)
-            unranked = self._facts.totals.get((*fold, None))
-            totals = self._facts.totals.get((*fold, wanted.ranking), unranked)
-            return self.abandon() if totals is None else wanted.page(totals, flags)
-        return IndexPage(self._matches(subject, wanted), flags)
+            return self.local.read_index(table, question)
+        return _FetchedIndex(self, (table, question.range.index)).read(question)
 
-    def _ordered(self, table: PostgresTable, wanted: IndexRange) -> list[bytes]:
-        """Return the first entries of a range that belong to the keys of a search."""
-        facts, limit = self._facts, wanted.limit or 0
-        place = (table, wanted.index), wanted.low, wanted.high, wanted.backwards
-        for name, most, entries in facts.ordered.get(place, ()):
-            if wanted.matching is None:
-                has_same_keys = facts.key_sets.get(name) == wanted.among
-            else:
-                has_same_keys = name == _key_set_name(table, wanted.matching)
-            if has_same_keys and (0 < limit <= most or len(entries) < most):
-                return entries[: wanted.limit]
-        self.abandon()
 
-    def _matches(self, subject: Subject, wanted: IndexRange) -> list[Match]:
-        if not wanted.lists_entries:
-            groups = self._facts.groups.get((subject, wanted.form, wanted.low, wanted.high))
-            return self.abandon() if groups is None else groups[: wanted.limit]
-        entries = self._positions(
-            subject, wanted.low, wanted.high, wanted.limit, wanted.backwards, wanted.tests
+class _FetchedIndex(IndexReader):
+    """An index in the facts of a statement. A question that those do not cover abandons the run."""
+
+    def __init__(self, reader: StatementReader, subject: Subject) -> None:
+        self._reader, self._facts, self._subject = reader, reader._facts, subject
+        self._table = subject[0]
+        self.flags = self._known(self._facts.flags.get(subject))
+
+    def _known[T](self, fact: T | None) -> T:
+        return self._reader.abandon() if fact is None else fact
+
+    def _listed(self, question: RowsOf | EntriesOf) -> list[bytes]:
+        wanted, backwards = question.range, question.backwards
+        entries = self._reader._positions(
+            self._subject, wanted.low, wanted.high, question.limit, backwards, wanted.tests
         )
-        entries = entries[::-1] if wanted.backwards else entries
-        if wanted.form == "keys":
-            return [(entry, None) for entry in entries]
-        rows = self._listed_rows(subject[0], [entry.rpartition(SEPARATOR)[2] for entry in entries])
-        return list(zip(entries, rows, strict=True))
+        return entries[::-1] if backwards else entries
+
+    def scan(self, question: RowsOf) -> list[IndexRow]:
+        entries = self._listed(question)
+        keys = [entry.rpartition(SEPARATOR)[2] for entry in entries]
+        return list(zip(entries, self._reader._listed_rows(self._table, keys), strict=True))
+
+    @override
+    def entries(self, question: EntriesOf) -> list[bytes]:
+        return self._listed(question)
+
+    @override
+    def entries_among(self, question: EntriesAmong) -> list[bytes]:
+        return self._ordered(question, lambda name: self._facts.key_sets.get(name) == question.keys)
+
+    @override
+    def entries_matching(self, question: EntriesMatching) -> list[bytes]:
+        search = _key_set_name(self._table, question.search)
+        return self._ordered(question, lambda name: name == search)
+
+    def _ordered(self, question: EntriesOf, is_meant: Callable[[KeySetName], bool]) -> list[bytes]:
+        """Return the first entries of a range that belong to the keys of a search."""
+        wanted, limit = question.range, question.limit or 0
+        place = self._subject, wanted.low, wanted.high, question.backwards
+        for name, most, entries in self._facts.ordered.get(place, ()):
+            if is_meant(name) and (0 < limit <= most or len(entries) < most):
+                return entries[: question.limit]
+        self._reader.abandon()
+
+    @override
+    def count(self, question: CountOf) -> int:
+        wanted = question.range
+        return self._reader._count(self._subject, wanted.low, wanted.high, wanted.tests)
+
+    @override
+    def groups(self, question: GroupsOf) -> list[Total]:
+        return self._groups("groups", question.range)[: question.limit]
+
+    @override
+    def distinct(self, question: DistinctOf) -> list[bytes]:
+        return [entry for entry, _ in self._groups("distinct", question.range)[: question.limit]]
+
+    def _groups(self, form: str, wanted: IndexRange) -> list[Total]:
+        return self._known(self._facts.groups.get((self._subject, form, wanted.low, wanted.high)))
+
+    @override
+    def fold(self, question: FoldOf) -> list[Total]:
+        wanted, totals = question.range, self._facts.totals
+        fold = self._subject, wanted.low, wanted.high, prefix_of(wanted)
+        fetched = self._known(totals.get((*fold, question.ranking), totals.get((*fold, None))))
+        return [] if self.flags else question.merged([fetched])
+
+    @override
+    def key_set(self, question: KeySetOf) -> frozenset[str] | int:
+        keys = self._known(self._facts.key_sets.get(_key_set_name(self._table, question.range)))
+        if isinstance(keys, int) and (question.most_sent or keys) >= keys:
+            self._reader.abandon()
+        return keys
