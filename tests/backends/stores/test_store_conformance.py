@@ -14,8 +14,9 @@ from somart.core.base import limits
 from somart.core.errors import NO_QUORUM, SomaError
 from somart.core.jobs.history_upkeep import upkeeps_of
 from somart.core.storage.cursor import Cursor, count, exists, groups
-from somart.core.storage.index_ranges import select
-from somart.core.storage.indexes import index_of
+from somart.core.storage.index_questions import EntriesAmong, KeySetOf
+from somart.core.storage.index_ranges import intersected, select
+from somart.core.storage.indexes import index_of, keys_of
 from somart.core.storage.interface import ALL, Conflict, KeyRange, Mode, RunPlan
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.slots.slot import Slot
@@ -115,6 +116,11 @@ def check_indexes(transaction, table, rows, group):
     assert in_pages(Cursor(transaction, table, ranges, 1, backwards=group == 1)) == either
     tagged = [one for one in rows if group in one[1]["tags"]]
     assert in_pages(Cursor(transaction, table, [select(BY_TAG, [group])])) == tagged
+    with_both = intersected(select(BY_TAG, [group]), 0, [2], [])
+    keys = transaction.read_index(table, KeySetOf(with_both)).value
+    assert keys == {key for key, row in tagged if 2 in row["tags"]}
+    last_entries = transaction.read_index(table, EntriesAmong(wanted, 2, True, keys=keys)).value
+    assert keys_of(last_entries) == [key for key, _ in reversed(matching) if key in keys][:2]
 
 
 class Backend:
