@@ -67,5 +67,6 @@ def search(
     rest = query.entries
     if after is not None:
         rest = rest.after(entry_at(after), query.descending)
-    entries, flags = TableIndexReader(table, rest).read(EntriesOf(rest, limit, query.descending))
+    index = TableIndexReader(table, rest.index)
+    entries, flags = index.read(EntriesOf(rest, limit, query.descending))
     return list(map(_position, entries)), flags

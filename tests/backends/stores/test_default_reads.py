@@ -6,6 +6,7 @@ from importlib import import_module
 import pytest
 import trio
 
+from somart.core.backends.tables import intersection
 from somart.core.base import limits
 from somart.core.storage.index_questions import IndexReader
 from somart.postgres.store.administration.maintenance import Maintenance
@@ -79,8 +80,12 @@ def test_folds_equal_naive_without_overrides(name, defaults_used, request):
 def test_searches_equal_naive_without_overrides(
     name, defaults_used, request, tmp_path, monkeypatch
 ):
+    async def idle(*_):
+        await trio.sleep_forever()
+
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 32)
-    monkeypatch.setattr(Maintenance, "run", lambda *_: trio.sleep_forever())  # keeps expired rows
+    monkeypatch.setattr(intersection, "probe_sizes", lambda _: [2, 8, 32])  # as for many rows
+    monkeypatch.setattr(Maintenance, "run", idle)  # it would remove the expired rows
     urls = {"postgres": "database_url", "shards": "shard_urls"}.get(name)
     backend = rule_backends.Backend(name, tmp_path, urls and request.getfixturevalue(urls))
     searches.test_compiled_equals_naive(backend)

@@ -191,6 +191,7 @@ def test_postgres_sends_only_the_first_groups_unless_rows_lack_entries(backend, 
     received = []
 
     def counted(packing, totals):
+        totals = list(totals)
         received.append(len(totals))
         return merge(packing, totals)
 

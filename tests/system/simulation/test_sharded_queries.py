@@ -1,5 +1,6 @@
 """A handler's queries and pages on a sharded slot equal a scan, without fetching the slot."""
 
+from dataclasses import replace
 from itertools import count
 from random import Random
 
@@ -92,14 +93,15 @@ def test_an_index_does_not_hide_an_error(scans):
 
 
 def test_a_query_whose_operand_keeps_changing_ends_with_a_scan(scans, monkeypatch):
-    attempts, page = count(), cursor._page
+    attempts, read = count(), cursor._read
 
-    def with_a_new_bound(reader, table, wanted):
+    def with_a_new_bound(reader, table, question):
+        wanted = question.range
         if any(op == "<" for _, op, _ in wanted.conditions):
             wanted = wanted._replace(high=b"%b%d" % (wanted.high, next(attempts)))
-        return page(reader, table, wanted)
+        return read(reader, table, replace(question, range=wanted))
 
-    monkeypatch.setattr(cursor, "_page", with_a_new_bound)
+    monkeypatch.setattr(cursor, "_read", with_a_new_bound)
 
     async def script(stage):
         indexed = await stage.ask(stage.machines[1], "indexed", 1, "")

@@ -41,7 +41,8 @@ class IndexRead:
         for table in self.tables:
             table.ready()
         try:
-            return TableIndexReader(self.tables[0], question.range, self._expired_by).read(question)
+            index = TableIndexReader(self.tables[0], question.range.index, self._expired_by)
+            return index.read(question)
         except IndexUnusable:
             return None
 

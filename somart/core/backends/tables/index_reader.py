@@ -20,28 +20,31 @@ from ...storage.index_questions import (
     RowsOf,
 )
 from ...storage.index_ranges import IndexRange, IndexUnusable
-from ...storage.indexes import index_key_of, keys_of
+from ...storage.indexes import Index, index_key_of, keys_of
 from .intersection import IntersectedEntries
 from .key_sets import KeySets
 from .table import Table
 
 
 class TableIndexReader(IndexReader):
-    """Reads the index of `wanted`, without the rows that have expired by the time `expired_by`.
+    """Reads an index of a table, without the rows that have expired by the time `expired_by`.
 
     An expired row has entries until it is deleted. While there are any, most questions therefore
     use their defaults, since `scan` looks at the rows. The constructor raises IndexUnusable.
     """
 
-    def __init__(self, table: Table, wanted: IndexRange, expired_by: int = 0) -> None:
-        if table.indexes is None or (index := table.indexes.get(wanted.index.text)) is None:
+    def __init__(self, table: Table, definition: Index, expired_by: int = 0) -> None:
+        if table.indexes is None or (index := table.indexes.get(definition.text)) is None:
             raise IndexUnusable
         self._table, self._index, self._expired_by = table, index, expired_by
-        self._source = source = index.source()
-        self._entries_in = source.entries
-        if wanted.intersection is not None:
-            self._entries_in = IntersectedEntries(source, wanted, index.entries_of).entries
-        self.flags = source.flags()
+        self._source = index.source()
+        self.flags = self._source.flags()
+
+    def _entries_in(self, wanted: IndexRange, limit: int | None, backwards: bool) -> list[bytes]:
+        if wanted.intersection is None:
+            return self._source.entries(wanted, limit, backwards)
+        intersected = IntersectedEntries(self._source, wanted, self._index.entries_of)
+        return intersected.entries(wanted, limit, backwards)
 
     def _has_expired_rows(self) -> bool:
         table, time = self._table, self._expired_by

@@ -122,7 +122,7 @@ class TableReader:
         if wanted.machine is not None:
             self._open(wanted.machine)
         hide = self._open(table)
-        result = TableIndexReader(table, wanted, hide).read(question)
+        result = TableIndexReader(table, wanted.index, hide).read(question)
         if self.reads is not None:
             read = IndexRead(table, question, hide, result)
             if _is_long_scan(self.reads, size_of(result.value)):
