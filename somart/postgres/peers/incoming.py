@@ -59,6 +59,8 @@ class ForwardedRequest:
             return self._reply(await site.respond(exchange))
         except Declined:
             return Decline(call.number)
+        finally:
+            exchange.origin = None  # which would form a reference cycle
 
     def with_receipt(self, body: Body) -> Body:
         """See `Origin.with_receipt`."""
