@@ -63,7 +63,7 @@ async def node(spec, url, name):
 
 
 async def post(site, target, body=None, headers=None, permit=None):
-    request = Request("POST", target, headers, json.dumps(body or {}).encode())
+    request = Request("POST", target, headers or {}, json.dumps(body or {}).encode())
     return await respond(site, request, False, "192.0.2.7", permit)
 
 

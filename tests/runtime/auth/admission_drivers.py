@@ -31,7 +31,7 @@ from somart.postgres.peers.outgoing import Outgoing
 from tests.runtime.http.serve_cells import Client, socket_pair
 
 
-class Node:
+class DrivenSite:
     """A site with empty memory. Each `by_…` method returns the status and the body of a request."""
 
     def __init__(self, spec):

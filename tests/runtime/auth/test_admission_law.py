@@ -14,7 +14,7 @@ from somart.core.http.access.exchange import Driver
 from somart.core.http.access.session_confirmation import SessionConfirmation
 from somart.core.http.messages.message import Request, RequestRejected
 from somart.core.http.servers.websocket import SocketAccess
-from tests.runtime.auth.admission_drivers import Node
+from tests.runtime.auth.admission_drivers import DrivenSite
 from tests.runtime.auth.admission_model import Change, Model, generate
 from tests.support.programs import compile_text
 
@@ -33,7 +33,7 @@ def trial(seed):
 def play(seed, driver):
     """Return the node after a script, and the status and the body of each response."""
     _, script, spec = trial(seed)
-    node, responses = Node(spec), []
+    node, responses = DrivenSite(spec), []
 
     async def main():
         async with node.running():
@@ -102,7 +102,7 @@ async def socket_status(node, call):
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_websocket_message_is_admitted_like_a_request(seed):
     program, script, spec = trial(seed)
-    node, model = Node(spec), Model(program)
+    node, model = DrivenSite(spec), Model(program)
 
     async def main():
         for step in script:
