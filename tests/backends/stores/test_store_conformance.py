@@ -21,6 +21,7 @@ from somart.core.storage.interface import ALL, Conflict, KeyRange, Mode, RunPlan
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.slots.slot import Slot
 from somart.core.txn.transaction import CURRENT, Transaction, fetched
+from tests.backends.stores.default_reads import QUESTIONS, reader_of, remove_overrides
 from tests.backends.stores.engine_hosts import BACKENDS, STRONG, host_of
 from tests.support.programs import compile_text
 from tests.support.waiting import until
@@ -386,3 +387,12 @@ def test_the_backend_conforms_to_the_store_interface(name, request, monkeypatch)
                     await law(Backend(name, apps))
 
     trio.run(check)
+
+
+@pytest.mark.parametrize("name", BACKENDS)
+def test_the_backend_conforms_without_overrides(name, request, monkeypatch):
+    defaults_used = remove_overrides(monkeypatch)
+    test_the_backend_conforms_to_the_store_interface(name, request, monkeypatch)
+    asked = QUESTIONS - {"fold", "entries_matching"}
+    assert defaults_used[reader_of(name)] >= asked
+    assert defaults_used["_OverlaidIndex"] >= asked

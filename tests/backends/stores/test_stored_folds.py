@@ -11,6 +11,7 @@ from somart.core.storage import index_expressions
 from somart.core.storage.indexes import Index, index_of
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT
+from tests.backends.stores.default_reads import reader_of, remove_overrides
 from tests.backends.stores.engine_hosts import BACKENDS, host_of, run
 from tests.backends.stores.query_programs import call, loaded
 from tests.support.programs import compile_program
@@ -97,6 +98,13 @@ def test_folds_read_no_rows_and_see_own_writes(backend, request):
         await compare(calls.apps[0], 130)
 
     run(host_of(backend, request), spec_for(backend), test, seconds=120)
+
+
+@pytest.mark.parametrize("backend", ["memory", "sqlite", "raft-1", "postgres", "postgres-shards"])
+def test_folds_are_the_same_without_overrides(backend, request, monkeypatch):
+    defaults_used = remove_overrides(monkeypatch)
+    test_folds_read_no_rows_and_see_own_writes(backend, request)
+    assert "fold" in defaults_used[reader_of(backend)] & defaults_used["_OverlaidIndex"]
 
 
 @pytest.mark.parametrize("backend", ["sqlite", "postgres"])

@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from somart import App, SomaError
-from somart.core.backends.tables import key_sets
+from somart.core.backends.tables import intersection, key_sets
 from somart.core.backends.tables.indexes import TableIndex
 from somart.core.base import limits
 from somart.core.context.call_context import PYTHON, SYSTEM, Identity, call_scope
@@ -24,6 +24,7 @@ from somart.postgres.store.administration.maintenance import Maintenance
 from somart.postgres.store.cached.ranges import KeySetRead
 from somart.postgres.store.layout.table import PostgresTable
 from somart.postgres.store.statements.handlers import HandlerStatements
+from tests.backends.stores.default_reads import reader_of, remove_overrides
 from tests.backends.stores.engine_hosts import on_postgres
 from tests.runtime.policies.read_programs import naive
 from tests.runtime.rules.rule_backends import BACKENDS
@@ -178,6 +179,14 @@ async def planned(backend, names, prepare=lambda: None):
 @pytest.mark.parametrize("backend", BACKENDS, indirect=True)
 def test_compiled_equals_naive(backend):
     assert trio.run(planned, backend, HANDLERS) == expected(tuple(HANDLERS))
+
+
+@pytest.mark.parametrize("backend", BACKENDS, indirect=True)
+def test_compiled_equals_naive_without_overrides(backend, monkeypatch):
+    monkeypatch.setattr(intersection, "probe_sizes", lambda _: [2, 8, 32])  # as for many rows
+    defaults_used = remove_overrides(monkeypatch)
+    test_compiled_equals_naive(backend)
+    assert defaults_used[reader_of(backend.name)] >= {"key_set", "entries_among"}
 
 
 @pytest.mark.parametrize("has_words", [True, False], ids=["words", "order"])
