@@ -103,8 +103,9 @@ class TableIndexReader(IndexReader):
     def groups(self, question: GroupsOf) -> list[Total]:
         if self._has_expired_rows():
             return super().groups(question)
-        groups = islice(self._seek_groups(question.range), question.limit)
-        return [(first, self._source.count(group)) for first, group in groups]
+        wanted, count = question.range, self._source.count
+        groups = islice(self._seek_groups(wanted), question.limit)
+        return [(first, count(wanted._replace(low=first, high=end))) for first, end in groups]
 
     @override
     def distinct(self, question: DistinctOf) -> list[bytes]:
@@ -112,11 +113,11 @@ class TableIndexReader(IndexReader):
             return super().distinct(question)
         return [first for first, _ in islice(self._seek_groups(question.range), question.limit)]
 
-    def _seek_groups(self, rest: IndexRange) -> Iterator[tuple[bytes, IndexRange]]:
-        """Yield the first entry and the range of each index key."""
+    def _seek_groups(self, rest: IndexRange) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the first entry of each index key, and the bound after its last one."""
         while first := self._source.entries(rest, 1):
             end = successor(index_key_of(first[0]))
-            yield first[0], rest._replace(high=end)
+            yield first[0], end
             rest = rest._replace(low=end)
 
     @override
