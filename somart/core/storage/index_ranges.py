@@ -1,7 +1,5 @@
 """Ranges of an index: how conditions become bounds. `index_questions.py` reads them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple
 

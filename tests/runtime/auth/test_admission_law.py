@@ -84,6 +84,36 @@ def test_the_scripts_reach_each_driver_and_each_outcome(driver):
     assert any("user=ann" in "".join(node.log()) for node, _ in played)
 
 
+PUBLIC_ORDERS = """cell Desk {
+    memory { owners: Map<Int, String> }
+    policy "own" for owner in owners { owner == caller.user }
+    on login(name: String) [POST "/login/{name}", public] { sign_in(name) }
+    on order() [POST "/order", public, bypass_policies] { later build() [unique "report", caller] }
+    on build() { "built" }
+    on status() [GET "/status", public] { { has_job: job_status("report") != () } }
+}"""
+
+
+@pytest.mark.parametrize("driver", ["by_task", *DRIVERS])
+def test_a_public_handler_enqueues_a_job_for_the_user_who_is_logged_in(driver):
+    node = DrivenSite(compile_text(PUBLIC_ORDERS))
+
+    async def has_job(user):
+        _, body = await node.by_task(Request("GET", "/status", node.headers(user)))
+        return json.loads(body)["has_job"]
+
+    async def main():
+        async with node.running():
+            for user in ("ann", "bob"):
+                await node.change("login", user)
+                assert not await has_job(user)
+                order = Request("POST", "/order", node.headers(user), b"{}")
+                assert (await getattr(node, driver)(order))[0] == 200
+                assert await has_job(user)
+
+    trio.run(main)
+
+
 async def socket_status(node, call):
     """Send one message on a new WebSocket, and return the status that its outcome stands for."""
     headers = {**node.request(call).headers, b"upgrade": b"websocket"}

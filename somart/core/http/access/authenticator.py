@@ -32,10 +32,10 @@ from ..auth.credential_sources import HEADER, SCHEME, AuthenticatingHandler
 from ..auth.credentials import Credentials
 from ..messages.cors import CorsPolicy
 from ..messages.message import Caller as Caller
-from ..messages.message import Headers, Request, RequestRejected, Response, TokenIdentity
+from ..messages.message import Headers, Request, RequestRejected, Response
 from ..messages.trusted_proxies import TrustedProxies
 from ..routes.request_value import cookies_of, value_of
-lazy from .evidence import Evidence
+from .evidence import Confirmation, Evidence, sessions_of
 lazy from .exchange import Exchange
 
 _READING = frozenset({"GET", "HEAD"})
@@ -249,8 +249,14 @@ class Authenticator:
 
     def sessions(self, exchange: Exchange) -> list[Session]:
         """Return the sessions of the verified token and the cookie. The first one is the caller."""
-        bearer, cookie = exchange.evidence.bearer, self.session_token(exchange)
-        return ([_session_of(bearer)] if bearer else []) + ([cookie.session] if cookie else [])
+        return sessions_of(exchange.evidence.bearer, self.session_token(exchange))
+
+    def may_know(self, exchange: Exchange) -> bool:
+        """Return whether a session, an API key or a verified token may identify the caller."""
+        request = exchange.request
+        if self.may_have_session(request) or exchange.evidence.bearer is not None:
+            return True
+        return self._credentials.keys is not None and _key_of(request.headers) is not None
 
     def may_be_revoked(self, request: Request) -> bool:
         """Return whether the request has a session cookie or a token, without verifying them.
@@ -291,7 +297,7 @@ class Authenticator:
             has_expired = (self._credentials.clock or time.time)() >= bearer.expires
             if has_expired and evidence.transfer is None:
                 return Caller(problem="it has expired")
-            if self._is_revoked(evidence, _session_of(bearer)):
+            if self._is_revoked(evidence, bearer.session):
                 return Caller(problem="sign_out has revoked it")
             caller = Caller(bearer.user, bearer.roles, _BY_TOKEN, claims=bearer.claims)
             return self._with_current_roles(caller, evidence) if bearer.is_own else caller
@@ -348,11 +354,13 @@ class Authenticator:
 
     def session_token(self, exchange: Exchange) -> SessionToken | None:
         """Return the request's signed and unexpired session, whether revoked or not."""
-        request, transfer = exchange.request, exchange.evidence.transfer
+        request, evidence = exchange.request, exchange.evidence
+        if evidence.confirmation is Confirmation.ASSUMED:  # it was verified a moment ago
+            return evidence.cookie
         if not self.may_have_session(request):
             return None
-        if transfer is not None and transfer.token is not None:
-            return transfer.token
+        if evidence.transfer is not None and evidence.transfer.token is not None:
+            return evidence.transfer.token
         token = cookies_of(request).get(self.cookie_name(request))
         return None if token is None else self._credentials.sessions.read(token)
 
@@ -427,10 +435,6 @@ def claims_problem(error: TypeMismatch) -> str:
     """Describe mistyped claims for the log, without their values."""
     wrong = "; ".join(f"{problem.prefix}expected {problem.wanted}" for problem in error.problems)
     return f"the claims do not match the type Claims: {wrong}"
-
-
-def _session_of(bearer: TokenIdentity) -> Session:
-    return Session(bearer.user, bearer.roles, bearer.id, 0, bearer.generation)
 
 
 def _may_have_browser_token(request: Request) -> bool:

@@ -9,6 +9,7 @@ from ...txn.transaction import Transaction
 from ...validation.claims import claims_codec
 from ..auth.credential_sources import authenticating_handlers, session_cookie_name
 from .authenticator import Authenticator
+from .evidence import sessions_of
 from .exchange import Driver, Exchange, Wait
 from .handler_authentication import HandlerAuthentication
 from .session_confirmation import SessionConfirmation
@@ -60,15 +61,18 @@ class CredentialCheck:
         if (wait := self._check_session(exchange, may_assume=not needs_handler)) is not None:
             await wait()
         if needs_handler:
-            await self._handlers.identify(info, exchange)
+            await self._handlers.identify(info, exchange, exchange.driver is not Driver.SOCKET)
 
     def _check_session(self, exchange: Exchange, may_assume: bool = True) -> Wait | None:
         confirmation = self.sessions
-        if not confirmation.is_needed or not (sessions := self.gate.sessions(exchange)):
+        # Like a stream, a WebSocket trusts this node's replica if that can decide.
+        is_socket = exchange.driver is Driver.SOCKET
+        if not confirmation.is_needed or (is_socket and not confirmation.must_fetch):
             return None
-        if exchange.driver is Driver.SOCKET and not confirmation.is_remote:
-            return None  # see `fetch_session`
-        if may_assume and confirmation.assume(exchange, sessions[0]):
+        cookie = self.gate.session_token(exchange)
+        if not (sessions := sessions_of(exchange.evidence.bearer, cookie)):
+            return None
+        if may_assume and confirmation.assume(exchange, sessions[0], cookie):
             return None
         return partial(confirmation.confirm, exchange, sessions[0])
 
@@ -76,7 +80,7 @@ class CredentialCheck:
         """Renew the evidence about the client of an open stream, for the rule of `info`."""
         await self.for_operator(info, exchange)
         if self.gate.needs_handler(info, exchange):
-            await self._handlers.identify(info, exchange)
+            await self._handlers.identify(info, exchange, has_body=False)
 
     async def for_operator(self, info: HandlerInfo, exchange: Exchange) -> None:
         """Verify only the runtime's own credentials, since `[authenticate]` opens no dashboard."""
@@ -90,7 +94,7 @@ class CredentialCheck:
 
     async def fetch_session(self, exchange: Exchange) -> None:
         """Do the same, unless this node's own replica can decide, as it does for a stream."""
-        if self.sessions.is_remote:
+        if self.sessions.must_fetch:
             await self.confirm_session(exchange)
 
     async def outlast_revocation(self, transaction: Transaction) -> None:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from ..messages.message import Caller, TokenIdentity
-lazy from ...txn.sessions import Session
+lazy from ...txn.sessions import Session, SessionToken
 
 
 class Confirmation(Enum):
@@ -38,7 +38,7 @@ class Evidence(Struct, frozen=True):
     """The result of the step `verify_credentials`, from which `Authenticator` derives the caller.
 
     * `bearer`: the identity in a valid bearer token. `token_error`: why the token is invalid.
-    * `session`: the session that is, or was, `ASSUMED`.
+    * `session`: the session that is, or was, `ASSUMED`. `cookie`: the request's cookie then.
     * `roles`: what the `[session_roles]` handler gives the session, or None if that is unknown.
     * `transfer`: the caller that was admitted to an upload or download. From then on, nothing
       expires that was valid when the request arrived.
@@ -48,6 +48,12 @@ class Evidence(Struct, frozen=True):
     token_error: str = ""
     confirmation: Confirmation = Confirmation.UNREAD
     session: Session | None = None
+    cookie: SessionToken | None = None
     roles: tuple[str, ...] | None = None
     verdict: HandlerVerdict | None = None
     transfer: Caller | None = None
+
+
+def sessions_of(bearer: TokenIdentity | None, cookie: SessionToken | None) -> list[Session]:
+    """Return the sessions of a token and a cookie. The first one is the caller."""
+    return ([bearer.session] if bearer else []) + ([cookie.session] if cookie else [])

@@ -22,7 +22,7 @@ from ..routes.dry_run import with_rollback
 from ..routes.routing import path_of
 from .authenticator import NOBODY, Authenticator, opens_socket
 from .evidence import HandlerVerdict
-from .exchange import Driver, Exchange, Wait
+from .exchange import Exchange, Wait
 lazy from ...executor.app import App, BoundHandler
 
 
@@ -37,11 +37,11 @@ class HandlerAuthentication:
         self._queue = queue
         self._wait_until_open = wait_until_open
 
-    async def identify(self, info: HandlerInfo, exchange: Exchange) -> None:
+    async def identify(self, info: HandlerInfo, exchange: Exchange, has_body: bool) -> None:
         """Add the handlers' verdict to the evidence. Raises RequestRejected or SomaError.
 
         A stream repeats this for its events, so that deleting a token ends it. Effects are kept
-        only the first time, and never for HEAD.
+        only the first time, and never for HEAD. If the response `has_body`, they may choose it.
         """
         await self._wait_until_open()
         earlier = exchange.evidence.verdict
@@ -55,8 +55,7 @@ class HandlerAuthentication:
             # A stream admits several events by one run, and must not go on with its former caller.
             verdict = HandlerVerdict(Caller(problem=error.public_message), 0.0, passwords)
             exchange.evidence = replace(exchange.evidence, verdict=verdict)
-            has_own_body = type(error.value) is not str and exchange.driver is not Driver.SOCKET
-            if error_status(error) >= 500 or has_own_body:
+            if error_status(error) >= 500 or (has_body and type(error.value) is not str):
                 raise
             raise self._rejection(error) from error
         verdict = HandlerVerdict(caller, valid_until, passwords)

@@ -11,7 +11,10 @@ in a transaction. That happens in one of two ways:
     ASSUMED --doubt---> DOUBTED                a later step has rejected the request
     DOUBTED --confirm-> VALID or REVOKED       the driver admits the request again
 
-The second way saves a round trip. In both, no handler runs for a revoked session.
+The second way saves a round trip. In both, no handler runs as the user of a revoked session.
+
+An upload that takes long reads its session again after the body (`uploads.py`), and a stream or a
+WebSocket does so before its events and messages (`stream_guard.py`).
 """
 
 from collections.abc import Sequence
@@ -26,7 +29,7 @@ from ...context.call_context import SYSTEM, call_scope
 from ...errors import SomaError
 from ...executor.transaction_loop import Body, Withdrawn, lock_free, memory_only
 from ...model.program_spec import HandlerInfo
-from ...txn.sessions import CURRENT_SESSIONS, Session, calls_builtin
+from ...txn.sessions import CURRENT_SESSIONS, Session, SessionToken, calls_builtin
 from ...txn.transaction import CURRENT, NeedsTask, Transaction, fetched
 from ...values import Value
 from .evidence import Confirmation, Evidence
@@ -44,7 +47,7 @@ class SessionConfirmation:
     """The confirmation of one program's sessions.
 
     * `is_needed`: whether a call must read its session in a transaction.
-    * `is_remote`: whether this node lacks something that decides a session, until it has done so.
+    * `must_fetch`: whether a stream must too, because no local lookup can decide a session.
     """
 
     def __init__(self, app: App, wait_until_open: Wait) -> None:
@@ -56,7 +59,7 @@ class SessionConfirmation:
         has_strong_revocations = table is not None and table.strong
         self._reads_revocations = has_strong_revocations or self._has_remote_revocations
         self.is_needed = has_strong_revocations or self._roles is not None
-        self.is_remote = self._has_remote_revocations or self._roles is not None
+        self.must_fetch = self._has_remote_revocations or self._roles is not None
         self._reads_locally = self._roles is not None and not app.engine.has_remote_tables
         # Any other effect that a conflict cannot undo makes its handler wait.
         self._can_undo_effects = not calls_builtin(app.spec, "write_file", "write_csv")
@@ -124,7 +127,7 @@ class SessionConfirmation:
         may_read = info.is_async or self._reads_locally
         return self.is_needed and may_read and (is_one_commit or not info.changes)
 
-    def assume(self, exchange: Exchange, session: Session) -> bool:
+    def assume(self, exchange: Exchange, session: Session, cookie: SessionToken | None) -> bool:
         """Leave a session to the handler's transaction if that pays, and return whether it does."""
         info, evidence = exchange.handler.info, exchange.evidence
         # Rate limits must know the user before the handler runs.
@@ -135,8 +138,9 @@ class SessionConfirmation:
             return False
         known = None if self._roles is None else self._roles.known(evidence.bearer, session)
         roles = None if known is None else known.roles
-        assumed = Confirmation.ASSUMED
-        exchange.evidence = replace(evidence, confirmation=assumed, session=session, roles=roles)
+        exchange.evidence = replace(
+            evidence, confirmation=Confirmation.ASSUMED, session=session, cookie=cookie, roles=roles
+        )
         return True
 
     def _saves_round_trip(self, exchange: Exchange) -> bool:
@@ -149,7 +153,7 @@ class SessionConfirmation:
         if request.method == "HEAD" or has_key(request):
             return False
         is_validated = info.changes and exchange.origin is None
-        return self.is_remote and bool(info.read_plan or is_validated or self._reads_locally)
+        return self.must_fetch and bool(info.read_plan or is_validated or self._reads_locally)
 
     def with_confirmation(self, body: Body) -> Body:
         """Return a body that first reads an assumed session, and does nothing if it is doubted."""

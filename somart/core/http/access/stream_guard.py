@@ -173,7 +173,7 @@ class StreamGuard:
         """Repeat a call on the current data, without effects, output or metrics."""
         info = exchange.handler.info
         await self._credentials.confirm_session(exchange)
-        caller = self._gate.admit(info, exchange) if exchange.handler.is_guarded else NOBODY
+        caller = self._gate.admit(info, exchange) if exchange.handler.needs_caller else NOBODY
         args = self._admission.arguments(exchange, route)
         ready = self._app.ready(route.cell, route.handler)
         body = with_rollback(until_granted(ready.method) if is_report else ready.method, quiet=True)

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple, Protocol
 from msgspec import Struct
 
 from ...model.header_syntax import CONTROL_CHARACTER, FRAMING, BadHeader, check_header
-lazy from ...txn.sessions import SessionToken
+lazy from ...txn.sessions import Session, SessionToken
 lazy from ...validation.forms import Form
 lazy from .asgi_types import Application
 lazy from .event_access import EventFilter, EventScreen
@@ -62,6 +62,10 @@ class TokenIdentity(NamedTuple):
     is_operator: bool = False
     is_read_only_operator: bool = False
     is_own: bool = False
+
+    @property
+    def session(self) -> Session:
+        return Session(self.user, self.roles, self.id, 0, self.generation)
 
 
 class Caller(NamedTuple):

@@ -60,7 +60,7 @@ _UNSERVED = frozenset({"OPTIONS", "CONNECT", "TRACE"})
 _WITH_CONTENT = frozenset({"POST", "PUT", "PATCH", "DELETE"})
 _SMALL_BODY = 4096
 """Bytes. A smaller body cannot use up the work budget, so it is spared the bookkeeping."""
-DOCUMENT, DOCS = "openapi.json", "docs"
+DOCUMENT, DOCS, UI_ASSET = "openapi.json", "docs", "_ui"
 _ENTITY = "entity/"
 _CONSOLE = ("", "state", "events", "act", "command", "slots", "data", "rows", "login", "jobs")
 _SYSTEM_PAGES = (*_CONSOLE, "health", "ready", "cluster", "metrics", DOCUMENT, DOCS)
@@ -78,6 +78,7 @@ class SystemPage:
     """A runtime endpoint under `/__soma`: one of `_SYSTEM_PAGES`, or `entity/ID`.
 
     `openapi.json` and `docs` are also served at the root, unless the program handles those paths.
+    `UI_ASSET` is a file of the `ui` library.
     """
 
     name: str

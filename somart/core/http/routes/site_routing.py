@@ -13,9 +13,9 @@ from ..messages.site_log import SiteLog
 from .frontend import Frontend
 from .route_parameters import RouteParameters
 from .route_table import Endpoint, RouteTable
-from .routing import DOCS, Route, Router, StaticFile, SystemPage
+from .routing import DOCS, UI_ASSET, Route, Router, StaticFile, SystemPage
 from .static_files import StaticFolder
-from .ui_assets import ui_asset
+from .ui_assets import is_ui_asset
 lazy from ...executor.app import App
 
 SOCKET = "ws"
@@ -26,14 +26,16 @@ class Handler(NamedTuple):
     """A handler that clients can call.
 
     * `name`: `Cell.handler`.
-    * `is_guarded`: whether an access rule, a rate limit or the handler itself asks who calls.
+    * `needs_caller`: whether an access rule, a rate limit or the handler itself asks who calls.
+    * `records_caller`: whether a history, a job or a run may depend on a caller who is logged in.
     * `status`: that of a successful response.
     """
 
     cell: str
     info: HandlerInfo
     name: str = ""
-    is_guarded: bool = False
+    needs_caller: bool = False
+    records_caller: bool = False
     status: int = 200
 
     @property
@@ -42,9 +44,10 @@ class Handler(NamedTuple):
 
     @classmethod
     def of(cls, cell: str, info: HandlerInfo) -> Handler:
-        is_guarded = bool(info.identifies_caller or info.access or info.rate_limits)
+        needs_caller = bool(info.identifies_caller or info.access or info.rate_limits)
+        records_caller = bool(info.changes or info.is_async or info.runs_as)
         status = 200 if info.route is None else info.route.status
-        return cls(cell, info, f"{cell}.{info.name}", is_guarded, status)
+        return cls(cell, info, f"{cell}.{info.name}", needs_caller, records_caller, status)
 
 
 NO_HANDLER = Handler("", HandlerInfo("", (), "", changes=False))
@@ -81,7 +84,7 @@ class SiteRouting:
 
     def route(self, request: Request) -> Route:
         """Route a request, without looking at the front end's files. Raises RequestRejected."""
-        return ui_asset(request) or self.router.route(request)
+        return SystemPage(UI_ASSET) if is_ui_asset(request) else self.router.route(request)
 
     def frontend_page(self, request: Request, outcome: Route | RequestRejected) -> Response | None:
         """Return the front end's response, if the `outcome` of routing leaves the request to it."""

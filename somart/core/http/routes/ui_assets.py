@@ -10,10 +10,11 @@ _ASSETS = frozenset({f"{_PREFIX}ui.css", f"{_PREFIX}ui.js"})
 _FOLDER = StaticFolder(Path(__file__).parent)
 
 
-def ui_asset(request: Request) -> Response | None:
-    """Return the response to a request for one of the two files, and None for any other."""
-    if not request.target.startswith(_PREFIX):
-        return None
-    if request.path not in _ASSETS or request.method not in ("GET", "HEAD"):
-        return None
+def is_ui_asset(request: Request) -> bool:
+    """Return whether a request is for one of the two files."""
+    is_near = request.target.startswith(_PREFIX)
+    return is_near and request.path in _ASSETS and request.method in ("GET", "HEAD")
+
+
+def ui_asset(request: Request) -> Response:
     return _FOLDER.respond(request.path.removeprefix(_PREFIX), request)

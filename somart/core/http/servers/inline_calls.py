@@ -82,7 +82,7 @@ class InlineCalls:
         by = (caller and caller.user) or site.gate.address(exchange.request)
         exchange.enter_trace(site.log.structured)
         try:
-            if not sessions and exchange.evidence.session is None:
+            if not sessions:
                 return self._app.start(ready, args, by, caller)
             with CallSessions(exchange, sessions):
                 return self._app.start(ready, args, by, caller)

@@ -65,9 +65,9 @@ class SocketAccess:
         self._site = site
         handler = site.routing.served.get((site.cell, SOCKET), NO_HANDLER)
         # A limit by address alone does not tie a socket to its client's session.
-        is_guarded = bool(handler.info.identifies_caller or handler.info.access)
-        self._exchange = exchange = Exchange(request, driver=Driver.SOCKET)
-        exchange.route, exchange.handler = self._route(""), handler._replace(is_guarded=is_guarded)
+        needs_caller = bool(handler.info.identifies_caller or handler.info.access)
+        self._exchange = exchange = Exchange(request, driver=Driver.SOCKET, route=self._route(""))
+        exchange.handler = handler._replace(needs_caller=needs_caller)
         self._trace = trace_context.trace_of(request.headers)
         self._check = site.streams.access_check(handler.info, exchange)
         self._exposure = site.app.spec.exposure
@@ -212,7 +212,7 @@ class SocketAccess:
 
     async def _run_handler(self) -> str | None:
         site, exchange = self._site, self._exchange
-        caller = (exchange.caller if exchange.handler.is_guarded else None) or NOBODY
+        caller = (exchange.caller if exchange.handler.needs_caller else None) or NOBODY
         name = f"WS {exchange.handler.name}"
         by, args = caller.user or exchange.request.sender, exchange.args or ()
         CURRENT_SESSIONS.set(site.gate.sessions(exchange))
