@@ -704,8 +704,8 @@ def test_an_internal_error_affects_only_one_client(monkeypatch: pytest.MonkeyPat
         out = io.StringIO()
         async with serving(log=ServerLog(requests=False, stream=out)) as server:
             with monkeypatch.context() as patched:
-                for name in ("respond", "attempt"):
-                    patched.setattr(server.site, name, lambda *_: 1 / 0)
+                patched.setattr(server.site, "respond", lambda *_: 1 / 0)
+                patched.setattr(server.server.inline, "admit", lambda *_: 1 / 0)
                 client = server.client()
                 await client.send(GET)
                 assert await client.ended() == b""
