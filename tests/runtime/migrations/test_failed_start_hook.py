@@ -163,6 +163,6 @@ def test_requests_wait_only_for_a_short_start():
             stopped = Site(app, type(app.Shop), SiteOptions(), ServerLog())
             stopped.stop()
             with pytest.raises(SomaError, match="stopped before it was ready"):
-                await stopped.invoke("fill", [])
+                await stopped.calls.invoke(stopped.cell, "fill", [])
 
     trio.run(test, clock=MockClock(autojump_threshold=5))

@@ -134,7 +134,7 @@ def test_a_post_can_be_sent_again_after_a_login(served, ann):
 def test_another_site_gets_no_page(served, origin, monkeypatch):
     headers = {"Sec-Fetch-Site": "cross-site", "Origin": origin}
     assert Visitor(served.ask).post("/parts", DRAFT, headers).status == 403
-    monkeypatch.setattr(served.site.origins, "_allowed", frozenset("*"))  # as `cors = ["*"]`
+    monkeypatch.setattr(served.site._origins, "_allowed", frozenset("*"))  # as `cors = ["*"]`
     answer = Visitor(served.ask).post("/parts", DRAFT, headers)
     assert answer.status == 401
     assert "error" in answer.json
