@@ -224,9 +224,9 @@ class Uploads:
 
 
 def _with_content(head: Request, content: bytes | Form) -> Request:
-    return (
-        replace(head, upload=content) if isinstance(content, Form) else replace(head, body=content)
-    )
+    if isinstance(content, Form):
+        return replace(head, upload=content)
+    return replace(head, body=content)
 
 
 def _unflushed(body: IncomingBody) -> int:
