@@ -108,16 +108,16 @@ def test_contended_calls_run_about_once(on_two_nodes, shops):
 def test_a_call_takes_effect_once_if_its_link_fails(on_two_nodes, monkeypatch, databases):
     serve, resumed, late = ForwardedRequest.serve, trio.Event(), []
 
-    async def lose_response(request, site):
-        reply = await serve(request, site)
+    async def lose_response(request):
+        reply = await serve(request)
         request.link.close("lost")
         return reply
 
-    async def pause(request, site):
+    async def pause(request):
         request.link.send = lambda _message: None
         await resumed.wait()
         request.link.is_open = True  # as in a partition: only the fence can stop it
-        late.append(await serve(request, site))
+        late.append(await serve(request))
 
     async def fail(*_):
         raise SomaError("the database is down")
@@ -151,7 +151,7 @@ def test_a_call_takes_effect_once_if_its_link_fails(on_two_nodes, monkeypatch, d
 
 def test_a_forwarded_call_behaves_like_a_local_one(on_two_nodes, monkeypatch):
     serve, send, served, wire = ForwardedRequest.serve, Channel.post, [], []
-    monkeypatch.setattr(ForwardedRequest, "serve", lambda r, s: served.append(r) or serve(r, s))
+    monkeypatch.setattr(ForwardedRequest, "serve", lambda r: served.append(r._exchange) or serve(r))
     monkeypatch.setattr(Channel, "post", lambda c, m: wire.append(m.data) or send(c, m))
 
     async def test(first, second):

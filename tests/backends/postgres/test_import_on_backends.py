@@ -5,7 +5,7 @@ from contextlib import ExitStack
 import pytest
 
 from somac.cli import run_command
-from somart.operator_commands import http_commands
+from somart.operator_commands import bus_client
 from tests.backends.postgres.shop_nodes import counted
 from tests.support.nodes import ServedNode
 from tests.support.ports import free_port
@@ -68,7 +68,7 @@ def test_an_import_finds_out_only_once_how_to_reach_its_node(database_url, tmp_p
     file.write_text("id,name\n" + "".join(f"{n},user {n}\n" for n in range(1, 701)))
     with ServedNode(tmp_path, "a", database_url, program=program) as node:
         node.wait_ready()
-        probes = counted(monkeypatch, http_commands, "takes_http_commands")
+        probes = counted(monkeypatch, bus_client, "takes_http_commands")
         assert run_command(["import", node.address, str(file), "--database", database_url]) == 0
         assert probes == [True]
         assert node.call("look")[0] == 700

@@ -10,8 +10,8 @@ from somac.data import access_findings, background_findings, rollback_plan
 from somac.data.migration_check import Declaration, judges_of
 from somac.frontend import nodes as n
 from somart.core.executor import file_layout
-from somart.core.migrations import runner
 from somart.core.migrations.runner import run_migrations
+from somart.core.node import startup
 from somart.core.schema import access, comparison, file_changes, type_changes
 from somart.core.schema.difference import Impact
 from somart.core.schema.withdrawn import Leftovers
@@ -64,7 +64,7 @@ REVERTED = {
         [(background_findings, "loop_obstacle", nothing)],
     ),
     "old rows are validated whole": ("tighter constraint", [(codecs, "unchanged_from", never)]),
-    "migrations do not wait for `init`": ("way back", [(runner, "run_migrations", ungated)]),
+    "migrations do not wait for `init`": ("way back", [(startup, "run_migrations", ungated)]),
     "defaults are compared by their names": (
         "renamed variant",
         [(type_changes.TypeChanges, "_keeps_default", same_text)],
