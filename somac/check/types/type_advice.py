@@ -92,6 +92,10 @@ def _hidden_sizes(body: Body, context: CheckContext) -> Iterator[Diagnostic]:
     for node in nodes:
         if not (isinstance(node, n.Field) and node.name in SIZE_FIELDS):
             continue
+        if isinstance(node.target, n.Name) and not context.resolution.is_variable(
+            body, node.target
+        ):
+            continue  # an undefined name has its own error
         kind = context.types.of(node.target)
         is_untyped = kind.dynamic or (kind.kind == "Map" and not kind.fields)
         if is_untyped and not context.resolution.slot(body, node.target):

@@ -122,7 +122,7 @@ def test_a_native_handler_is_an_error_that_names_idiv(command):
     )
     done = call_soma(command, "app.cell")
     assert done.code == 1
-    assert "write `idiv(a, b)` where `a / b` divided Ints" in done.output
+    assert "write `idiv(a, b)` where `/` divided Ints" in done.output
     assert "--> app.cell:1:" in done.output
 
 
