@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from somac.check import check
 from somac.frontend import nodes as n
-from somac.frontend.ast_walk import walk
+from somac.frontend.ast_walk import rewrite, walk
 from somac.frontend.catalogue.builtins import Effect
 from somac.frontend.diagnostics import Severity
 from somac.load import load_text
@@ -120,11 +120,22 @@ def _accepted(declarations: str, probes: dict[str, Probe]):
             if x.severity is Severity.ERROR and x.code not in _COMPILABLE
         }
         if not errors:
-            return loaded.program
+            return loaded.program.with_cells(tuple(map(_with_conditions, loaded.program.cells)))
         wrong = [x for x in errors if x not in names or not probes[names[x]].is_generated]
         assert not wrong, [(source.splitlines()[line - 1], errors[line]) for line in wrong]
         for line in errors:
             del probes[names[line]]
+
+
+def _with_conditions(cell: n.Cell) -> n.Cell:
+    """Make `require x else "lowered"` an `Ensure`, which in a handler only a workflow generates."""
+
+    def change(node: n.Node) -> n.Node:
+        if isinstance(node, n.Require) and node.otherwise == "lowered":
+            return n.Ensure(node.constraint, span=node.span)
+        return node
+
+    return rewrite(cell, change)
 
 
 class _Oracle:
