@@ -122,7 +122,9 @@ def mutants():
 )
 def test_nine_in_ten_mutations_are_rejected(count):
     found = list(mutants())
-    chosen = random.Random(30).sample(found, min(count, len(found)))
+    random.Random(30).shuffle(found)
+    one_of_each_kind = {mutant[0]: mutant for mutant in found}.values()
+    chosen = list(dict.fromkeys([*one_of_each_kind, *found]))[:count]
     before = {text: len(rejections(text)) for text in {mutant[3] for mutant in chosen}}
     missed = [
         (kind, new) for kind, new, text, old in chosen if len(rejections(text)) <= before[old]
