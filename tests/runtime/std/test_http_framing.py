@@ -86,7 +86,10 @@ def test_bodies(script: bytes, expected: Any, piecewise: bool) -> None:
 @pytest.mark.parametrize(
     ("script", "reason"),
     [
-        (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nshort", "without sending complete message body"),
+        (
+            b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nshort",
+            "without sending complete message body",
+        ),
         (b"garbage\r\n\r\n", "illegal status line"),
         (b"HTTP/1.1 200 OK\r\n" + b"X: " + b"y" * 70_000 + b"\r\n\r\n", "headers too large"),
     ],
