@@ -38,7 +38,9 @@ class SearchKeys:
         if source == self._source and (limit or not isinstance(self._keys, int)):
             return self._keys
         questions = [KeySetOf(wanted, limit) for wanted in ranges]
-        results = gather([partial(transaction.search_index, table, one) for one in questions])
+        results = gather(
+            [partial(transaction.search_index, table, question) for question in questions]
+        )
         if any(result.flags & x.forbidden for result, x in zip(results, ranges, strict=True)):
             raise IndexUnusable
         unlisted = sum(size for size, _ in results if isinstance(size, int))

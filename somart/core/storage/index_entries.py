@@ -58,8 +58,8 @@ class SortedEntries:
     def entries(
         self, wanted: IndexRange, limit: int | None = None, backwards: bool = False
     ) -> list[bytes]:
-        found = self._sorted.irange(wanted.low, wanted.high, (True, False), backwards)
-        return list(islice(wanted.passing(found), limit))
+        in_bounds = self._sorted.irange(wanted.low, wanted.high, (True, False), backwards)
+        return list(islice(wanted.passing(in_bounds), limit))
 
     def count(self, wanted: IndexRange) -> int:
         if wanted.tests:

@@ -99,8 +99,8 @@ class SqlIndex:
                     return list(islice(entries, limit))
             direction = "DESC" if backwards else ""
             sql = f"SELECT entry FROM {source} ORDER BY entry {direction} LIMIT ?"
-            found = self.file.run(sql, (wanted.low, wanted.high, limit or -1))
-            return [entry for (entry,) in found]
+            rows = self.file.run(sql, (wanted.low, wanted.high, limit or -1))
+            return [entry for (entry,) in rows]
 
     def count(self, wanted: IndexRange, without: Collection[Key]) -> int:
         with self.file.reading(self) as source:

@@ -211,7 +211,7 @@ class PreparedQuery:
         if any(x[at] != clause[at] for x in others for at in (*fold.access.bounds, *fold.tested)):
             raise IndexUnusable  # the ranges may overlap
         selected: list[IndexRange] = self._fold_ranges(operands).parts
-        ranges = list({one.low: one for one in selected}.values())
+        ranges = list({part.low: part for part in selected}.values())
         tested = [clause[at] for at in fold.tested]
         if not all(one.exact for one in ranges) or not all(map(_has_plain_operand, tested)):
             raise IndexUnusable
