@@ -43,6 +43,10 @@ jobs:
           - test-slow TURN=2
           - test-slow TURN=3
           - test-slow TURN=4
+          - test-slow TURN=5
+          - test-slow TURN=6
+          - test-slow TURN=7
+          - test-slow TURN=8
     # .ci/run installs Debian's packages, and the fault tests create network namespaces and mounts.
     container:
       image: python:3.15-bookworm

@@ -143,6 +143,12 @@ def test_the_turns_partition_the_committed_slow_cases_and_cost_the_same():
     assert max(costs) < 1.01 * min(costs)
 
 
+def test_no_case_comes_near_its_timeout(pytestconfig):
+    """Two workers share each core, and CI's machine may be slower than the one that recorded."""
+    limit = float(pytestconfig.getini("timeout")) / 3
+    assert [case for case, seconds in read_durations().items() if seconds > limit] == []
+
+
 def test_the_committed_durations_give_the_main_part_every_subject_within_its_budget():
     durations = read_durations()
     chosen = durations.keys() - slow_cases(durations)

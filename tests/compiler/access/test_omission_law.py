@@ -17,24 +17,35 @@ from tests.support.paths import ROOT
 pytestmark = pytest.mark.slow
 
 EXAMPLES = sorted(path.parent.name for path in (ROOT / "examples").glob("*/soma.toml"))
+PARTS = {"examples/shop": 4}
+"""The number of cases that share the omissions of a large project, to stay within the timeout."""
 
 
-@pytest.fixture(params=[*starters(), *(f"examples/{name}" for name in EXAMPLES)])
-def folder(request, tmp_path, monkeypatch):
-    if request.param in starters():
-        call_soma("new", tmp_path, "--template", request.param).check()
+def parts():
+    for name in (*starters(), *(f"examples/{name}" for name in EXAMPLES)):
+        count = PARTS.get(name, 1)
+        for first in range(count):
+            label = f"{name}-{first}" if count > 1 else name
+            yield pytest.param(name, slice(first, None, count), id=label)
+
+
+@pytest.fixture
+def folder(name, tmp_path, monkeypatch):
+    if name in starters():
+        call_soma("new", tmp_path, "--template", name).check()
     else:
-        shutil.copytree(ROOT / request.param, tmp_path, dirs_exist_ok=True)
+        shutil.copytree(ROOT / name, tmp_path, dirs_exist_ok=True)
     monkeypatch.chdir(tmp_path)
     return tmp_path
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_forgotten_word_is_refused_or_harmless(folder, kind, record_property):
+@pytest.mark.parametrize(("name", "part"), list(parts()))
+def test_a_forgotten_word_is_refused_or_harmless(folder, part, kind, record_property):
     project = Project(folder)
     sources = {path: path.read_text() for path in folder.rglob("*.cell")}
     counts, accepted = Counter(), []
-    for number, omission in enumerate(list(omissions(folder, kind))):
+    for number, omission in enumerate(list(omissions(folder, kind))[part]):
         omission.path.write_text(omission.text)
         outcomes = [project.outcome(kind)]
         counts[outcomes[0].name] += 1
