@@ -12,7 +12,7 @@ from ..frontend import nodes as n
 from ..frontend.catalogue import operators
 from ..frontend.catalogue.builtins import HIGHER_ORDER, Builtin, Items
 from . import terms as t
-from .terms import ABSENT, Step, Term, item_of, list_of
+from .terms import ABSENT, Step, Term, item_of, list_of, unmarked
 
 Apply = Callable[[Term, Term], Term]
 """Returns the result of a lambda for an argument."""
@@ -45,15 +45,21 @@ def pure_result(builtin: Builtin, node: n.Call, args: Sequence[Term], apply: App
 
 
 def _may_be_lambda(builtin: Builtin, argument: Term) -> bool:
-    return isinstance(argument, t.Function) or builtin.name in HIGHER_ORDER
+    return isinstance(unmarked(argument), t.Function) or builtin.name in HIGHER_ORDER
+
+
+def _text(term: Term) -> str | None:
+    """Return the text of a literal, also if it has passed through variables."""
+    literal = unmarked(term)
+    return literal.text if isinstance(literal, t.Literal) else None
 
 
 def _entries(pairs: Sequence[Term], base: Term | None) -> Term:
     known: dict[str | int, Term] = {}
     keys, others = [], []
     for key, value in zip(pairs[::2], pairs[1::2], strict=False):
-        if isinstance(key, t.Literal):
-            known[key.text] = value
+        if (name := _text(key)) is not None:
+            known[name] = value
         else:
             keys.append(key)
             others.append(value)
@@ -63,11 +69,15 @@ def _entries(pairs: Sequence[Term], base: Term | None) -> Term:
 def _of_collections(builtin: Builtin, first: Term, rest: Sequence[Term]) -> Term | None:
     """`rest` has the results of the arguments that are lambdas."""
     item = item_of(first)
+    names = [name for name in map(_text, rest) if name is not None]
+    has_names = bool(names) and len(names) == len(rest)
     match builtin.name, rest:
         case "map", [result]:
             return list_of(result)
-        case "distinct", [t.Literal(name)]:
-            return list_of(t.Part(item, name))
+        case "distinct", [_] if has_names:
+            return list_of(t.Part(item, names[0]))
+        case "select", _ if has_names:
+            return list_of(t.Entries({name: t.Part(item, name) for name in names}))
         case ("select" | "shuffle", _) | ("distinct", []):
             return list_of(item)
         case "push", _:
@@ -82,12 +92,11 @@ def _of_collections(builtin: Builtin, first: Term, rest: Sequence[Term]) -> Term
         case "inner_join" | "left_join", [other, _]:
             return list_of(item, item_of(other))
         case "group_by", [key]:
-            keys = [t.Part(item, key.text) if isinstance(key, t.Literal) else key]
+            keys = [t.Part(item, names[0]) if has_names else key]
             return t.Entries(others=[list_of(item)], keys=keys)
         case operators.MAP_MERGE, [second]:
             return t.Merged(first, second)
-        case "without", _ if all(isinstance(key, t.Literal) for key in rest):
-            names = [key.text for key in rest if isinstance(key, t.Literal)]
+        case "without", _ if has_names:
             return t.Entries(dict.fromkeys(names, ABSENT), base=first)
         case "slice", _:  # of a String, it may cut off the part that fixes a host
             return None
@@ -103,28 +112,30 @@ def _of_strings(name: str, args: Sequence[Term]) -> Term | None:
         case "join", [items, *separator] if len(separator) < 2:
             beginning = (t.Part(items, 0), *separator, t.Part(items, 1), *separator)
             return t.Joined([*beginning, item_of(items)])
-        case "replace", [template, t.Literal(old), new]:
+        case "replace", [template, searched, new] if (old := _text(searched)) is not None:
             return t.Replaced(template, re.compile(re.escape(old)), new)
-        case "regex_replace", [template, t.Literal(pattern), new] if _is_plain(new):
+        case "regex_replace", [template, searched, new] if (
+            pattern := _text(searched)
+        ) and _is_plain(new):
             try:
                 return t.Replaced(template, re.compile(pattern), new)
             except re.error:
                 return None
         case "render", [template, *pairs]:
             for key, value in zip(pairs[::2], pairs[1::2], strict=False):
-                placeholder = f"{{{key.text}}}" if isinstance(key, t.Literal) else "{"
+                placeholder = f"{{{field}}}" if (field := _text(key)) else "{"
                 template = t.Replaced(template, re.compile(re.escape(placeholder)), value)
             return template
-        case "url_decode", [t.Derived("url_encode", operands)]:
-            return t.Derived(name, operands)
-        case "base64_encode", [text, t.Literal("base64url")]:
+        case "url_decode", [text] if isinstance(encoded := unmarked(text), t.Derived):
+            return t.Derived(name, encoded.operands) if encoded.operation == "url_encode" else None
+        case "base64_encode", [text, alphabet] if _text(alphabet) == BASE64URL:
             return t.Derived(BASE64URL, [text])
     return None
 
 
 def _is_plain(replacement: Term) -> bool:
     """Return whether a replacement names no group, which would move a part of the text."""
-    return not (isinstance(replacement, t.Literal) and re.search(r"[$\\]", replacement.text))
+    return not re.search(r"[$\\]", _text(replacement) or "")
 
 
 def member(target: Term, node: n.Field | n.Method, args: Sequence[Term]) -> Term:
@@ -132,7 +143,7 @@ def member(target: Term, node: n.Field | n.Method, args: Sequence[Term]) -> Term
     match node, args:
         case n.Method(_, n.INDEX | "get" | n.ARGUMENT, (n.Int(position), *_)), _:
             return t.Part(target, position)
-        case n.Method(_, n.INDEX | "get"), [t.Literal(name)]:
+        case n.Method(_, n.INDEX | "get"), [key] if (name := _text(key)) is not None:
             return t.Part(target, name)
         case n.Method(_, n.INDEX | "get"), [_]:
             return item_of(target)

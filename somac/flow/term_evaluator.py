@@ -70,9 +70,9 @@ class TermEvaluator(Evaluator):
 
     def applied(self, callee: Term, argument: Term) -> Term:
         """Return the result of a lambda, and note its argument."""
-        if isinstance(callee, t.Function):
-            self._arguments[callee].append(argument)
-            return t.Invocation(lambda: callee, [argument])
+        if isinstance(function := t.unmarked(callee), t.Function):
+            self._arguments[function].append(argument)
+            return t.Invocation(lambda: function, [argument])
         self.indirect_calls.append((callee, argument))
         return t.Part(callee, t.Applied(argument))
 
@@ -86,15 +86,24 @@ class TermEvaluator(Evaluator):
         if value is v.NEVER or isinstance(node, n.Bool):  # these decide which code is reached
             return value
         term = self.term_of(value)
+        if isinstance(node, n.Binary) and node.op in ("&&", "||"):
+            term = t.Derived(node.op, [self.term_at(node.left), self.term_at(node.right)])
         if isinstance(node, n.Name | n.Call | n.Field | n.Method | n.Binary):
             given = self._types.of(node)
             if self._is_scalar(given):
                 term = t.Scalar(term, _may_be_numeric(given))
+            term = self._marked(term, node)
             self._evaluated.append(term)
         elif isinstance(node, n.Int):
-            term = t.Scalar(term, is_numeric=True)
+            term = self._marked(t.Scalar(term, is_numeric=True), node)
+        elif isinstance(node, n.Expr):
+            term = self._marked(term, node)
         self._of_nodes.setdefault(id(node), []).append(term)
         return value_of(term)
+
+    def _marked(self, term: Term, node: n.Node) -> Term:
+        builtin = self._resolution.builtin(self.body, node) if isinstance(node, n.Call) else None
+        return t.Marked(term, self.body, node, builtin=builtin.name if builtin else "")
 
     def call(self, body: Body, args: Sequence[Value], written: Sequence[n.Node] = ()) -> Value:
         terms = [self.term_of(arg) for arg in args]
@@ -169,7 +178,7 @@ class TermEvaluator(Evaluator):
         failure = t.Entries({name: t.Part(outcome, name) for name in _ERROR_FIELDS})
         self._frame.returns.append((self._trace.path[self._frame.depth :], value_of(failure)))
         payload = t.Part(outcome, "value")
-        is_try = isinstance(outcome, t.Entries) and "error" in outcome.known
+        is_try = isinstance(made := t.unmarked(outcome), t.Entries) and "error" in made.known
         return value_of(payload if is_try else t.Choice([payload, outcome]))
 
     def _enter(self, frame: Frame, root: n.Node) -> Value:

@@ -87,17 +87,19 @@ class TermGraph:
             is_id = body.params[position] == "_id"
             return self.stored(Effect.TRANSITION, self._entity_ids) if is_id else OWN
         options = list(self._client_input(body, body.handler, position))
-        calls = [(x.caller, x.args) for x in self.effects.graph.callers(body)]
+        calls = [(x.caller, x.node, x.args) for x in self.effects.graph.callers(body)]
         for job in self._jobs[id(body.root)]:
             if job.callee and job.callee.root is not body.root and position == len(job.node.args):
-                options.append(self._outcome(job, job.callee, body))
+                options.append(t.Marked(self._outcome(job, job.callee, body), job.caller, job.node))
             else:
-                calls.append((job.caller, job.node.args))
-        for caller, args in calls:
+                calls.append((job.caller, job.node, job.node.args))
+        for caller, node, args in calls:
             if not _is_test(caller):
                 is_passed = position < len(args)
                 given = self.term(caller, args[position]) if is_passed else _default(body, position)
-                options.append(given)
+                options.append(
+                    t.Marked(given, caller, node) if isinstance(node, n.Later) else given
+                )
         return t.Choice(options)
 
     def _client_input(self, body: Body, handler: n.Handler, position: int) -> Iterator[Term]:
@@ -105,12 +107,11 @@ class TermGraph:
             return
         has_clients = is_served(self.program, handler) or is_redraw_handler(self.program, handler)
         provider = Provider.CLIENT if has_clients else Provider.COMMAND_LINE
-        source = Source(provider, body.name)
+        given: Term = Source(provider, body.name)
         if body.params[position] in self.program.requests(handler):
             added = Source(Provider.SERVER, body.name)
-            yield t.Entries(dict.fromkeys(_FROM_SERVER, added), base=source)
-        else:
-            yield source
+            given = t.Entries(dict.fromkeys(_FROM_SERVER, added), base=given)
+        yield t.Marked(given, body, handler.params[position])
 
     def _outcome(self, job: JobCall, callee: Body, callback: Body) -> Term:
         """Return the last argument of a callback: the job's result, or its error."""
@@ -182,19 +183,20 @@ class _Operations:
     def _terms(self, nodes: Sequence[n.Node]) -> list[Term]:
         return [self._code.term(node) for node in nodes]
 
-    def _rows(self, slot: n.Slot) -> Term:
-        return self._graph.stored(id(slot), partial(self._graph.rows, slot))
+    def _rows(self, node: n.Node, slot: n.Slot) -> Term:
+        rows = self._graph.stored(id(slot), partial(self._graph.rows, slot))
+        return t.Marked(rows, self._code.body, node, slot)
 
     def name(self, node: n.Name) -> Value:
         use = self._graph.effects.at(self._code.body, node)
-        return value_of(self._rows(use.slot[1]) if use and use.slot else OWN)
+        return value_of(self._rows(node, use.slot[1]) if use and use.slot else OWN)
 
     def member(self, node: n.Field | n.Method) -> Value:
         use = self._graph.effects.at(self._code.body, node)
         if use is None or use.slot is None:
             target = self._code.term(node.target)
             return value_of(member(target, node, self._terms(getattr(node, "args", ()))))
-        args, rows = self._terms(use.args), self._rows(use.slot[1])
+        args, rows = self._terms(use.args), self._rows(node, use.slot[1])
         match use.name:
             case "keys":
                 return value_of(t.list_of(t.Part(rows, Step.KEY)))

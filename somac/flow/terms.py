@@ -5,7 +5,7 @@
     Part(Entries({"url": Joined([Literal("https://…"), Literal("/"), Parameter(…)])}), "url")
 
 Terms form a graph, which has cycles for loops, recursion and slots. `term_graph.py` builds it, and
-`texts.py` evaluates queries on it.
+`texts.py` and `origins.py` evaluate queries on it.
 """
 
 from __future__ import annotations
@@ -14,6 +14,10 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..resolve.code.bodies import Body
 
 
 class Step(Enum):
@@ -40,7 +44,15 @@ class Applied:
     call: Invocation | None = None
 
 
-Selector = str | int | Step | Applied
+@dataclass(frozen=True)
+class Except:
+    """Selects any entry but these. It only precedes `CONTENT`, and includes the computed keys."""
+
+    names: frozenset[str | int]
+
+
+Selector = str | int | Step | Applied | Except
+Path = tuple[Selector, ...]
 
 
 class Provider(Enum):
@@ -61,6 +73,41 @@ class Source(Term):
 
 
 ABSENT = Source(Provider.NOBODY)
+
+
+@dataclass(eq=False)
+class Marked(Term):
+    """A value with the place where the program has it, which is usually an expression.
+
+    With a `slot`, the value is all its rows by their keys, as `node` reads them. A `Later` marks
+    each argument that its job receives, and a `Param` what a client passes for it.
+    """
+
+    value: Term
+    body: Body
+    node: n.Node
+    slot: n.Slot | None = None
+    builtin: str = ""
+    """The name of the builtin that `node` calls, if it does."""
+
+
+class Origin(NamedTuple):
+    """The part at `path` of a marked value."""
+
+    mark: Marked
+    path: Path
+
+    def overlaps(self, part: Path) -> bool:
+        """Return whether this may contain the part at another path, or may lie within it."""
+        for own, other in zip(self.path, part, strict=False):
+            if isinstance(own, Except):
+                return other not in own.names
+            if own is Step.CONTENT:
+                return True
+            is_any = Step.ANY in (own, other) and Step.KEY not in (own, other)
+            if own != other and not is_any:
+                return False
+        return len(self.path) >= len(part)
 
 
 @dataclass(eq=False)
@@ -188,6 +235,13 @@ class IndirectArgument(Term):
     argument: Term
     callee: Term
     function: Function
+
+
+def unmarked(term: Term) -> Term:
+    """Return a term without its marks, to see what it is made of."""
+    while isinstance(term, Marked):
+        term = term.value
+    return term
 
 
 def list_of(*items: Term) -> Term:

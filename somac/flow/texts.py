@@ -17,9 +17,9 @@ from typing import NamedTuple
 from ..frontend.catalogue.builtins import has_trait
 from . import terms as t
 from .limits import LITERAL_LENGTH, PATH_DEPTH, PIECES_PER_TEXT, TEXTS_PER_VALUE
-from .terms import ABSENT, Applied, Selector, Source, Step, Term
+from .terms import ABSENT, Applied, Except, Origin, Selector, Source, Step, Term
+from .terms import Path as Path
 
-Path = tuple[Selector, ...]
 CONTENT: Path = (Step.CONTENT,)
 _SPELLING: Path = (Step.SPELLING,)
 
@@ -32,7 +32,7 @@ class Argument:
     path: Path
 
 
-Piece = str | Source | Argument | t.Function
+Piece = str | Source | Argument | t.Function | Origin
 Text = tuple[Piece, ...]
 _OWN: Text = (t.OWN.text,)
 ANY_NUMBER = "0"
@@ -61,7 +61,7 @@ class Reading:
     follows_numbers: bool = False
 
 
-class _Query(NamedTuple):
+class Query(NamedTuple):
     """Selects the strings at `path` in a term. If it `is_closed`, they contain no `Argument`."""
 
     term: Term
@@ -77,16 +77,16 @@ class TextFinder:
 
     def __init__(self, reading: Reading) -> None:
         self._reading = reading
-        self._solutions: dict[_Query, dict[Text, None]] = {}
-        self._readers: dict[_Query, dict[_Query, None]] = {}
-        self._pending: dict[_Query, None] = {}
-        self._empty_parts: list[_Query] = []
+        self._solutions: dict[Query, dict[Text, None]] = {}
+        self._readers: dict[Query, dict[Query, None]] = {}
+        self._pending: dict[Query, None] = {}
+        self._empty_parts: list[Query] = []
         self._results: dict[tuple[Term, Applied], Term] = {}
-        self._current: _Query | None = None
+        self._current: Query | None = None
 
     def texts(self, term: Term, path: Path = (), is_closed: bool = True) -> list[Text]:
         """Return the strings of a term for all callers, or else with its function's parameters."""
-        query = _Query(term, path, is_closed)
+        query = self._query(term, path, is_closed)
         self._known(*query)
         while self._pending or self._empty_parts:
             if self._pending:
@@ -94,7 +94,7 @@ class TextFinder:
                 self._add(self._current, list(self._find(*self._current)))
             elif not self._present(part := self._empty_parts.pop()):
                 # A part without any value, such as an unused parameter, must not hide the others.
-                self._add(part, [_OWN])
+                self._add(self._query(*part), [_OWN])
         self._current = None
         return list(self._solutions[query])
 
@@ -103,9 +103,12 @@ class TextFinder:
         texts = self.texts(term, path)
         return [piece for text in texts for piece in text if isinstance(piece, Source)]
 
+    def _query(self, term: Term, path: Path, is_closed: bool) -> Query:
+        return Query(t.unmarked(term), path, is_closed)
+
     def _known(self, term: Term, path: Path, is_closed: bool) -> list[Text]:
         """Return the strings that are known so far. The current query is repeated for others."""
-        query = _Query(term, path, is_closed)
+        query = self._query(term, path, is_closed)
         if query not in self._solutions:
             self._solutions[query], self._readers[query] = {}, {}
             self._pending[query] = None
@@ -113,17 +116,18 @@ class TextFinder:
             self._readers[query][self._current] = None
         return list(self._solutions[query])
 
-    def _add(self, query: _Query, texts: list[Text]) -> None:
+    def _add(self, query: Query, texts: list[Text]) -> None:
         solution = self._solutions[query]
         count = len(solution)
         new = [text for text in texts if text not in solution]
-        solution.update(
-            dict.fromkeys(_scattered(new) if count + len(new) > TEXTS_PER_VALUE else new)
-        )
+        solution.update(dict.fromkeys(self._limited(new, count)))
         if len(solution) > count:
             self._pending.update(self._readers[query])
 
-    def _present(self, query: _Query) -> list[Text]:
+    def _limited(self, texts: list[Text], known: int) -> list[Text]:
+        return _scattered(texts) if known + len(texts) > TEXTS_PER_VALUE else texts
+
+    def _present(self, query: Query) -> list[Text]:
         return [text for text in self._known(*query) if text != (ABSENT,)]
 
     # --- Terms ------------------------------------------------------------------------------------
@@ -150,7 +154,7 @@ class TextFinder:
                 own = (text for text in texts if text != (ABSENT,))
                 return [*own, *self._known(first, path, is_closed)]
             case t.Joined(parts) if _is_ordered(path):
-                return self._joined([_Query(part, path, is_closed) for part in parts], path)
+                return self._joined([Query(part, path, is_closed) for part in parts], path)
             case t.Joined(parts):
                 return self._in_lists(parts, path, is_closed)
             case t.Replaced():
@@ -177,12 +181,14 @@ class TextFinder:
             case t.Function(_, result):
                 return self._known(result, path, is_closed) if path == CONTENT else [(term,)]
             case t.IndirectArgument(argument, callee, function):
-                # A lambda that has passed through an operation of unknown effect may be any.
-                callees = self._known(callee, (), True)
-                is_called = (function,) in callees or _OWN in callees
-                return self._known(argument, path, True) if is_called else []
+                return self._known(argument, path, True) if self._may_be(callee, function) else []
         assert isinstance(term, t.Invocation)
         return self._invoked(term, path, is_closed)
+
+    def _may_be(self, callee: Term, function: t.Function) -> bool:
+        """A lambda that has passed through an operation of unknown effect may be any."""
+        callees = self._known(callee, (), True)
+        return (function,) in callees or _OWN in callees
 
     def _any_of(self, terms: Iterable[Term], path: Path, is_closed: bool) -> list[Text]:
         return [*self._known(term, path, is_closed) for term in terms]
@@ -202,9 +208,12 @@ class TextFinder:
             return [_OWN]
         selector, known = path[0], entries.known
         inherited = [] if entries.base is None else [entries.base]
-        if selector is Step.CONTENT:
-            parts = [*known.values(), *entries.others, *entries.keys, *inherited]
-            return self._any_of(parts, path, is_closed)
+        if selector is Step.CONTENT or isinstance(selector, Except):
+            omitted = selector.names if isinstance(selector, Except) else frozenset()
+            parts = [part for name, part in known.items() if name not in omitted]
+            texts = self._any_of([*parts, *entries.others, *entries.keys], CONTENT, is_closed)
+            rest = (Except(omitted.union(known)), Step.CONTENT) if known else path
+            return texts + self._any_of(inherited, rest, is_closed)
         if selector is Step.KEY:
             values = [t.OWN, *entries.keys]
         elif selector is Step.ANY or (isinstance(selector, int) and selector < 0):
@@ -221,8 +230,8 @@ class TextFinder:
         if not isinstance(path[0], int):
             return self._any_of(lists, path, is_closed)
         if path[0] == 0 and not self._reading.is_exact:
-            first = lists[0]
-            texts = self._known(first, path, is_closed)
+            first = t.unmarked(lists[0])
+            texts = self._known(lists[0], path, is_closed)
             is_literal = isinstance(first, t.Entries) and 0 in first.known
             # A List that may be empty has a source among these strings, if only `ABSENT`.
             if is_literal or all(isinstance(piece, str) for text in texts for piece in text):
@@ -254,7 +263,7 @@ class TextFinder:
             for piece in template:
                 letters += piece if isinstance(piece, str) else [piece]
             spelled = "".join(x if isinstance(x, str) else t.OWN.text for x in letters)
-            new = _Query(term.new, path, is_closed)
+            new = Query(term.new, path, is_closed)
             if not template:  # there were too many to keep
                 texts += self._known(*new)
             elif match := term.pattern.search(spelled):
@@ -278,28 +287,28 @@ class TextFinder:
         passed: dict[Term, Term] = {x: x.default for x in function.parameters}
         passed.update(zip(function.parameters, call.arguments, strict=False))
         for text in self._known(function.result, _moved(path, None), is_closed=False):
-            parts: list[Piece | _Query] = []
+            parts: list[Piece | Query] = []
             for piece in text:
                 if isinstance(piece, Argument):  # perhaps of the function around a lambda
                     given = passed.get(piece.parameter, piece.parameter)
-                    parts.append(_Query(given, _moved(piece.path, call), is_closed))
+                    parts.append(Query(given, _moved(piece.path, call), is_closed))
                 else:
                     parts.append(piece)
             match parts:
-                case [_Query() as only]:
+                case [Query() as only]:
                     yield from self._known(*only)
                 case _:
                     yield from self._joined(parts, path)
 
     # --- Concatenation ----------------------------------------------------------------------------
 
-    def _joined(self, parts: Sequence[Piece | _Query], path: Path) -> list[Text]:
+    def _joined(self, parts: Sequence[Piece | Query], path: Path) -> list[Text]:
         """Return the concatenations of some parts. What follows the end is not even evaluated."""
         ended: list[Text] = []
         texts: list[Text] = [()]
         for part in parts:
-            endings = self._present(part) if isinstance(part, _Query) else [(part,)]
-            if isinstance(part, _Query) and not endings:
+            endings = self._present(part) if isinstance(part, Query) else [(part,)]
+            if isinstance(part, Query) and not endings:
                 self._empty_parts.append(part)
             longer = [self._normalized(text + end, path) for text in texts for end in endings]
             texts = list(dict.fromkeys(longer))
@@ -339,7 +348,9 @@ def _is_ordered(path: Path) -> bool:
 
 def _within(selector: Selector, path: Path) -> Path:
     longer = (selector, *path)
-    return longer if len(longer) <= PATH_DEPTH else (*longer[: PATH_DEPTH - 1], Step.CONTENT)
+    if len(longer) <= PATH_DEPTH:
+        return longer
+    return (*longer[: PATH_DEPTH - 1], Step.CONTENT)
 
 
 def _moved(path: Path, leaving: t.Invocation | None) -> Path:

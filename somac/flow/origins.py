@@ -1,0 +1,108 @@
+"""Finds the expressions and slot reads that a value comes from.
+
+    on _contact(id: Int) { { mail: users[id].email, at: now() } }
+    on show(id: Int) { _contact(id).mail }          `users[id]` at (ANY, "email"), and not `now()`
+
+A client gives each place on the way a `Role`. Only explicit flows count: the result of an `if` or
+of a comparison contains nothing of what it has tested.
+"""
+
+from collections.abc import Callable, Iterable
+from enum import Flag, auto
+
+from . import terms as t
+from .terms import ABSENT, Applied, Except, Origin, Path, Step, Term
+from .texts import CONTENT, Query, Reading, Text, TextFinder
+
+_COMPARISONS = frozenset({"==", "<", "<="})
+_COMPUTED: Text = (t.OWN.text,)
+_WITHOUT_HEADERS: Path = (Except(frozenset({"headers"})), Step.CONTENT)
+
+
+class Role(Flag):
+    """What a place means to a search. One that is a `SOURCE` may be a `PASSAGE` too."""
+
+    CLEAN = 0  # nothing of interest comes from it or through it
+    SOURCE = auto()  # it is reported
+    PASSAGE = auto()  # the search goes on to what it is made from
+
+
+class OriginFinder(TextFinder):
+    """Evaluates queries whose texts have one piece each: a source, or what stands for any other.
+
+    If it `follows_operations`, a computed value contains all of its operands, unless one of the
+    builtins in `cleaners` has computed it. Otherwise it finds only values that arrive unchanged.
+    """
+
+    def __init__(
+        self,
+        role_of: Callable[[Origin], Role],
+        *,
+        follows_operations: bool = False,
+        cleaners: frozenset[str] = frozenset(),
+    ) -> None:
+        super().__init__(Reading(cleaners | _COMPARISONS, is_exact=not follows_operations))
+        self._role_of = role_of
+        self._follows_operations = follows_operations
+        self._lambdas = TextFinder(Reading())
+
+    def origins(self, term: Term, path: Path = ()) -> list[Origin]:
+        """Return the sources of the part at `path`, and of all within it after `CONTENT`."""
+        return [piece for (piece,) in self.texts(term, path) if isinstance(piece, Origin)]
+
+    def only_origins(self, term: Term, path: Path = ()) -> list[Origin] | None:
+        """Return the sources of which a part is always one, or None. It may also be `()`."""
+        pieces = [piece for (piece,) in self.texts(term, path) if piece != ABSENT]
+        # A path that is too long ends in `CONTENT`, and no longer selects this very part.
+        origins = [x for x in pieces if isinstance(x, Origin) and Step.CONTENT not in x.path]
+        return origins if len(origins) == len(pieces) else None
+
+    def _role(self, mark: t.Marked, path: Path) -> Role:
+        if any(isinstance(selector, Applied) for selector in path):
+            return Role.PASSAGE  # the result of a lambda is no part of it
+        role = self._role_of(Origin(mark, path))
+        is_cleaned = mark.builtin in self._reading.cleaners
+        return role & ~Role.PASSAGE if is_cleaned else role
+
+    def _query(self, term: Term, path: Path, is_closed: bool) -> Query:
+        while isinstance(term, t.Scalar) or (
+            isinstance(term, t.Marked) and self._role(term, path) is Role.PASSAGE
+        ):
+            term = term.value
+        return Query(term, path, is_closed)
+
+    def _limited(self, texts: list[Text], known: int) -> list[Text]:
+        return texts  # there are no more of them than places
+
+    def _may_be(self, callee: Term, function: t.Function) -> bool:
+        texts = self._lambdas.texts(callee)
+        return (function,) in texts or _COMPUTED in texts
+
+    def _find(self, term: Term, path: Path, is_closed: bool) -> Iterable[Text]:
+        match term:
+            case t.Marked(value):
+                role = self._role(term, path)
+                own: list[Text] = [(Origin(term, path),)] if Role.SOURCE in role else []
+                return own + self._known(value, path, is_closed) if Role.PASSAGE in role else own
+            case t.Shared(load):
+                return self._known(load(), path, True)
+            case t.Literal():
+                return [_COMPUTED]
+            case t.Joined(parts) if not path:
+                return self._computed(parts, CONTENT, is_closed)
+            case t.Replaced(template, _, new):
+                return self._computed([template, new], CONTENT, is_closed)
+            case t.Derived(operation, operands):
+                is_clean = operation in self._reading.cleaners
+                return self._computed([] if is_clean else operands, CONTENT, is_closed)
+            case t.Response(address, request):
+                # A response may repeat any part of its request except the headers.
+                options = [argument for argument in request if argument is not address]
+                texts = self._computed([address], CONTENT, is_closed)
+                return texts + self._computed(options, _WITHOUT_HEADERS, is_closed)
+        return super()._find(term, path, is_closed)
+
+    def _computed(self, operands: Iterable[Term], path: Path, is_closed: bool) -> list[Text]:
+        if not self._follows_operations:
+            return [_COMPUTED]
+        return [_COMPUTED, *self._any_of(operands, path, is_closed)]
