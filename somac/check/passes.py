@@ -16,6 +16,7 @@ from .contracts.policies import check_policies
 from .contracts.promise_checks import check_promises
 from .contracts.route_access import check_route_access
 from .contracts.rule_checks import check_rules
+from .contracts.sent_secrets import check_sent_secrets
 from .contracts.settings import check_settings
 from .contracts.tenant_jobs import check_tenant_jobs
 from .contracts.tenants import check_tenant, without_tenant_handlers
@@ -52,6 +53,7 @@ from .names.name_errors import check_names
 from .names.unknown_annotations import check_annotations
 from .names.visibility import check_helper_calls, check_promoted_helpers, check_visibility
 from .state_machines.transitions import check_state_comparisons, check_state_machines
+from .storage.erased_fields import check_erased_fields
 from .storage.former_names import check_former_names
 from .storage.id_uses import check_id_uses
 from .storage.migrations import check_migrations, with_written_names
@@ -62,6 +64,7 @@ from .storage.streamed_files import check_streamed_files
 from .storage.unique_constraints import check_unique
 from .storage.unshared_cells import check_unshared_cells
 from .traps.passes import unreported_traps, without_consequences
+from .traps.request_urls import without_weaker_advice
 from .types.computed_names import check_computed_names, without_listed_names
 from .types.constraints import check_constraints
 from .types.declared_types import check_decimals, check_types
@@ -120,6 +123,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_later,
     check_workflows,
     check_plain_secrets,
+    check_sent_secrets,
     check_single_shard,
     check_program_scale,
     check_unshared_cells,
@@ -129,6 +133,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_routes,
     check_button_posts,
     check_edit_forms,
+    check_erased_fields,
     check_blamed_inputs,
     check_attempts,
     check_control_names,
@@ -213,7 +218,7 @@ class Checker:
             lost = without_listed_names(context, lost_types(program))
         reported = without_consequences(with_type_errors(reported, context, lost), context)
         traps = unreported_traps(reported, context)
-        in_steps = worded_in_steps(program, (*reported, *traps))
+        in_steps = worded_in_steps(program, without_weaker_advice([*reported, *traps]))
         worded = (
             without_tenant_handlers(program, with_written_names(program, d)) for d in in_steps
         )

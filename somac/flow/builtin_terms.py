@@ -7,10 +7,12 @@ Any other result is `Derived` from all arguments, so a new builtin cannot hide a
 
 import re
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from ..frontend import nodes as n
 from ..frontend.catalogue import operators
 from ..frontend.catalogue.builtins import HIGHER_ORDER, Builtin, Items
+from ..frontend.program import Program
 from . import terms as t
 from .terms import ABSENT, Step, Term, item_of, list_of, unmarked
 
@@ -98,6 +100,9 @@ def _of_collections(builtin: Builtin, first: Term, rest: Sequence[Term]) -> Term
             return t.Merged(first, second)
         case "without", _ if has_names:
             return t.Entries(dict.fromkeys(names, ABSENT), base=first)
+        case "without", [keys] if isinstance(listed := unmarked(keys), t.Entries):
+            removed = filter(None, map(_text, listed.known.values()))
+            return t.Entries(dict.fromkeys(removed, ABSENT), base=first)
         case "slice", _:  # of a String, it may cut off the part that fixes a host
             return None
     if builtin.items is Items.SOME:
@@ -156,3 +161,19 @@ def member(target: Term, node: n.Field | n.Method, args: Sequence[Term]) -> Term
         case n.Field(_, name), _:
             return t.Part(target, name)
     return t.Derived("a method", [target, *args])
+
+
+def narrowed(
+    program: Program, term: Term, declared: n.TypeRef, outer: tuple[str, ...] = ()
+) -> Term:
+    """Return a route's result without the fields that its type does not declare."""
+    record, kept = program.records.get(declared.name), term
+    if record and declared.name not in outer:
+        inside = partial(narrowed, program, outer=(*outer, declared.name))
+        kept = t.Entries({x.name: inside(t.Part(term, x.name), x.type) for x in record.fields})
+    elif declared.name in ("List", "Map") and declared.args:
+        item = item_of(term)
+        if (rest := narrowed(program, item, declared.args[-1], outer)) is not item:
+            keys = [t.Part(term, Step.KEY)] if declared.name == "Map" else []
+            kept = t.Entries(others=[rest], keys=keys)
+    return t.Choice([kept, ABSENT]) if declared.optional and kept is not term else kept

@@ -11,6 +11,7 @@ from ..resolve.code.bodies import Body
 from ..typecheck.model import MAPS, Type
 from . import terms as t
 from . import values as v
+from .builtin_terms import narrowed
 from .evaluator import Evaluator, Frame, Operations
 from .terms import ABSENT, OWN, Term
 from .trace import Trace
@@ -99,6 +100,9 @@ class TermEvaluator(Evaluator):
         elif isinstance(node, n.Expr):
             term = self._marked(term, node)
         self._of_nodes.setdefault(id(node), []).append(term)
+        conversion = self._types.conversion(node)
+        if conversion and conversion.omit and conversion.wanted.ref:
+            term = narrowed(self._program, term, conversion.wanted.ref)
         return value_of(term)
 
     def _marked(self, term: Term, node: n.Node) -> Term:

@@ -19,6 +19,7 @@ from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation, effects_of
 from ..resolve.code.jobs import JobCall, job_calls
 from ..resolve.web.served_handlers import is_served
+from ..typecheck import infer
 from . import terms as t
 from .builtin_terms import member, pure_result
 from .term_evaluator import TermEvaluator, value_of
@@ -218,6 +219,8 @@ class _Operations:
         builtin = graph.effects.resolution.builtin(body, node)
         if builtin is None:  # a variant, or an undefined name
             return value_of(t.Entries(dict(enumerate(args))))
+        if builtin.name == "slice" and infer(graph.program).of(node).kind == "List":
+            return value_of(t.list_of(t.item_of(args[0])))
         use = graph.effects.at(body, node)
         result = self._with_effects(builtin, use, args) if use else None
         result = result or pure_result(builtin, node, args, self._code.applied)

@@ -32,28 +32,32 @@ def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
                 continue
             page = _page(context, headers, body, node)
             if page and (location := _unescaped(graph, finder, body, page)):
-                yield diagnose(
-                    "A320",
-                    "request or stored data is inserted into this page unescaped, which allows"
-                    " script injection",
-                    location,
-                    'use `markup("…")`, which escapes interpolated values; for HTML that is known'
-                    " to be safe, write `trusted_html(…)`",
-                )
+                yield _injection(node, location)
+
+
+def _injection(call: n.Call, location: n.Node) -> Diagnostic:
+    message = (
+        "request or stored data is inserted into this page unescaped, which allows script injection"
+    )
+    fix = 'use `markup("…")`, which escapes interpolated values'
+    if call.name == "response":
+        fix += ', or for an upload `send_file` or the header `"Content-Security-Policy", "sandbox"`'
+    fix += "; for HTML that is known to be safe, write `trusted_html(…)`"
+    return diagnose("A320", message, location, fix)
 
 
 def _page(
     context: CheckContext, headers: ResponseHeaders, body: Body, call: n.Call
 ) -> n.Expr | None:
-    """Return the argument that a builtin sends as HTML without escaping it."""
+    """Return the argument that a builtin sends as HTML or XML without escaping it."""
     if call.name == "html":
         return call.args[min(len(call.args), 2) - 1]
-    are_html = headers.html_types(body, call) if call.name == "response" else []
-    if not any(are_html):
+    are_markup = headers.markup_types(body, call) if call.name == "response" else []
+    if not any(are_markup):
         return None
     # After content negotiation, one variable has several types, and a record goes with JSON.
     is_record = context.types.of(call.args[1]).kind in MAPS
-    return None if is_record and not all(are_html) else call.args[1]
+    return None if is_record and not all(are_markup) else call.args[1]
 
 
 def _template(context: CheckContext, body: Body, text: n.Expr) -> Iterator[Diagnostic]:

@@ -3,12 +3,15 @@
 import re
 
 from ...flow.term_graph import TermGraph
+from ...flow.terms import Provider, Source
 from ...flow.texts import Reading, TextFinder
 from ...frontend import nodes as n
 from ...resolve.code.bodies import Body
 
 _VERBATIM = Reading(word=re.compile(r"(?!)"))
-_HTML_TYPE = re.compile(r"\s*text/html", re.IGNORECASE)
+_MARKUP_TYPE = re.compile(r"\s*(?:text/(?:html|xsl)|[\w.-]+/(?:[\w.+-]+\+)?xml\b)", re.IGNORECASE)
+"""Matches HTML and each type of XML, such as SVG, in which a browser may run a script."""
+_SANDBOX = re.compile(r"(?:.*;)?\s*sandbox\s*(?:;|$)", re.IGNORECASE)
 
 
 class ResponseHeaders:
@@ -24,10 +27,21 @@ class ResponseHeaders:
         wanted = re.compile(f"{header}$", re.IGNORECASE)
         return [value for name, value in pairs if any(self._matches(body, name, wanted))]
 
-    def html_types(self, body: Body, response: n.Call) -> list[bool]:
-        """Return, for each content type that a response may have, whether it is `text/html`."""
+    def markup_types(self, body: Body, response: n.Call) -> list[bool]:
+        """Return, for each content type that a response may have, whether it may run a script."""
+        policies = self.values(body, response, "Content-Security-Policy")
+        if any(all(self._matches(body, policy, _SANDBOX)) for policy in policies):
+            return []
         types = self.values(body, response, "Content-Type")
-        return [*self._matches(body, value, _HTML_TYPE) for value in types]
+        are_markup = [*self._matches(body, value, _MARKUP_TYPE) for value in types]
+        is_download = bool(self.values(body, response, "Content-Disposition"))
+        if not is_download and any(self._is_from_client(body, value) for value in types):
+            return [True]
+        return are_markup
+
+    def _is_from_client(self, body: Body, node: n.Expr) -> bool:
+        texts = self._finder.texts(self._graph.term(body, node))
+        return any(text[:1] == (Source(Provider.CLIENT),) for text in texts)
 
     def _matches(self, body: Body, node: n.Expr, start: re.Pattern[str]) -> list[bool]:
         texts = self._finder.texts(self._graph.term(body, node))

@@ -21,6 +21,7 @@ from ...resolve.annotations.access_control import (
     EVENTS,
     NAMED,
     PUBLIC,
+    REVEALS,
     ROLE,
     SIGNED,
     USER,
@@ -133,7 +134,7 @@ def _check_handler_annotation(
         return
     if word == EVENTS and names and handler.name == "ws":
         return
-    takes = word in NAMED
+    takes = word in (*NAMED, REVEALS)
     known = OF_HANDLERS if python_of(handler) is None else (*OF_HANDLERS, *OF_PYTHON)
     if word in OF_PYTHON and word in known:
         if word == "timeout" and not names:

@@ -14,6 +14,7 @@ from .misread_literals import check_misread_literals
 from .misread_values import check_misread_values
 from .missing_arguments import check_missing_arguments
 from .propagation import check_propagation
+from .request_urls import check_request_urls
 from .responses import check_responses, check_searched_messages
 from .rollbacks import check_rollbacks
 from .slot_kinds import check_slot_kinds
@@ -42,6 +43,7 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_searched_messages(context)
     yield from check_redirects(context)
     yield from check_connections(context)
+    yield from check_request_urls(context)
     yield from check_paths(context)
     yield from check_misread_values(context)
     for body in context.bodies:

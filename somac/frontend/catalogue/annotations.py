@@ -213,6 +213,9 @@ validation#field-names-nulls-and-unknown-fields
     tag("type")             SUM            the field that names the variant
     other(Unknown)          SUM            the variant for unknown names
 
+secrets#secrets-in-responses
+    reveals(api_key)        HANDLER        it is meant to send these secret fields to clients
+
 environment#sources
     secret                  SETTING        its value is masked in errors and logs
 

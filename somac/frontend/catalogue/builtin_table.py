@@ -54,7 +54,7 @@ to_json(value: Any) -> String
 from_json(text: as String) -> Any
 from_json(text: maybe PlainString | Bytes, type: Type) -> Any
 also from_json(parsed: maybe Number | Bool | List | Map | Variant | Lambda | (), type: Type)
-    -     --C-- --- validates polls
+    -     --C-- --- validates polls picks
 type_of(value: Any) -> String
     -     --C-- --- borrows pathless
 decimal(value: Number | PlainString, places: Int?, rounding: PlainString? = "half_up") -> Decimal
@@ -238,7 +238,7 @@ group_by(rows: List, key: FieldName | Lambda) -> Map
     each  --C-- --- min_args=0 borrows rearranges polls
 agg(rows: List, key: FieldName | Lambda, measure: maybe PlainString | Lambda,
     more: maybe PlainString | Lambda…) -> List
-    each  --C-- --- min_args=0 polls
+    each  --C-- --- min_args=0 polls picks
 sum_by(rows: List, key: FieldName | Lambda) -> Number
     -     --C-- --- min_args=0 returns=Any borrows passes-files polls
 avg_by(rows: List, key: FieldName | Lambda) -> Number?
@@ -351,15 +351,15 @@ join_files(parts: List<Map>) -> Map
 
 [forms]
 new_form(record: Type, values: Map?, zone: PlainString? = "UTC") -> Map
-    -     ----- --- late polls-on-items
+    -     ----- --- late polls-on-items picks
 bind_form(form: Map, row: Map | ()) -> Map
-    -     ----- --- late
+    -     ----- --- late picks
 error_code(field: Map) -> String?
-    -     --C-- --- late
+    -     --C-- --- late picks
 with_error(form: Map, message: String, field: as Map?) -> Map
-    -     --C-- --- late
+    -     --C-- --- late picks
 hidden_fields(form: Map?) -> Any
-    -     ----- --- RANDOM late escapes
+    -     ----- --- RANDOM late escapes picks
 display(value: Any, zone: PlainString? = "UTC", words: Map?) -> Any
     -     ----- --- late passes-files polls-on-items
 
@@ -367,7 +367,7 @@ display(value: Any, zone: PlainString? = "UTC", words: Map?) -> Any
 render(template: maybe String, key: as Text…, value: as Data…) -> String
     -     --C-- --- rare min_args=0 joins polls-on-items
 render_each(rows: maybe List<Map | String>, template: maybe String) -> String
-    -     --C-- --- min_args=0 joins polls
+    -     --C-- --- min_args=0 joins polls picks
 load_template(path: maybe String, key: as Text…, value: as Data…) -> String
     -     ----- --- READ_FILE rare min_args=0 polls-on-items
 

@@ -30,6 +30,7 @@ Trait = Literal[
     "leads",  # the result may begin like the first argument, which `keeps` implies
     "milliseconds",  # the first argument may be a time in milliseconds
     "pathless",  # its first argument cannot spell a path in the result
+    "picks",  # the result shows only a part of the arguments, which a type or an argument selects
     "searches",  # it looks into a String, and so depends on its wording
     "sorts",  # it compares items by their order
     "superseded",  # new programs rarely need it

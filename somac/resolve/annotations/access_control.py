@@ -22,6 +22,8 @@ NAMED = (ROLE, SIGNED)
 PUBLIC = "public"
 """The annotation that makes a handler explicitly open to everyone."""
 KINDS = (USER, *NAMED, PUBLIC)
+REVEALS = "reveals"
+"""The annotation that names the secret fields which a handler is meant to send to clients."""
 EVENTS = "events"
 """The annotation of `on ws` that names the events that its clients receive."""
 

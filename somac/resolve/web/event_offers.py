@@ -1,5 +1,6 @@
 """The events that each handler can stream, from which the runtime derives who may see them."""
 
+import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -36,6 +37,18 @@ def socket_events(program: Program) -> tuple[str, ...]:
     """Return the events that `[events(…)]` chooses for every WebSocket client."""
     handler = socket_handler(program)
     return () if handler is None else names_of(handler, EVENTS)
+
+
+def may_stream(program: Program, event: str) -> bool:
+    """Return whether any stream or WebSocket may deliver the events of one name."""
+    patterns = (".*".join(map(re.escape, parts)) or ".*" for parts in _all_streamed(program))
+    return event in socket_events(program) or any(re.fullmatch(x, event) for x in patterns)
+
+
+@per_program
+def _all_streamed(program: Program) -> list[Parts]:
+    graph = call_graph(program)
+    return [*_streamed(graph, body) for body in graph.bodies]
 
 
 @per_program

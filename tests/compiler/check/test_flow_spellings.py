@@ -1,6 +1,6 @@
 """A law: how a value gets to its use changes no diagnostic and no verdict."""
 
-from functools import cache
+from typing import NamedTuple
 from unittest.mock import patch
 
 import pytest
@@ -42,18 +42,37 @@ DISTANT_WAYS = {  # A485 is advice about a route's own writes, so it does not fo
     "job with a record": "later _use@({ a: x, b: other }) }; on _use@(r: Pair) { let y = r.a; USE",
     "slot": 'kept@.set(n, { a: x, b: other }) }; on _use@() { let y = kept@[1]?.a ?? ""; USE',
 }
-USES = {
-    "A496": "print(redirect(y))",
-    "A520": 'print(http_request("GET", y).status)',
-    "A320": 'print(html("<p>{y}</p>"))',
-    "E570": "print(read_file(y))",
-    "A485": "rows.set(n, { name: y })",
+
+
+class Flow(NamedTuple):
+    """A use that has the diagnostic `code` if it gets the value `source`."""
+
+    code: str
+    use: str
+    source: str = "given"
+
+
+REQUEST = 'print(http_request("GET", "https://a.example/{y}").status)'
+FLOWS = {
+    "redirect": Flow("A496", "print(redirect(y))"),
+    "host": Flow("A520", 'print(http_request("GET", y).status)'),
+    "HTML": Flow("A320", 'print(html("<p>{y}</p>"))'),
+    "SVG": Flow("A320", 'print(response(200, "<svg>{y}</svg>", "Content-Type", "image/svg+xml"))'),
+    "path": Flow("E570", "print(read_file(y))"),
+    "stored input": Flow("A485", "rows.set(n, { name: y })"),
+    "password hash": Flow("E651", 'publish("seen", y)', "hash_password(given)"),
+    "stored token": Flow("E651", 'publish("seen", y)', 'keys[n]?.api_token ?? ""'),
+    "dollar": Flow("E652", REQUEST, '"t/${n}"'),
+    "wire name": Flow("E653", REQUEST, '"t/{Open}"'),
 }
+USES = {flow.code for flow in FLOWS.values()}
 PROGRAM = """cell type Row { name: String [max_length(9)] }
 cell type Pair { a: String, b: String }
+cell type Key { api_token: String }
+cell type Status { variants { Open = "open" } }
 cell type Box { variants { Boxed(String) } }
 cell A {
-    memory { rows: Map<Int, Row>  hits: Map<String, Int>  %s }
+    memory { rows: Map<Int, Row>  hits: Map<String, Int>  keys: Map<Int, Key>  %s }
     on _same(s: String) -> String { s }
     on _returned(s: String) -> String { return s }
     on _guarded(s: String, n: Int) -> String { require n > 0 else 400 "no"  s }
@@ -61,30 +80,33 @@ cell A {
     on _applied(f: Any, s: String) -> String { f(s) }
     on _wrapped(a: String, b: String) -> Pair { { a, b } }
 """
-VALUES = {"tainted": "given", "harmless": '"docs/a"'}
 
 
-@cache
-def codes_by_way(value, code):
-    """Check one program that has a route for each way, and return the codes of each."""
-    ways = WAYS if code == "A485" else WAYS | DISTANT_WAYS
+def codes_by_way(flow, is_tainted):
+    """Check one program that has a route for each way, and return the codes of each.
+
+    A harmless value has the source beside it, as `other`.
+    """
+    ways = WAYS if flow.code == "A485" else WAYS | DISTANT_WAYS
     text = PROGRAM % f"kept{len(ways) - 1}: Map<Int, Pair>"
+    value, other = (flow.source, "second") if is_tainted else ('"docs/a"', flow.source)
     lines = {}
     for at, (way, statements) in enumerate(ways.items()):
-        head = f'on h{at}(given: String, other: String, n: Int) [POST "/{at}", effects]'
-        body = statements.replace("USE", USES[code]).replace("@", str(at))
+        head = f'on h{at}(given: String, second: String, n: Int) [POST "/{at}", effects]'
+        body = statements.replace("USE", flow.use).replace("@", str(at))
+        start = f"let x = {value}; let other = {other}; print(len(other))"
         first = text.count("\n") + 1
-        text += f"{head} {{; let x = {VALUES[value]}; {body} }}\n".replace("; ", "\n")
+        text += f"{head} {{; {start}; {body} }}\n".replace("; ", "\n")
         lines[way] = range(first, text.count("\n") + 1)
     diagnostics = check(load_text(text + "}", "app.cell").program, Manifest())
     return {way: [d.code for d in diagnostics if d.span.line in own] for way, own in lines.items()}
 
 
-@pytest.mark.parametrize("code", USES)
-@pytest.mark.parametrize("value", VALUES)
-def test_no_spelling_changes_a_diagnostic(value, code):
-    codes = codes_by_way(value, code)
-    assert codes == dict.fromkeys(codes, [code] if value == "tainted" else [])
+@pytest.mark.parametrize("flow", FLOWS)
+@pytest.mark.parametrize("is_tainted", [True, False], ids=["tainted", "harmless"])
+def test_no_spelling_changes_a_diagnostic(is_tainted, flow):
+    codes = codes_by_way(FLOWS[flow], is_tainted)
+    assert codes == dict.fromkeys(codes, [FLOWS[flow].code] if is_tainted else [])
 
 
 SETTINGS = {  # how a constant gets to the argument that makes a call a sink
@@ -117,6 +139,19 @@ def codes_of(statements):
         ('response(200, u, "Content-Type", @)', '"text/plain"', []),
         ('response(200, { u }, "Content-Type", @)', '"text/html"', ["A320"]),
         ('response(200, u, @, "text/html")', '"Content-Type"', ["A320"]),
+        ('response(200, u, "Content-Type", @)', '"application/xhtml+xml"', ["A320"]),
+        ('response(200, u, "Content-Type", @)', '"Text/XML;charset=utf-8"', ["A320"]),
+        ('response(200, u, "Content-Type", @)', '"application/atom+xml"', ["A320"]),
+        ('response(200, u, "Content-Type", @)', '"application/vnd.openxmlformats"', []),
+        ('response(200, escape_html(u), "Content-Type", @)', '"image/svg+xml"', []),
+        ('response(200, u, "Content-Type", @)', "w", ["A320"]),
+        ('response(200, u, "Content-Type", w, "Content-Disposition", @)', '"attachment"', []),
+        ('response(200, u, "Content-Type", w, "Content-Security-Policy", @)', '"sandbox"', []),
+        (
+            'response(200, u, "Content-Type", w, "Content-Security-Policy", @)',
+            '"sandbox allow-scripts"',
+            ["A320"],
+        ),
     ],
 )
 def test_no_spelling_hides_a_sink(use, value, codes, way):
@@ -161,6 +196,26 @@ def test_a_record_goes_with_the_json_of_a_negotiated_type(body, codes):
 )
 def test_the_beginning_of_an_address_decides(statements, code):
     assert codes_of(statements) == ([code] if code else [])
+
+
+@pytest.mark.parametrize(
+    ("url", "codes"),
+    [
+        ('"https://a.example/t/${name}"', ["E652"]),
+        ('"https://a.example/t/%24{name}"', []),
+        ('"https://a.example/t?$top={name}"', []),
+        ('"https://a.example/t?status={status}"', ["E653"]),
+        ('"https://a.example/t?status={url_encode(status)}"', []),
+        ('"https://a.example/t?status={to_string(status)}"', []),
+        ('"https://a.example/t?text={url_encode("is {status}")}"', []),
+    ],
+)
+def test_the_url_of_a_request_has_an_error_in_place_of_advice(url, codes):
+    text = f"""cell type Status {{ variants {{ Open = "open" }} }}
+    cell A {{ on h(name: String, status: Status) [POST "/"] {{
+        http_request("GET", {url}).status
+    }} }}"""
+    assert [d.code for d in check(load_text(text, "app.cell").program, Manifest())] == codes
 
 
 def work_for(depth):
