@@ -36,7 +36,7 @@ class ResponseHeaders:
         are_markup = [*self._matches(body, value, _MARKUP_TYPE) for value in types]
         is_download = bool(self.values(body, response, "Content-Disposition"))
         if not is_download and any(self._is_from_client(body, value) for value in types):
-            return [True]
+            return [True, False]
         return are_markup
 
     def _is_from_client(self, body: Body, node: n.Expr) -> bool:

@@ -7,9 +7,10 @@ members.set(next_id(), { user, role })          replaces nothing
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
+from functools import partial
 
 from ...flow import values as v
-from ...flow.row_uses import NEW, ROW, ROWS, RowEvaluator, RowWrite, facts_of, slot_value
+from ...flow.row_uses import ARGUMENT, NEW, ROW, ROWS, RowEvaluator, RowWrite, facts_of, slot_value
 from ...flow.values import UNIT, Value
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
@@ -30,7 +31,10 @@ def check_erased_fields(context: CheckContext) -> Iterator[Diagnostic]:
     for entry in _entries(context):
         code = RowEvaluator(context.program)
         code.evaluate(entry)
+        is_route = _is_route(context, entry)
         for write in code.writes:
+            if not is_route and _is_constant(write.key) and _is_constant(write.row):
+                continue  # a script or `init` seeds the slot
             optional = _optional_fields(context, write.slot)
             for node, fields, facts in _records(code, write.row, write.facts):
                 erased = [field for field in optional if field.name not in fields]
@@ -59,9 +63,7 @@ def _entries(context: CheckContext) -> list[Body]:
         bodies = [*(edge.caller for edge in graph.callers(body)), *enqueuers[id(body.root)]]
         return [x for x in bodies if not _is_test(x) and x.root is not body.root]
 
-    def is_route(body: Body) -> bool:
-        return body.handler is not None and is_served(context.program, body.handler)
-
+    is_route = partial(_is_route, context)
     writers = [
         write.body
         for write in context.effects.in_bodies(graph.bodies, Effect.WRITE_SLOT)
@@ -71,6 +73,15 @@ def _entries(context: CheckContext) -> list[Body]:
     reaching = graph.reachable(writers, lambda body: [] if is_route(body) else callers(body))
     entries = (body for body in reaching if is_route(body) or not callers(body))
     return [body for body in entries if not _is_test(body) and not _is_first_login(body)]
+
+
+def _is_route(context: CheckContext, body: Body) -> bool:
+    return body.handler is not None and is_served(context.program, body.handler)
+
+
+def _is_constant(value: Value) -> bool:
+    is_input = value.operator.startswith((ARGUMENT, "request", "python", "read_", ROW, ROWS))
+    return not is_input and all(map(_is_constant, value.operands))
 
 
 def _is_test(body: Body) -> bool:

@@ -103,3 +103,14 @@ def test_the_error_is_at_the_record_and_names_the_fields_and_both_ways_out():
     assert error.span.text == "{ name }"
     assert error.message.endswith("a row of 'rows', and then erases its `note`, `level`")
     assert error.fix.index("...old") < error.fix.index("`note: (), level: 0`")
+
+
+@pytest.mark.parametrize(("key", "codes"), [('"ann"', []), ("k", ["E650"])])
+def test_a_script_may_seed_a_constant_row(key, codes):
+    text = """cell type Row { name: String, note: String? }
+    cell A {
+        memory { rows: Map<String, Row> }
+        on run(k: String) { rows.set(KEY, { name: "Ann" }) }
+    }"""
+    diagnostics = check(load_program(text.replace("KEY", key)), Manifest(), warns=False)
+    assert [d.code for d in diagnostics] == codes

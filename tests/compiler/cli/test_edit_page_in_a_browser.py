@@ -24,7 +24,7 @@ cell type Talk {
 cell Talks {
     memory { talks: Map<Int, Talk> [persistent] }
     on create(talk: Talk) [PUT "/talk"] { talks.set(1, talk) }
-    on show() [GET "/talk"] { talks[1] }
+    on show() [GET "/talk", reveals(password)] { talks[1] }
     on edit() [GET "/"] { _page(new_form(Talk, talks[1], "Europe/Zurich")) }
     on save(form: Form<Talk>) [POST "/", max_body("1MiB")] {
         let form = bind_form(form, talks[1])

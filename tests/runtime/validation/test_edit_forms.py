@@ -28,7 +28,7 @@ cell A {
     on patch(form: Form<Patch<Member>>) [POST "/patch"] { bind_form(form, members[1]).value }
     on raw(file: File [max_size("1KB")]) [POST "/raw", max_body("64KiB")] { file.size }
     on edit() [GET "/edit"] { new_form(Member, members[1] ?? {}).fields }
-    on show() [GET "/"] { members[1] }
+    on show() [GET "/", reveals(api_key)] { members[1] }
 }
 """
 SHOWN = {"city": "Bern", "api_key": "", "pin_code": "3000", "news": "on", "tags": "a"}

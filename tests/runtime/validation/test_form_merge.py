@@ -18,7 +18,7 @@ cell type Job {
 cell A {
     memory { jobs: Map<Int, Job> [persistent] }
     on put(job: Job) [PUT "/job"] { jobs.set(1, job) }
-    on show() [GET "/job"] { jobs[1] }
+    on show() [GET "/job", reveals(api_key)] { jobs[1] }
     on edit() [GET "/"] { _page(new_form(Job, jobs[1] ?? {}, "Asia/Tokyo")) }
     on save(form: Form<Job>) [POST "/"] {
         let form = bind_form(form, jobs[1])
