@@ -5,7 +5,7 @@ on key(req: Request) [GET "/key"] { users[req.user]?.api_key }  sends it to its 
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache, partial
 from http import HTTPStatus
 from typing import NamedTuple
@@ -25,6 +25,7 @@ from ...frontend.program import Program
 from ...resolve.annotations.access_control import REVEALS, names_of
 from ...resolve.annotations.routes import is_redraw_handler
 from ...resolve.code.bodies import Body
+from ...resolve.code.jobs import job_calls
 from ...resolve.web.event_offers import may_stream
 from ...resolve.web.served_handlers import is_served
 from ..context import CheckContext, diagnose
@@ -65,9 +66,7 @@ def check_sent_secrets(context: CheckContext) -> Iterator[Diagnostic]:
     """Report each response, event and error that may contain a secret."""
     program, graph = context.program, term_graph(context.program)
     search = _Search(context)
-    if not search.has_secrets():
-        return
-    for body in graph.bodies:
+    for body in search.holders():
         revealed = names_of(body.handler, REVEALS) if body.handler else ()
         if any(map(_PASSWORD.search, revealed)):
             revealed += (HASH_PASSWORD,)
@@ -112,20 +111,48 @@ class _Search:
         self._whole = finder(self._role)
         self._up_to_responses = finder(lambda x: Role.SOURCE if _is_success(x) else self._role(x))
 
-    def has_secrets(self) -> bool:
-        uses = self._context.effects.in_bodies(self._graph.bodies)
-        return any(x.name == HASH_PASSWORD or (x.slot and self._fields(x.slot[1])) for x in uses)
+    def holders(self) -> list[Body]:
+        """Return the bodies that may have a secret. Searching from all others would take long."""
+        bodies, effects = self._graph.bodies, self._context.effects
+        makers = [
+            use.body
+            for use in effects.in_bodies(bodies)
+            if use.name == HASH_PASSWORD or (use.slot and self._fields(use.slot[1]))
+        ]
+        reached = {id(body.root) for body in effects.graph.reachable(makers, self._receivers)}
+        return [body for body in bodies if id(body.root) in reached]
+
+    def _receivers(self, body: Body) -> Iterator[Body]:
+        """Yield the bodies to which one passes a secret: by its result, an argument or a slot."""
+        effects, jobs = self._context.effects, job_calls(self._context.program)
+
+        def has_secret(nodes: Iterable[n.Node]) -> bool:
+            return any(self.in_term(self._graph.term(body, node)) for node in nodes)
+
+        if any(map(self._secrets, self._in_result(self._whole, body))):
+            yield from (edge.caller for edge in effects.graph.callers(body))
+            own = (job for job in jobs if job.callee and job.callee.root is body.root)
+            yield from (job.done for job in own if job.done)
+        yield from (edge.callee for edge in effects.graph.steps(body) if has_secret(edge.args))
+        for job in jobs:
+            if job.caller.root is body.root and has_secret(job.node.args):
+                yield from filter(None, (job.callee, job.done, job.failed))
+        for write in effects.own(body, Effect.WRITE_SLOT):
+            if write.slot and not self._fields(write.slot[1]) and has_secret(write.args):
+                yield from (use.body for use in effects.on_slot(write.slot[1]))
+
+    def _in_result(self, finder: OriginFinder, body: Body) -> list[Origin]:
+        """Ignore the arguments: what another handler passes to a body, that one gets back."""
+        texts = finder.texts(self._graph.function(body).result, CONTENT, is_closed=False)
+        return [piece for (piece,) in texts if isinstance(piece, Origin)]
 
     def in_term(self, term: Term) -> list[_Secret]:
         return [*self._secrets(origin) for origin in self._whole.origins(term, CONTENT)]
 
     def in_response(self, route: Body) -> list[_Secret]:
-        """Ignore a route's arguments: what another handler passes to it, that one gets back."""
         declared = route.handler.returns if route.handler else None
-        finder = self._up_to_responses if declared else self._whole
-        texts = finder.texts(self._graph.function(route).result, CONTENT, is_closed=False)
         secrets = []
-        for origin in (piece for (piece,) in texts if isinstance(piece, Origin)):
+        for origin in self._in_result(self._up_to_responses if declared else self._whole, route):
             secrets += self._secrets(origin)
             if declared and isinstance(call := origin.mark.node, n.Call) and _is_success(origin):
                 content, *headers = (self._graph.term(origin.mark.body, x) for x in call.args[1:])

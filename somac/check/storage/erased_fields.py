@@ -108,8 +108,8 @@ def _records(
                 yield node if is_literal or not known else known.node, {*fields, *added}, holding
         case "merge", (first, second):
             for node, fields, holding in _records(code, first, facts):
-                for _, added, both in _records(code, second, holding):
-                    yield known.node if known else node, {*fields, *added}, both
+                for _, later, both in _records(code, second, holding):
+                    yield known.node if known else node, {*fields, *later}, both
         case _ if known:
             yield known.node, known.fields, facts
 

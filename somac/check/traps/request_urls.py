@@ -31,7 +31,8 @@ def check_request_urls(context: CheckContext) -> Iterator[Diagnostic]:
         use = context.effects.at(origin.mark.body, node)
         return Role.CLEAN if use and use.effects & Effect.NETWORK else Role.PASSAGE
 
-    graph, strings = term_graph(context.program), {}
+    graph = term_graph(context.program)
+    strings: dict[int, n.Node] = {}
     finder = OriginFinder(role_of, follows_operations=True, cleaners=_CLEANERS)
     for use in context.effects.in_bodies(graph.bodies, Effect.NETWORK):
         if (address := address_of(use)) is not None:

@@ -26,7 +26,7 @@ cell Drive {
     }
     on put(file: File) [PUT "/doc", max_body("2MiB")] {
         folders.set(1, true)
-        docs.set("a", { folder: 1, file })
+        docs.set("a", { folder: 1, file, memo: () })
     }
     on _doc() -> Doc { first(docs.values) ?? fail(404, "no document") }
     on get() [GET "/doc"] { send_file(_doc().file) }
@@ -37,7 +37,7 @@ REKEYED = DRIVE.replace(
     "migrate 1 { convert keys docs(id: String, doc: Doc) { md5(doc.file.content) } }\non put",
 )
 NEXT_VERSIONS = {
-    "written by soma migrate": DRIVE.replace(", memo: String?", ""),
+    "written by soma migrate": DRIVE.replace(", memo: String?", "").replace(", memo: ()", ""),
     "tried on a copy for a rule and for init": REKEYED.replace(
         "on put", f'on init() {{ require md5(_doc().file.content) == "{MD5}" else "lost" }}\non put'
     ),

@@ -490,7 +490,7 @@ cell Shop [public] {
         }
     }
     on seed(id: Int) [POST "/seed"] {
-        orders.set(id, {})
+        orders.set(id, { is_approved: false })
         stints.set(id * 10, { order: id })
     }
     on begin(id: Int) [POST "/begin", bypass_policies] { buy(id) }
