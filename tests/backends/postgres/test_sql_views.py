@@ -325,8 +325,8 @@ def test_ordinary_values_need_no_plpgsql(start, sql):
     cell Shop {
         memory { rows: Map<Int, Row> [persistent]  names: Map<Int, String> [persistent] }
         on put(note: String) {
-            let row = { total: decimal("-1.50"), day: date(2028, 1, 31), at: (), tags: [Paid, Open], note }
-            rows.set(1, row)
+            let row = { total: decimal("-1.50"), day: date(2028, 1, 31), tags: [Paid, Open], note }
+            rows.set(1, { ...row, at: () })
             rows.set(2, { ...row, at: datetime(1700000000123) })
             names.set(1, note)
         }

@@ -12,7 +12,9 @@ cell Shop [public] {
     memory { parts: Map<Int, Part>  pairs: Map<(Int, Int), Pair> }
     on helper(id: Int) { parts.delete(id) }
     on list() [GET "/api/parts"] { parts.values |> take(5) }
-    on rename(id: Int, name: String) [PUT "/api/parts/{id}"] { parts.set(id, { id, name, kind: () }) }
+    on rename(id: Int, name: String) [PUT "/api/parts/{id}"] {
+        parts.set(id, { id, name, kind: () })
+    }
     on both(part: Part, name: String) [POST "/api/both"] { parts.set(part.id, part) }
     on mail(to: String) [POST "/api/mail", rate_limit(1, "1h", to)] { print(to) }
     on keyed(key: String [header("X-Key")]) [POST "/api/keyed"] { print(key) }
