@@ -12,3 +12,9 @@ LITERAL_LENGTH = 200
 
 PATH_DEPTH = 6
 """How deep the fields and items of a value are told apart. Those below count as one."""
+
+INLINED_CALLS = 400
+"""The helpers that `calls.py` enters for one call. A further result depends on all arguments."""
+
+TABLE_ENTRIES = 16
+"""In `calls.py`, a Map of more fixed strings than these is one constant without fields."""

@@ -11,13 +11,13 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
 from ...resolve.access.absence_checks import AbsenceCheck, absence_checks
 from ...resolve.access.defeated_checks import defeating_policy, has_own_rows
-from ...resolve.access.partial_loops import partial_loops
-from ...resolve.access.partial_reads import partial_reads
 from ...resolve.access.policies import BYPASS, PER_USER, restricting
 from ...resolve.access.rights import is_exempt, rights_of
 from ...resolve.code.bodies import Body
 from ...resolve.code.effects import Operation
 from ...resolve.code.jobs import job_calls
+from ..access.partial_loops import partial_loops
+from ..access.partial_reads import partial_reads
 from ..context import CheckContext, diagnose
 
 

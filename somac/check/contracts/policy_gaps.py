@@ -11,16 +11,16 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, slots_of
 from ...resolve.access.absence_checks import absence_checks, deciding_reads
 from ...resolve.access.audiences import is_public_slot
-from ...resolve.access.condition_shapes import CALLER, atoms_in
 from ...resolve.access.defeated_checks import is_accepted
-from ...resolve.access.ignored_callers import ignored_callers
-from ...resolve.access.open_writes import open_writes
-from ...resolve.access.partial_loops import partial_loops
 from ...resolve.access.policies import PER_USER, RowPolicy, bypasses, is_per_user, policies_of
-from ...resolve.access.shape_reader import alternatives_of
 from ...resolve.annotations.access_control import PUBLIC
 from ...resolve.annotations.claims import claims_record
 from ...resolve.annotations.routes import is_published
+from ..access.condition_shapes import CALLER, atoms_in
+from ..access.ignored_callers import ignored_callers
+from ..access.open_writes import open_writes
+from ..access.partial_loops import partial_loops
+from ..access.value_shapes import alternatives_of
 from ..context import CheckContext, diagnose, error
 from .tenants import unmarked_slots
 

@@ -3,8 +3,8 @@
 import pytest
 
 from somac.load import load_text
-from somac.resolve.access.ignored_callers import ignored_callers
-from somac.resolve.access.partial_loops import partial_loops
+from somac.check.access.ignored_callers import ignored_callers
+from somac.check.access.partial_loops import partial_loops
 from tests.runtime.policies.policy_diagnostics import reported
 
 PROGRAM = """

@@ -10,14 +10,14 @@ from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.program import Program, per_program
-from ..annotations.access_control import PUBLIC
-from ..code.bodies import Body
+from ...resolve.access.policies import RowPolicy, is_per_user, restricting
+from ...resolve.access.rights import is_exempt
+from ...resolve.annotations.access_control import PUBLIC
+from ...resolve.code.bodies import Body
 from . import condition_shapes as s
 from .call_shapes import CallShapes, Step, acting_calls, implies, is_ownership, is_privilege
 from .condition_shapes import CALLER, INPUT, ITEM, KEY, ROW, Alternatives, Atom, Listing
-from .policies import RowPolicy, is_per_user, restricting
-from .rights import is_exempt
-from .shape_reader import LISTINGS, alternatives_of
+from .value_shapes import LISTINGS, alternatives_of
 
 
 class PartialLoop(NamedTuple):
@@ -40,8 +40,8 @@ def partial_loops(program: Program) -> list[PartialLoop]:
         listed = (use.slot for use in call.effects.in_bodies(call.bodies) if use.name in LISTINGS)
         if any(slot and restricting(program, slot[1]) for slot in listed):
             for step in (step for step in call.steps if step.acts):
-                for loop, items in step.loops:
-                    for listing in items.listings:
+                for loop, items in step.position.loops:
+                    for listing in call.shape(items).listings:
                         loops += _judged(call, step, loop, listing)
     return loops
 
@@ -51,7 +51,7 @@ def _judged(call: CallShapes, step: Step, loop: n.Node, listing: Listing) -> Ite
         return
     view = _View(step, listing, [*step.known, *_passed_policies(call, loop)])
     for policy in restricting(call.program, listing.slot):
-        if PUBLIC in call.handler.annotations and not (policy.is_public or view.has_user):
+        if PUBLIC in call.annotations and not (policy.is_public or view.has_user):
             sees_all = False
         else:
             alternatives = alternatives_of(call.program, policy)

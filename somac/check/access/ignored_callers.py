@@ -14,9 +14,9 @@ from ...frontend.declarations.foreign_keys import foreign_keys
 from ...frontend.declarations.policies import ANY_CALLER, READ
 from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.program import Program, slots_of
+from ...resolve.access.policies import RowPolicy, policies_of, restricting
 from .condition_shapes import CALLER, ITEM, KEY, ROW, Alternatives, Atom, atoms_in
-from .policies import RowPolicy, policies_of, restricting
-from .shape_reader import alternatives_of
+from .value_shapes import alternatives_of
 
 
 class IgnoredCaller(NamedTuple):

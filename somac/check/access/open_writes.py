@@ -12,10 +12,10 @@ from typing import NamedTuple
 from ...frontend.declarations.policies import ANY_CALLER, READ, WRITES, named_operations
 from ...frontend.declarations.tenant_slots import has_custom_policies
 from ...frontend.program import Program
+from ...resolve.access.policies import RowPolicy, policies_of
 from . import condition_shapes as s
 from .condition_shapes import Alternatives, Atom
-from .policies import RowPolicy, policies_of
-from .shape_reader import ShapeReader, alternatives_of
+from .value_shapes import alternatives_of, condition_of
 
 _OLD, _NEW = f"{s.ROW}:old", f"{s.ROW}:new"
 _ABSENT_ROW = {"insert": _OLD, "delete": _NEW}
@@ -83,8 +83,7 @@ def _for_anybody(program: Program, policy: RowPolicy, operation: str) -> Alterna
     """Return the alternatives on which a policy admits a stranger to an operation."""
     alternatives = alternatives_of(program, policy)
     if policy.node.of_changes:
-        args = [s.of_path(root) for root in (s.CALLER, s.KEY, _OLD, _NEW)]
-        alternatives = ShapeReader(program).call(policy.body, args).when(True)
+        alternatives = condition_of(program, policy, _OLD, _NEW).alternatives
     return frozenset(
         atoms for atoms in alternatives if all(_may_hold(atom, operation) for atom in atoms)
     )

@@ -7,12 +7,12 @@ The second uses `row.org`, `caller.user`, the slot `members`, its field `role` a
 `Admin`. That is enough for `soma check`, which has no solver (design/access-control.md).
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import reduce
 from typing import NamedTuple
 
 from ...frontend import nodes as n
-from ..code.bodies import Body
+from ...resolve.code.bodies import Body
 
 CALLER, KEY, ROW, ITEM, INPUT = "caller", "key", "row", "item", "input"
 """The roots of paths. `ITEM` is the variable of a loop or a lambda, and `INPUT` an argument."""
@@ -106,6 +106,17 @@ def of_bool(value: bool) -> Shape:
     return Shape(cases=(NEVER, ALWAYS) if value else (ALWAYS, NEVER))
 
 
+def item_of(items: Shape) -> Shape:
+    """Return the variable of a loop. What has selected the rows of a slot is in its listing."""
+    paths = frozenset() if items.listings else items.atom.paths
+    return Shape(Atom(paths | {ITEM}, items.atom.slots), ITEM)
+
+
+def conjunction(tests: Sequence[Shape]) -> Shape:
+    fails = NEVER.union(*(test.when(False) for test in tests))
+    return merged(*tests)._replace(cases=(fails, all_of(*(test.when(True) for test in tests))))
+
+
 def merged(*shapes: Shape, operator: str = "") -> Shape:
     """Return a value that is computed from others."""
     atom = joined(shape.atom for shape in shapes)._replace(operator=operator)
@@ -138,8 +149,6 @@ def all_of(*conditions: Alternatives) -> Alternatives:
 
 def chosen(branches: list[tuple[Alternatives, Shape]]) -> Shape:
     """Return the value of whichever branch has a true condition."""
-    if len(branches) == 1 and branches[0][0] == ALWAYS:
-        return branches[0][1]
 
     def when(holds: bool) -> Alternatives:
         return NEVER.union(*(all_of(taken, value.when(holds)) for taken, value in branches))

@@ -13,15 +13,15 @@ from typing import NamedTuple
 from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import VALUE, fields_of, foreign_keys
 from ...frontend.program import Program
-from ..annotations.access_control import PUBLIC
+from ...resolve.access.absence_checks import ACTIONS, AbsenceCheck, absence_checks, deciding_reads
+from ...resolve.access.defeated_checks import is_accepted, is_row_of_run
+from ...resolve.access.policies import RowPolicy, restricting, slots_at
+from ...resolve.access.rights import is_exempt
+from ...resolve.annotations.access_control import PUBLIC
 from . import condition_shapes as s
-from .absence_checks import ACTIONS, AbsenceCheck, absence_checks, deciding_reads
 from .call_shapes import CallShapes, Step, acting_calls, implies, is_ownership, is_privilege
 from .condition_shapes import CALLER, INPUT, ITEM, KEY, ROW, Alternatives, Atom
-from .defeated_checks import is_accepted, is_row_of_run
-from .policies import RowPolicy, restricting, slots_at
-from .rights import is_exempt
-from .shape_reader import LISTINGS, alternatives_of
+from .value_shapes import LISTINGS, alternatives_of
 
 
 class PartialRead(NamedTuple):
@@ -107,7 +107,7 @@ class _Read:
 
     def _has_user(self) -> bool:
         """Return whether the call does nothing for an anonymous caller, or looks for its user."""
-        if PUBLIC not in self._call.handler.annotations or self._step.uses.under(CALLER):
+        if PUBLIC not in self._call.annotations or self._step.uses.under(CALLER):
             return True
         if not all(policy.is_public for policy in self._passed):
             return True

@@ -1,0 +1,213 @@
+"""The steps of a call and its jobs, with what each knows of the caller.
+
+`partial_loops.py` and `partial_reads.py` compare that with the policies of the rows that it uses.
+"""
+
+from collections.abc import Iterable, Iterator
+from functools import cached_property
+
+from ...flow.calls import CallEvaluator, Outcome, Position
+from ...flow.values import Value
+from ...frontend import nodes as n
+from ...frontend.declarations.policies import READ
+from ...frontend.program import Program, per_program
+from ...resolve.access.absence_checks import ACTIONS
+from ...resolve.access.policies import RowPolicy, restricting, slots_at
+from ...resolve.access.rights import client_handlers, is_exempt, rights_of
+from ...resolve.annotations.access_control import ROLE
+from ...resolve.code.bodies import Body
+from ...resolve.code.effects import Operation, effects_of
+from . import condition_shapes as s
+from .condition_shapes import CALLER, INPUT, ITEM, KEY, ROW, Alternatives, Atom, Listing, Shape
+from .value_shapes import LISTINGS, Shapes
+
+
+@per_program
+def acting_calls(program: Program) -> list[CallShapes]:
+    """Return the calls that may have a user, run under policies, and write or send."""
+    rights, effects = rights_of(program), effects_of(program)
+    # `absence_checks` reports every read of a call that has no user.
+    return [
+        call_shapes(program, entry)
+        for entry in client_handlers(program)
+        if rights.is_restricted(entry) and not rights.is_anonymous(entry)
+        if effects.summary(entry) & ACTIONS
+    ]
+
+
+def call_shapes(program: Program, entry: Body) -> CallShapes:
+    """Return the call of a handler or a timer. It is evaluated once, and only when it is needed."""
+    calls = _calls(program)
+    if id(entry.root) not in calls:
+        calls[id(entry.root)] = CallShapes(program, entry)
+    return calls[id(entry.root)]
+
+
+@per_program
+def _calls(program: Program) -> dict[int, CallShapes]:
+    return {}
+
+
+class Step:
+    """An operation of a call, with its `outcome`."""
+
+    def __init__(self, call: CallShapes, outcome: Outcome, operation: Operation) -> None:
+        self._call = call
+        self.outcome = outcome
+        self.operation = operation
+        self.args = outcome.operands
+        self.position = outcome.position
+        self.running = outcome.position.running
+
+    @cached_property
+    def uses(self) -> Atom:
+        """What its arguments use."""
+        return s.merged(*map(self._call.shape, self.args)).atom
+
+    @cached_property
+    def known(self) -> list[Alternatives]:
+        return self._call.known_at(self.position)
+
+    @property
+    def acts(self) -> bool:
+        return bool(self.operation.effects & ACTIONS)
+
+    def is_in(self, loop: n.Node) -> bool:
+        return any(node is loop for node, _ in self.position.loops)
+
+
+class CallShapes:
+    """The steps of one `entry` and its jobs. `bodies` are all that run with its caller's rights."""
+
+    def __init__(self, program: Program, entry: Body) -> None:
+        self.program = program
+        self.effects = effects_of(program)
+        self.entry = entry
+        self.annotations = entry.handler.annotations if entry.handler else ()
+        self.bodies = self.effects.graph.reachable(
+            [entry], rights_of(program).restricted_successors
+        )
+        self._shapes = Shapes()
+        self.shape = self._shapes.of
+
+    @cached_property
+    def _evaluation(self) -> tuple[CallEvaluator, Value]:
+        code, entry, given = CallEvaluator(self.program), self.entry, self._shapes.given
+        requests = self.program.requests(entry.handler) if entry.handler else ()
+        paths = (CALLER if name in requests else f"{INPUT}.{name}" for name in entry.params)
+        result = code.call(entry, [given(s.of_path(path)) for path in paths])
+        # The runtime calls the callbacks of jobs and the steps of workflows, with earlier values.
+        used = frozenset(id(outcome.slot) for outcome in code.outcomes if outcome.slot)
+        earlier = given(Shape(Atom(slots=used)))
+        for body in self.bodies:
+            if self.effects.summary(body) & ACTIONS and not _has_run(code, body):
+                code.run_job(body, [earlier] * len(body.params))
+        return code, result
+
+    @property
+    def code(self) -> CallEvaluator:
+        return self._evaluation[0]
+
+    @property
+    def result(self) -> Value:
+        return self._evaluation[1]
+
+    @cached_property
+    def steps(self) -> list[Step]:
+        return [Step(self, x, x.operation) for x in self.code.outcomes if x.operation]
+
+    @cached_property
+    def known(self) -> list[Alternatives]:
+        """What holds at the end of the call."""
+        return self.known_at(self.code.position)
+
+    def known_at(self, position: Position) -> list[Alternatives]:
+        """Return what the entry's roles, the branches and the requirements so far guarantee."""
+        return [*self._roles, *(self.shape(x).when(True) for x in self.code.known(position))]
+
+    @cached_property
+    def _roles(self) -> list[Alternatives]:
+        held = s.of_path(f"{CALLER}.roles")
+        notes = self.entry.handler.named if self.entry.handler else ()
+        return [
+            s.NEVER.union(*(s.merged(held, s.of_constant(x)).when(True) for x in note.names))
+            for note in notes
+            if note.word == ROLE
+        ]
+
+    def selections(self, step: Step) -> Alternatives:
+        """Return the conditions under which a row that a step lists matters to the call."""
+        own = (x for x in self._last_stages if x.node is step.operation.node)
+        return s.NEVER.union(*(x.selected for x in own if x.running == step.running))
+
+    @cached_property
+    def _last_stages(self) -> list[Listing]:
+        for outcome in self.code.outcomes:
+            self.shape(outcome)
+        influences = [position for _, position in self.code.influences]
+        for position in (*influences, *(step.position for step in self.steps if step.acts)):
+            loops = (loop for loop in position.loops if not isinstance(loop.node, n.Lambda))
+            if listings := [*self.shape(loop.items).listings for loop in loops]:
+                known = self.known_at(position)
+                tests = (x for x in known if any(atom.under(ITEM) for atom in s.atoms_in(x)))
+                selected = s.all_of(*tests)
+                for listing in listings:
+                    self._shapes.staged(listing, frozenset(), selected)
+        return self._shapes.last_stages
+
+    def passed_policies(self, steps: Iterable[Step]) -> Iterator[RowPolicy]:
+        """Yield the policies that some steps evaluate for a single row."""
+        for step in steps:
+            name = step.operation.name
+            if name in (*LISTINGS, "len") or any(map(is_exempt, step.running)):
+                continue
+            operations = {READ}
+            if step.acts:
+                operations = {READ, name} if name == "delete" else {"insert", "update"}
+            for slot in slots_at(self.program, step.operation):
+                for policy in restricting(self.program, slot, writes=True):
+                    if operations.intersection(policy.operations):
+                        yield policy
+
+
+def _has_run(code: CallEvaluator, body: Body) -> bool:
+    steps = (outcome for outcome in code.outcomes if outcome.operation)
+    return any(body.root is other.root for step in steps for other in step.position.running)
+
+
+# --- Kinds of tests -------------------------------------------------------------------------------
+
+
+def is_ownership(atom: Atom) -> bool:
+    """Return whether a test looks for the caller in the row itself."""
+    return (
+        s.USER in atom.paths and bool(atom.under(ROW, KEY)) and not (atom.slots or atom.is_negated)
+    )
+
+
+def is_privilege(atom: Atom) -> bool:
+    """Return whether a test of the caller asks for more than to belong to the row's group."""
+    if atom.constants:
+        return True
+    if atom.is_negated:  # not being banned
+        return False
+    if not atom.under(ROW, KEY):
+        return bool(atom.slots) or atom.operator != s.PRESENT
+    return bool(atom.fields) and atom.operator not in ("==", "contains") and not atom.under(ITEM)
+
+
+def implies(fact: Atom, wanted: Atom) -> bool:
+    """Return whether a test that has passed is for the same privilege, or for a higher one."""
+    if wanted.slots:
+        is_related = bool(fact.slots & wanted.slots and fact.under(CALLER))
+    else:
+        is_related = wanted.under(CALLER) <= fact.paths
+    if not (is_related and wanted.fields <= fact.fields):
+        return False
+    if fact.is_negated:
+        return wanted.is_negated and wanted.constants <= fact.constants
+    if wanted.is_negated or wanted.operator in ("<", "<=", ">", ">="):
+        return bool(fact.constants) and not (
+            wanted.is_negated and fact.constants <= wanted.constants
+        )
+    return not wanted.constants or bool(fact.constants & wanted.constants)
