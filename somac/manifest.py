@@ -215,6 +215,7 @@ class ProviderSection(Frozen):
     algorithms: Annotated[Strings | None, _ALGORITHMS] = None
     tenants: Strings | None = None
     allow_anonymous: bool | None = None
+    allow_everyone: bool | None = None
 
 
 class OidcSection(ProviderSection):

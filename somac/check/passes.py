@@ -7,10 +7,13 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
 from ..resolve.access.policies import policies_of
+from ..resolve.code.jobs import job_calls
 from ..typecheck.uses.lost_types import lost_types
 from .context import CheckContext
 from .contracts.face_contracts import check_faces, check_interior
+from .contracts.granted_rights import check_fixed_roles, check_self_grants
 from .contracts.identity_handlers import check_identity_handlers
+from .contracts.open_logins import check_open_logins
 from .contracts.operator_role import check_operator_role
 from .contracts.policies import check_policies
 from .contracts.promise_checks import check_promises
@@ -19,6 +22,7 @@ from .contracts.rule_checks import check_rules
 from .contracts.settings import check_settings
 from .contracts.tenant_jobs import check_tenant_jobs
 from .contracts.tenants import check_tenant, without_tenant_handlers
+from .contracts.unguarded_changes import check_expiring_rows, check_merged_invariants
 from .contracts.user_names import check_user_names
 from .contracts.verify_settings import check_verify_config
 from .effects.attempts import check_attempts
@@ -71,6 +75,7 @@ from .types.time_units import check_time_units
 from .types.type_advice import check_type_misuse
 from .types.type_errors import with_type_errors
 lazy from .contracts.hidden_rows import check_hidden_rows
+lazy from .effects.outliving_jobs import check_outliving_jobs
 
 CellPass = Callable[[n.Cell, CheckContext], Iterator[Diagnostic]]
 
@@ -94,6 +99,12 @@ def check_read_policies(context: CheckContext) -> Iterator[Diagnostic]:
     """Report what the policies hide from checks and loops. Those analyses take long to import."""
     if policies_of(context.program):
         yield from check_hidden_rows(context)
+
+
+def check_awaited_jobs(context: CheckContext) -> Iterator[Diagnostic]:
+    """Report the jobs that outlive their state. That analysis takes long to import too."""
+    if context.machines and job_calls(context.program):
+        yield from check_outliving_jobs(context)
 
 
 CELL_PASSES: tuple[CellPass, ...] = (
@@ -137,6 +148,8 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_identity_handlers,
     check_user_names,
     check_operator_role,
+    check_open_logins,
+    check_fixed_roles,
     check_names,
     check_interpolations,
     check_markup,
@@ -154,6 +167,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_outside_calls,
     advise_progress,
     check_idempotency,
+    check_awaited_jobs,
     check_stray,
     check_type_misuse,
     check_confusable_syntax,
@@ -165,10 +179,13 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_import_order,
     check_invariants,
     check_rules,
+    check_expiring_rows,
+    check_merged_invariants,
     check_policies,
     check_tenant,
     check_tenant_jobs,
     check_read_policies,
+    check_self_grants,
     check_settings,
 )
 

@@ -285,8 +285,11 @@ class _RoleAssigner:
     def memory(self, node: n.Memory) -> None:
         self.marks.lines.add(self.brace(node))
         self.begin(node.slots)
-        for invariant in node.invariants:
+        for at, invariant in enumerate(node.invariants):
             word = self.word_before(invariant)
+            if at in node.local:
+                self.marks.words.add(word)  # the bracket is not indexed or called
+                word = self.tokens.partner[word] - 1
             self.marks.entries.add(word)
             self.marks.words.add(word)
 

@@ -27,9 +27,9 @@ ADVICE = frozenset(
         *("A304", "A343", "A466", "A485", "A518"),
         *("W035", "W036", "W038", "W122", "W125", "W141", "W432", "W434", "W445", "W447"),
         # Failures that are visible when they happen
-        *("A330", "A334", "A350", "A352"),
+        *("A330", "A350", "A352"),
         # The reports of `soma verify`
-        *("W282", "W283", "W286"),
+        *("W282", "W283"),
     }
 )
 """The codes of the warnings. Whatever can give a wrong result, lose data or leak is an error.

@@ -895,6 +895,8 @@ class Memory(Node):
 
     slots: tuple[Slot, ...]
     invariants: tuple[Expr, ...] = ()
+    local: tuple[int, ...] = field(default=(), repr=False)
+    """The positions of the invariants that are marked `[local]`."""
 
 
 class Transition(Node):
@@ -1040,8 +1042,8 @@ TENANT = "tenant"
 class DataRule(Node):
     """`rule "no order ships unpaid" expr`: must hold for each entity `_id` after every call.
 
-    `annotations` are "enforced", "proved", "scan" and "unchecked", as in `rule "…" [scan] expr`
-    (design/schemas.md).
+    `annotations` are "enforced", "proved", "scan", "unchecked" and "except_expiry", as in
+    `rule "…" [scan] expr` (design/schemas.md).
     """
 
     name: str

@@ -33,7 +33,7 @@ PROGRAM = """cell Files {
         files.delete("result")
         later convert(files["source"] ?? fail(404, "none")) [tries forever, timeout 1h]
     }
-    on convert(file: File) -> File [python("converter:convert"), outside, file_streams]
+    on convert(file: File) -> File [python("converter:convert"), outside, file_streams, effects]
     on convert_done(file: File, result: File) { files.set("result", result) }
     on download() [GET "/result"] { send_file(files["result"] ?? fail(404, "none")) }
 }

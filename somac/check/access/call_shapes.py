@@ -3,12 +3,13 @@
 `partial_loops.py` and `partial_reads.py` compare that with the policies of the rows that it uses.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 
 from ...flow.calls import CallEvaluator, Outcome, Position
 from ...flow.values import Value
 from ...frontend import nodes as n
+from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.policies import READ
 from ...frontend.program import Program, per_program
 from ...resolve.access.absence_checks import ACTIONS
@@ -23,15 +24,48 @@ from .value_shapes import LISTINGS, Shapes
 
 
 @per_program
-def acting_calls(program: Program) -> list[CallShapes]:
-    """Return the calls that may have a user, run under policies, and write or send."""
-    rights, effects = rights_of(program), effects_of(program)
+def restricted_calls(program: Program) -> list[CallShapes]:
+    """Return the calls that may have a user, and run under policies."""
+    rights = rights_of(program)
     # `absence_checks` reports every read of a call that has no user.
     return [
         call_shapes(program, entry)
         for entry in client_handlers(program)
         if rights.is_restricted(entry) and not rights.is_anonymous(entry)
-        if effects.summary(entry) & ACTIONS
+    ]
+
+
+def acting_calls(program: Program) -> list[CallShapes]:
+    """Return those of the `restricted_calls` that write or send."""
+    summary = effects_of(program).summary
+    return [call for call in restricted_calls(program) if summary(call.entry) & ACTIONS]
+
+
+def writes_to(program: Program, slot: n.Slot) -> Iterator[Step]:
+    """Yield the steps that write a slot, apart from cascades."""
+    uses = effects_of(program).on_slot(slot)
+    return steps_of(program, [x for x in uses if x.effects & Effect.WRITE_SLOT and x.args])
+
+
+def steps_of(program: Program, operations: Sequence[Operation]) -> Iterator[Step]:
+    """Yield each step in which a client's call or a timer performs one of some operations."""
+    nodes = {id(operation.node) for operation in operations}
+    roots = {id(operation.body.root) for operation in operations}
+    for entry, reached in _reached_bodies(program):
+        if not roots.isdisjoint(reached):
+            yield from (x for x in call_shapes(program, entry).steps if id(x.outcome.node) in nodes)
+
+
+@per_program
+def _reached_bodies(program: Program) -> list[tuple[Body, set[int]]]:
+    """Return the handlers and timers, each with the ids of all that it runs now or later."""
+    graph, successors = effects_of(program).graph, rights_of(program).successors
+    timers = (body for body in graph.bodies if body.is_entry and body.handler is None)
+    # The button of a page only calls a route.
+    handlers = (x for x in client_handlers(program) if x.handler and not x.handler.page_role)
+    return [
+        (entry, {id(body.root) for body in graph.reachable([entry], successors)})
+        for entry in (*handlers, *timers)
     ]
 
 
@@ -52,7 +86,7 @@ class Step:
     """An operation of a call, with its `outcome`."""
 
     def __init__(self, call: CallShapes, outcome: Outcome, operation: Operation) -> None:
-        self._call = call
+        self.call = call
         self.outcome = outcome
         self.operation = operation
         self.args = outcome.operands
@@ -62,11 +96,11 @@ class Step:
     @cached_property
     def uses(self) -> Atom:
         """What its arguments use."""
-        return s.merged(*map(self._call.shape, self.args)).atom
+        return s.merged(*map(self.call.shape, self.args)).atom
 
     @cached_property
     def known(self) -> list[Alternatives]:
-        return self._call.known_at(self.position)
+        return self.call.known_at(self.position)
 
     @property
     def acts(self) -> bool:
@@ -84,11 +118,13 @@ class CallShapes:
         self.effects = effects_of(program)
         self.entry = entry
         self.annotations = entry.handler.annotations if entry.handler else ()
-        self.bodies = self.effects.graph.reachable(
-            [entry], rights_of(program).restricted_successors
-        )
         self._shapes = Shapes()
         self.shape = self._shapes.of
+
+    @cached_property
+    def bodies(self) -> list[Body]:
+        successors = rights_of(self.program).restricted_successors
+        return self.effects.graph.reachable([self.entry], successors)
 
     @cached_property
     def _evaluation(self) -> tuple[CallEvaluator, Value]:

@@ -13,9 +13,10 @@ from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import foreign_keys
 from ...frontend.declarations.policies import ANY_CALLER, READ
 from ...frontend.expansion.builtin_types import tuple_key
-from ...frontend.program import Program, slots_of
+from ...frontend.program import Program
 from ...resolve.access.policies import RowPolicy, policies_of, restricting
 from .condition_shapes import CALLER, ITEM, KEY, ROW, Alternatives, Atom, atoms_in
+from .privileges import slots_by_id
 from .value_shapes import alternatives_of
 
 
@@ -40,8 +41,7 @@ class _Lookups:
 
     def __init__(self, program: Program) -> None:
         self._program = program
-        slots = (*slots_of(cell).values() for cell in program.all_cells)
-        self._slots = {id(slot): slot for slot in slots}
+        self._slots = slots_by_id(program)
         atoms = atoms_in(*(alternatives_of(program, policy) for policy in policies_of(program)))
         self._memberships = {*atom.slots for atom in atoms if atom.under(CALLER)}
 

@@ -9,6 +9,7 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
+from ...frontend.source import Span
 from ...resolve.access.absence_checks import AbsenceCheck, absence_checks
 from ...resolve.access.defeated_checks import defeating_policy, has_own_rows
 from ...resolve.access.policies import BYPASS, PER_USER, restricting
@@ -16,14 +17,15 @@ from ...resolve.access.rights import is_exempt, rights_of
 from ...resolve.code.bodies import Body
 from ...resolve.code.effects import Operation
 from ...resolve.code.jobs import job_calls
-from ..access.partial_loops import partial_loops
+from ..access.partial_loops import partial_loops, partial_totals
 from ..access.partial_reads import partial_reads
 from ..context import CheckContext, diagnose
 
 
 def check_hidden_rows(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the reads and loops in the program's own text. A workflow's runs keep their row."""
-    reported = (*_delayed_reads(context), *_partial_loops(context), *_misleading_reads(context))
+    reported = [*_delayed_reads(context), *_partial_loops(context), *_misleading_reads(context)]
+    reported += _partial_totals(context, {error.span for error in reported})
     return (error for error in reported if error.span not in context.program.generated_spans)
 
 
@@ -69,7 +71,7 @@ def _per_user_edit(entry: Body) -> str:
 
 def _partial_loops(context: CheckContext) -> Iterator[Diagnostic]:
     reported = set()
-    for entry, loop, policy, per_user in partial_loops(context.program):
+    for entry, loop, _, policy, per_user in partial_loops(context.program):
         if per_user or loop.span in reported:
             continue
         reported.add(loop.span)
@@ -78,10 +80,28 @@ def _partial_loops(context: CheckContext) -> Iterator[Diagnostic]:
             f' policy "{policy.node.name}" hides from the caller'
         )
         fix = (
-            f"reject such callers first with `require`, read the rows in a helper with"
-            f" `[{BYPASS}]`, or {_per_user_edit(entry)} if only the caller's rows are meant"
+            f"reject such callers first with `require`, admit them in the policy, or use the rows"
+            f" in a helper with `[{BYPASS}]`; if only the caller's rows are meant,"
+            f" {_per_user_edit(entry)}"
         )
         yield diagnose("W134", message, loop, fix)
+
+
+def _partial_totals(context: CheckContext, reported: set[Span | None]) -> Iterator[Diagnostic]:
+    """Report each read once, unless it or its loop is among the `reported` places."""
+    for entry, total, read, policy, per_user in partial_totals(context.program):
+        if per_user or not reported.isdisjoint((total.site, read.site)):
+            continue
+        reported.add(read.site)
+        message = (
+            f"in a call of '{entry.name}', this total leaves out the rows of '{policy.slot.name}'"
+            f' that policy "{policy.node.name}" hides from its privileged caller'
+        )
+        fix = (
+            f"admit such callers in the policy, or read the rows in a helper with `[{BYPASS}]`; if"
+            f" only the caller's rows are meant, {_per_user_edit(entry)}"
+        )
+        yield diagnose("E611", message, total, fix)
 
 
 def _delayed_reads(context: CheckContext) -> Iterator[Diagnostic]:

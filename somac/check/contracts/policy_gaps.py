@@ -19,7 +19,7 @@ from ...resolve.annotations.routes import is_published
 from ..access.condition_shapes import CALLER, atoms_in
 from ..access.ignored_callers import ignored_callers
 from ..access.open_writes import open_writes
-from ..access.partial_loops import partial_loops
+from ..access.partial_loops import partial_loops, partial_totals
 from ..access.value_shapes import alternatives_of
 from ..context import CheckContext, diagnose, error
 from .tenants import unmarked_slots
@@ -46,7 +46,8 @@ def _needless_annotations(context: CheckContext) -> Iterator[Diagnostic]:
         return
     checks = (*absence_checks(program), *deciding_reads(program))
     used = {id(body.root) for x in checks if is_accepted(program, x) for body in x.per_user}
-    used.update(id(body.root) for loop in partial_loops(program) for body in loop.per_user)
+    loops = (*partial_loops(program), *partial_totals(program))
+    used.update(id(body.root) for loop in loops for body in loop.per_user)
     for body in annotated:
         if body.handler and id(body.root) not in used:
             message = (

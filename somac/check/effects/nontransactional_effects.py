@@ -1,7 +1,10 @@
 """External effects that may survive a rollback or happen twice (A311, A331, A333 and A334)."""
 
+import re
 from collections.abc import Iterator
 
+from ...flow.term_graph import term_graph
+from ...flow.texts import Reading, TextFinder
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
@@ -16,6 +19,9 @@ from ..context import CheckContext, diagnose
 from .jobs import STORING
 
 _NEEDS_TRANSACTION = Effect.CHANGES & ~Effect.IRREVOCABLE
+_IDEMPOTENT = ("GET", "HEAD", "OPTIONS", "PUT", "DELETE")
+"""The methods of which a repetition has no further effect (RFC 9110, section 9.2.2)."""
+_METHOD = Reading(word=re.compile(r"(?!)"))
 
 
 def check_idempotency(context: CheckContext) -> Iterator[Diagnostic]:
@@ -23,8 +29,10 @@ def check_idempotency(context: CheckContext) -> Iterator[Diagnostic]:
     if not context.effects.in_bodies(context.bodies, Effect.SEND):
         return
     jobs = {id(call.callee.root): call.callee for call in job_calls(context.program) if call.callee}
-    for body in filter(is_outside, jobs.values()):
-        yield from _without_key(body, context)
+    for job in jobs.values():
+        # A transaction that sends and writes has an error of its own.
+        if is_outside(job) or not context.effects.summary(job) & Effect.WRITE_DATA:
+            yield from _without_key(job, context)
     for body in _transactions(context):
         if context.effects.summary(body) & Effect.SEND:
             yield from _in_transaction(body, context)
@@ -41,17 +49,41 @@ def _transactions(context: CheckContext) -> list[Body]:
     return [body for body in entries if not is_outside(body) and id(body.root) not in helpers]
 
 
-def _without_key(body: Body, context: CheckContext) -> Iterator[Diagnostic]:
-    effects = context.effects
-    bodies = effects.graph.reachable([body], effects.graph.named_callees)
-    sent = effects.in_bodies(bodies, Effect.SEND)
-    sent = [one for one in sent if not takes_attempt(context.program, one.node)]
-    if sent and all(one.name != "call_key" for one in effects.in_bodies(bodies)):
-        message = f"job '{body.name}' may run twice, and `{sent[0].name}` sends no idempotency key"
-        fix = "send `call_key()` as the key: it is the same for every attempt"
+def _without_key(job: Body, context: CheckContext) -> Iterator[Diagnostic]:
+    effects, unaccepted = context.effects, _unaccepted(job, context)
+    bodies = effects.graph.reachable([job], effects.graph.named_callees)
+    sent = effects.in_bodies([x for x in bodies if id(x.root) in unaccepted], Effect.SEND)
+    sent = [call for call in sent if _needs_key(call, job, context)]
+    if sent and not _has_key(bodies, context):
+        message = f"job '{job.name}' may run twice, and `{sent[0].name}` sends no idempotency key"
+        fix = "send `call_key()` as the header `Idempotency-Key`: it is the same for every attempt"
         if isinstance(sent[0].node, n.PythonCall):
-            fix = f"add the keyword-only parameter `{ATTEMPT_PARAMETER}`, and send its `key`"
+            fix = (
+                f"add the keyword-only parameter `{ATTEMPT_PARAMETER}` and send its `key`, or mark"
+                " the function `pure` if it has no side effects"
+            )
+        fix += f"; if a repetition does no harm, add `{EFFECTS}` to '{sent[0].body.name}'"
         yield diagnose("A334", message, sent[0].node, fix)
+
+
+def _needs_key(call: Operation, job: Body, context: CheckContext) -> bool:
+    """Return whether a call may take effect again when its job is repeated."""
+    if isinstance(call.node, n.PythonCall):
+        return is_outside(job) and not takes_attempt(context.program, call.node)
+    if call.name != "http_request" or not call.args:
+        return False
+    methods = TextFinder(_METHOD).texts(term_graph(context.program).term(call.body, call.args[0]))
+    return any("".join(map(str, method)).upper() not in _IDEMPOTENT for method in methods)
+
+
+def _has_key(bodies: list[Body], context: CheckContext) -> bool:
+    """Return whether a job uses `call_key()`, or names a key that it does not draw anew."""
+    operations = context.effects.in_bodies(bodies)
+    if any(operation.name == "call_key" for operation in operations):
+        return True
+    nodes = (*context.resolution.nodes(body) for body in bodies)
+    is_named = any(isinstance(x, n.Str) and "idempoten" in x.value.lower() for x in nodes)
+    return is_named and not any(operation.effects & Effect.RANDOM for operation in operations)
 
 
 def _in_transaction(body: Body, context: CheckContext) -> Iterator[Diagnostic]:

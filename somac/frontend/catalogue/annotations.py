@@ -37,6 +37,7 @@ class Target(Enum):
     MACHINE = "a state machine"
     WORKFLOW = "a workflow"
     RULE = "a rule"
+    INVARIANT = "an invariant"
     POLICY = "a policy"
     MIGRATION = "a migration"
     RENAMED = "a renamed declaration"
@@ -118,6 +119,7 @@ http-errors#failures-and-responses
 
 sessions#current-roles
     session_roles           HOOK           gives the roles of a session, at each request
+    fixed_roles             HANDLER        the roles that it gives last as long as the session
 
 sessions#tokens-in-a-slot
     authenticate            HOOK           finds the caller for a credential
@@ -132,6 +134,9 @@ event-streams#websocket
 job-options#jobs
     outside                 HANDLER        a job that runs outside a transaction, at least once
 
+job-options#jobs-and-states
+    any_state               HANDLER        the job may outlive the state that waits for it
+
 query-planner#cost-verdicts
     bounded                 HANDLER        `soma check` fails unless its reads are limited
     scan                    HANDLER        it may read a whole slot
@@ -142,6 +147,7 @@ sharding#setting-up-shards
 policies#annotations-of-handlers
     bypass_policies         HANDLER WORKFLOW   no row policy applies to it
     per_user                HANDLER        its checks and loops are meant only for the caller's rows
+    any_caller              HANDLER        any caller may choose the rights that it stores
 
 cells#handlers
     deterministic           HANDLER        it uses no clock, randomness, network or files
@@ -268,6 +274,10 @@ rules#writing-rules
     proved                  RULE           `soma verify` fails unless it proves the rule
     scan                    RULE           its check at commit may read any number of rows
     unchecked               RULE           no commit checks it
+    except_expiry           RULE           `ttl` and `evict` may remove the rows that it protects
+
+replication#invariants
+    local                   INVARIANT      each node checks only its own writes
 
 policies#declaring-a-policy
     read                    POLICY         applies to reads

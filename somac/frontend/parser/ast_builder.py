@@ -321,13 +321,17 @@ class AstBuilder:
         return n.TypeRef(n.TUPLE, self.all(tree.kids), span=self.span(tree))
 
     def visit_memory(self, tree: ParseTree) -> n.Memory:
-        slots, invariants = [], []
+        slots, local = [], []
+        invariants: list[n.Expr] = []
         for part in tree.kids:
             if part.name == "slot":
                 slots.append(self.build(part))
             else:
-                invariants.append(self.only(part))
-        return n.Memory(tuple(slots), tuple(invariants), span=self.span(tree))
+                *marks, condition = part.kids
+                if marks:
+                    local.append(len(invariants))
+                invariants.append(self.build(condition))
+        return n.Memory(tuple(slots), tuple(invariants), tuple(local), span=self.span(tree))
 
     def visit_slot(self, tree: ParseTree) -> n.Slot:
         name, type_, *properties = tree.kids

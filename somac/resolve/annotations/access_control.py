@@ -22,6 +22,8 @@ NAMED = (ROLE, SIGNED)
 PUBLIC = "public"
 """The annotation that makes a handler explicitly open to everyone."""
 KINDS = (USER, *NAMED, PUBLIC)
+FIXED_ROLES = "fixed_roles"
+"""The annotation that accepts that a session keeps the roles which its login has looked up."""
 EVENTS = "events"
 """The annotation of `on ws` that names the events that its clients receive."""
 
@@ -86,7 +88,7 @@ def mistaken_guards(program: Program, handler: n.Handler) -> tuple[str, ...]:
 
     Their error says how to guard the handler, because removing one would publish it.
     """
-    known = (*KINDS, *annotations_of(Target.ROUTE))  # `login_page` only sounds like a guard
+    known = (*KINDS, FIXED_ROLES, *annotations_of(Target.ROUTE))  # these only sound like guards
     words = [note for note in handler.annotations if note.isidentifier() and note not in known]
     is_decided = PUBLIC in handler.annotations or any(one.word in NAMED for one in handler.named)
     if not words or is_decided or handler.name.startswith("_") or identity_kind(program, handler):

@@ -23,6 +23,9 @@ DEFAULT_TIMEOUT_MS = 30_000
 OUTSIDE = "outside"
 """The annotation of handlers that run outside any transaction."""
 
+ANY_STATE = "any_state"
+"""The annotation of a job that should run even if its entity has left the state that awaits it."""
+
 
 def is_step_job(program: Program, body: Body) -> bool:
     """Return whether a body is the job of a workflow's step, which calls the step's handler."""

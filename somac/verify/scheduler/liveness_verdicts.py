@@ -4,7 +4,7 @@ The state graph has no data, so it can neither prove nor refute that these do th
 design/verifier.md.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache, cached_property
@@ -72,7 +72,7 @@ _TOPIC = "liveness"
 
 
 class MachineVerdicts(NamedTuple):
-    """The verdicts on the properties of one machine, and the warnings about it."""
+    """The verdicts on the properties of one machine, and the notes about it."""
 
     verdicts: tuple[PropertyVerdict, ...]
     diagnostics: tuple[Diagnostic, ...]
@@ -172,7 +172,7 @@ class LivenessProofs:
         if not self._solver.budget.left:
             cell = results.effective.owner.cell.name
             verdicts = tuple(_with_continuation(self._program, cell, x) for x in verdicts)
-        self.decided[at] = MachineVerdicts(verdicts, (*judge.notes, *judge.outliving_jobs()))
+        self.decided[at] = MachineVerdicts(verdicts, tuple(judge.notes))
         self._replies.save()
         for verdict in verdicts:
             if verdict.prop:
@@ -381,15 +381,3 @@ class _Judge:
         names = self._machine.owner.cell.name, self._machine.declared.name
         with liveness_search(self._program, self._manifest, *names) as search:
             return search.find(LivenessTarget(prop.names, prop.start, suspects, loops))
-
-    def outliving_jobs(self) -> Iterator[Diagnostic]:
-        """Yield a warning for each job that may still run after its state was left."""
-        for state in waiting_states(self._machine, _NO_DEADLOCK):
-            for call, rival in self._prover.outliving_jobs(state):
-                name = call.node.name
-                message = (
-                    f"the job `{name}` may outlive '{state}': `{rival.name}` can leave that state"
-                    f" while the job is pending; `cancel {name}(…)` there, or test `get_status` in"
-                    f" `{name}`"
-                )
-                yield Diagnostic("W286", Severity.WARNING, message, call.node.span)

@@ -227,7 +227,7 @@ cell Staff {
     on roles_of(caller: Caller) -> List<String> [session_roles] { granted[caller.user] ?? [] }
     on login() [POST "/login", public] { sign_in("ann") }
     on logout() [POST "/logout", user] { sign_out() }
-    on grant(roles: List<String>) [PUT "/roles", public] { granted.set("ann", roles) }
+    on grant(roles: List<String>) [PUT "/roles", public, any_caller] { granted.set("ann", roles) }
 }"""
 
 

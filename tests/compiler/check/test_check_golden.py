@@ -19,7 +19,7 @@ from somac.manifest import Manifest, parse_manifest
 FOLDER = Path(__file__).with_name("wrong")
 PROGRAMS = sorted(FOLDER.glob("*.cell"))
 # An oversized file, an unreadable file, an import, and the codes that only `verify` reports.
-NOT_IN_A_TEXT = {"E021", "E029", "E030", "E280", "W282", "W283", "N284", "N285", "W286"}
+NOT_IN_A_TEXT = {"E021", "E029", "E030", "E280", "W282", "W283", "N284", "N285"}
 NOT_IN_A_TEXT |= {"E005", "A438"}  # see test_traps.py
 NOT_IN_A_TEXT |= {"E035", "W035", "W036", "W038"}  # see tests/compiler/modules
 NOT_IN_A_TEXT |= {"W123", "W124", "W125", "W129", "W257", "E258"}  # see tests/runtime/policies
@@ -42,9 +42,11 @@ ONLY_IN_AN_EXAMPLE = {
     *(f"A{number}" for number in (*range(463, 471), 480, 481, *range(483, 493), *range(496, 519))),
     *("A306", "A520", "E550", "E551", "E552", "E553", "E554", "E570", "E580"),
     *("E590", "E591", "E592", "E593", "E600", "E601", "E602", "E603", "E604"),
+    *("W286", "E611", "E612", "E613", "E615", "E616", "E617"),
 }
 CHECK_CODES = {code for code in CODES if not code.startswith("E0")}
 MANIFESTS = {"W137": '[package]\nname = "a"\n[webhooks.stripe]\nsecret = "env:STRIPE_SECRET"\n'}
+MANIFESTS["E615"] = '[auth.login.a]\nissuer = "https://accounts.google.com"\nclient_id = "a"\n'
 
 
 def diagnose(program: Path) -> tuple[Diagnostic, ...]:

@@ -217,13 +217,6 @@ def test_a_cycle_is_a_violation_only_if_calls_repeat_it(step: int, verdict: str)
     assert verdict_of(report.verdicts[-1]) == verdict
 
 
-@pytest.mark.parametrize(("cancel", "codes"), [("", ["W286"]), ("cancel charge(_id)", [])])
-def test_a_job_that_can_outlive_its_state_is_reported(cancel: str, codes: list[str]) -> None:
-    report = judged(PAY, DONE, FAILED, TIMEOUT.replace("{", "{ " + cancel), toml="")
-    assert [diagnostic.code for diagnostic in report.diagnostics] == codes
-    assert report.has_warnings == bool(codes)
-
-
 def test_a_stuck_entity_is_noted_without_a_property() -> None:
     [note] = judged(PAY, DONE, toml="").diagnostics
     assert (note.code, note.notes[0]) == ("N285", "soma run --scratch --fresh shop.cell pay a")

@@ -63,7 +63,7 @@ PROGRAM = """cell Drive {
         slice(stored(id).content, from, to ?? stored(id).size)
     }
     on render(size: Int) -> File [python("functions:render"), pure]
-    on swap(file: File) -> File [python("functions:swap"), outside, file_streams]
+    on swap(file: File) -> File [python("functions:swap"), outside, file_streams, effects]
     on pack(file: File) -> File [python("functions:pack"), pure, process, file_streams]
     on unpack(file: File) -> File [python("functions:unpack"), pure, file_streams]
     on rename(file: File) -> File [python("functions:rename"), pure, file_streams]
@@ -81,8 +81,8 @@ PROGRAM = """cell Drive {
         files.set("one", file)
         later keep("two", file)
     }
-    on draw(size: Int) -> File [python("functions:render"), outside]
-    on flip(file: File) -> File [python("functions:swap"), outside, file_streams]
+    on draw(size: Int) -> File [python("functions:render"), outside, effects]
+    on flip(file: File) -> File [python("functions:swap"), outside, file_streams, effects]
     workflow publishing(id: String, size: Int) {
         step drawing: let drawn = draw(size)
         step flipping: let flipped = flip(drawn)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from somac.load import load_text
 from somac.check.access.ignored_callers import ignored_callers
 from somac.check.access.partial_loops import partial_loops
+from somac.load import load_text
 from tests.runtime.policies.policy_diagnostics import reported
 
 PROGRAM = """

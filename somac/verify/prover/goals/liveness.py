@@ -694,41 +694,6 @@ class MachineLiveness:
             return Reason(f"`{step.name}` enqueues no job that changes the state", span)
         return None
 
-    # --- Jobs that outlive their state ------------------------------------------------------------
-
-    def outliving_jobs(self, state: str) -> Iterator[tuple[JobCall, Body]]:
-        """Yield each job that a state waits for, with other code that leaves it and not the job.
-
-        A job that reads the state before it acts is taken to expect that. So is one that the other
-        code cancels on some paths, if its callbacks read the state.
-        """
-        effects = effects_of(self._context.program)
-
-        def reads_state(bodies: list[Body]) -> bool:
-            operations = effects.in_bodies(self._context.graph.reachable(bodies))
-            return any(operation.name == "get_status" for operation in operations)
-
-        awaited = [job for job in self._jobs_leaving(state) if self._is_awaited(job, state)]
-        for job in awaited:
-            if reads_state([job.callee]):
-                continue
-            rivals = [*other.outcomes for other in awaited if other is not job]
-            cancelling = [step for step, _ in self._cancelling(job)]
-            for step in self._model.entries:
-                body = step.body
-                if body is None or Effect.TRANSITION not in effects.summary(body):
-                    continue
-                if step in cancelling and reads_state(job.outcomes):
-                    continue
-                code = self._model.run(step.action)
-                if code.run.is_job and body not in rivals:
-                    continue
-                leaves = t.and_(self._is_in(state), t.not_(self._is_in(state, code.run.now.state)))
-                cancels = _cancels(code, job) if step in cancelling else FALSE
-                if self._is_reachable(leaves, code.run.alive, t.not_(cancels), *code.run.premises):
-                    yield job.calls[0], body
-                    break
-
 
 def _time_out(step: Step, code: FallibleInterpreter) -> None:
     entity = step.action(code)[0]

@@ -17,7 +17,7 @@ from ....resolve.access.policies import restricting
 from ....resolve.access.rights import rights_of
 from ....resolve.code.bodies import Body
 from ....resolve.code.effects import effects_of
-from ....resolve.code.jobs import JobCall, is_outside
+from ....resolve.code.jobs import is_outside
 from ..invariants.properties import KEY
 from ..invariants.queries import Fact
 from ..invariants.workflow_facts import runs_table, workflow_facts
@@ -59,9 +59,6 @@ class WorkflowLiveness(MachineLiveness):
         )
         slot = slots_of(self._table.cell).get(kept)
         return kept if has_users and slot and restricting(program, slot) else ""
-
-    def outliving_jobs(self, state: str) -> Iterator[tuple[JobCall, Body]]:
-        return iter(())
 
     def endless_loop(self, state: str) -> Reason | None:
         """Return the `while` around a step. A `for` visits a List that is fixed when it begins."""
