@@ -1,5 +1,7 @@
 """Reduces the values of `somac/flow/calls.py` to the shapes of `condition_shapes.py`."""
 
+from __future__ import annotations
+
 from typing import NamedTuple
 
 from ...flow import values as v

@@ -33,6 +33,7 @@ def _misleading_reads(context: CheckContext) -> Iterator[Diagnostic]:
     """Report each read once, for the first handler that it misleads."""
     program, reported = context.program, set()
     loops = {partial.loop.span for partial in partial_loops(program)}
+    in_loops = {id(partial.read) for partial in partial_loops(program) if not partial.per_user}
     for check in absence_checks(program):
         node, name, slot = check.read.nodes[0], check.entry.name, check.read.slot.name
         if id(node) in reported or (policy := defeating_policy(program, check)) is None:
@@ -47,7 +48,7 @@ def _misleading_reads(context: CheckContext) -> Iterator[Diagnostic]:
             fix = _fix(program, check)
         yield diagnose("W129", message, node, fix)
     for check, node, policy in partial_reads(program):
-        if id(node) not in reported and check.condition.span not in loops:
+        if id(node) not in reported | in_loops and check.condition.span not in loops:
             reported.update(map(id, check.read.nodes))
             message = (
                 f"this read decides what '{check.entry.name}' writes, but misses the rows of"

@@ -71,5 +71,5 @@ def _open_provider(context: CheckContext, section: str, handler: str) -> Diagnos
         f'admit only your own users, with `require_claims = {{ hd = "example.org" }}`{handler}; if'
         " all of them may log in, write `allow_everyone = true`"
     )
-    span = source and span_of_key(source, section, None)
+    span = span_of_key(source, section, None) if source else None
     return Diagnostic("E615", Severity.ERROR, message, span, "open_login", fix=fix)

@@ -29,10 +29,13 @@ def check_idempotency(context: CheckContext) -> Iterator[Diagnostic]:
     if not context.effects.in_bodies(context.bodies, Effect.SEND):
         return
     jobs = {id(call.callee.root): call.callee for call in job_calls(context.program) if call.callee}
+    keyless: dict[object, Diagnostic] = {}
     for job in jobs.values():
         # A transaction that sends and writes has an error of its own.
         if is_outside(job) or not context.effects.summary(job) & Effect.WRITE_DATA:
-            yield from _without_key(job, context)
+            for diagnostic in _without_key(job, context):
+                keyless.setdefault(diagnostic.span, diagnostic)
+    yield from keyless.values()
     for body in _transactions(context):
         if context.effects.summary(body) & Effect.SEND:
             yield from _in_transaction(body, context)

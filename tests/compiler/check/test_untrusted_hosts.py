@@ -22,7 +22,7 @@ cell A {
         urls: Map<String, String> [persistent]
     }
     on add(req: Request, text: Url, hook: Hook, id: Int, target: Target) [POST "/"] { BODY }
-    on send(url: String) [outside] { http_request("POST", url, { json: 1 }) }
+    on send(url: String) [outside, effects] { http_request("POST", url, { json: 1 }) }
     on stored(id: Int) -> Hook { hooks[id] ?? fail(404, "no hook") }
     on linked(base: String, path: String) -> String { base + path }
     on applied(f: Any, value: Any) { f(value) }

@@ -18,7 +18,7 @@ cell type Receipt { id: String }
 cell Shop {
     memory { log: Map<String, Any> [persistent] }
     on pay(id: String) { later charge(id) [tries 3] }
-    on charge(id: String) [outside] { SEND }
+    on charge(id: String) [outside, effects] { SEND }
     on charge_done(id: String, result: Any) { log.set(id, "done") }
     on charge_failed(id: String, error: Map) { log.set(id, [error.status, error.tries]) }
     on receipt(id: String, copies: Int = 1) -> Receipt [outside] { { id } }
@@ -190,11 +190,13 @@ def outcomes(expected):
 
 
 @pytest.mark.parametrize("send", [REQUEST, 'http_request("GET", "URL/c")?'])
-@pytest.mark.parametrize("mode", ["[outside]", ""])
+@pytest.mark.parametrize("mode", ["[outside, effects]", "[effects]"])
 def test_every_builtin_fails_a_job_alike(run, send, mode):
     expected = {400: [400, 1], 402: [402, 1], 408: [408, 3], 429: [429, 3], 503: [503, 3]}
     test = outcomes({**expected, 200: '"done"' if mode else [503, 3]})
-    code, output = run(test, send=send, text=SHOP.replace("[outside] { SEND", mode + "{ SEND"))
+    code, output = run(
+        test, send=send, text=SHOP.replace("[outside, effects] { SEND", mode + "{ SEND")
+    )
     assert code == 0, output
 
 
@@ -203,7 +205,7 @@ def test_the_search_passes_a_rejection_to_the_failure_callback(run):
         memory { declined: Map<String, Bool> [persistent] }
         rule "none is declined" declined.len == 0
         on pay(id: String) { later charge(id) }
-        on charge(id: String) [outside] { SEND }
+        on charge(id: String) [outside, effects] { SEND }
         on charge_failed(id: String, e: Map) { if e.status == 402 { declined.set(id, true) } }
     }\n"""
     test = 'stub("charge", failure("x"))  pay("a")  assert calls("charge") == []'

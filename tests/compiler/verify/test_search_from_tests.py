@@ -21,7 +21,7 @@ cell Shop {
     }
     rule "positive" for cents in sales { cents > 0 }
     on invite() [POST "/links", public] { later mail() }
-    on mail() -> String [outside] {
+    on mail() -> String [outside, effects] {
         let token = sha256(uuid())
         if MAIL_URL != "" { http_request("POST", MAIL_URL, { json: { token } }) }
         sha256(token)

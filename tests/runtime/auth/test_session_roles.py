@@ -25,7 +25,7 @@ STAFF = f"""cell Staff {{
     {ROLES}
     on login(name: String) [POST "/login/{{name}}", public] {{ sign_in(name) }}
     on logout() [POST "/logout", public] {{ sign_out() }}
-    on grant(name: String, roles: List<String>) [PUT "/roles/{{name}}", public] {{
+    on grant(name: String, roles: List<String>) [PUT "/roles/{{name}}", public, any_caller] {{
         granted.set(name, roles)
     }}
 }}"""

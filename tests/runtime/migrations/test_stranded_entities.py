@@ -9,7 +9,7 @@ SHOP = """cell Shop {
     state order { initial: new  new -> paying -> done  paying -> cancelled  STATES }
     on pay(id: String) { transition(id, "paying")  later charge(id) }
     on withdraw(id: String) { transition(id, "cancelled") }
-    on charge(id: String) -> Int [outside] { 1 }
+    on charge(id: String) -> Int [outside, any_state] { 1 }
     on charge_done(id: String, receipt: Int) { receipts.set(id, receipt)  transition(id, "done") }
     on status(id: String) { get_status(id) }
     MORE

@@ -11,7 +11,7 @@ from somac.verify.search import SearchBudget
 from tests.support.policy_verdicts import policy_verdicts
 
 BUDGET = SearchBudget(0.15)
-ALSO_VERIFIED = {"W123", "W129", "W134", "W257"}
+ALSO_VERIFIED = {"W123", "W129", "W134", "W257", "E611", "E613"}
 """The errors for the plain forms of faults that the verifier must find by itself too."""
 
 
