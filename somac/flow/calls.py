@@ -18,6 +18,7 @@ from ..frontend.program import Program
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import literal_string
 from ..resolve.code.effects import Operation, effects_of
+from ..resolve.code.page_parts import only_draws
 from . import values as v
 from .evaluator import Evaluator
 from .limits import INLINED_CALLS, TABLE_ENTRIES
@@ -128,7 +129,7 @@ class CallEvaluator(Evaluator):
 
     def call(self, body: Body, args: Sequence[Value], written: Sequence[n.Node] = ()) -> Value:
         self._calls += 1
-        if self._calls > INLINED_CALLS:
+        if self._calls > INLINED_CALLS or only_draws(self._program, body):
             return self._operations.unfollowed([body], args, body.root)
         return super().call(body, args)
 

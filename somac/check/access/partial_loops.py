@@ -17,6 +17,7 @@ from ...resolve.access.policies import RowPolicy, is_per_user, restricting
 from ...resolve.access.rights import is_exempt
 from ...resolve.annotations.access_control import PUBLIC, ROLE, names_of
 from ...resolve.code.bodies import Body
+from ...resolve.code.page_parts import adds_no_check
 from ...typecheck import infer
 from . import condition_shapes as s
 from .call_shapes import (
@@ -75,13 +76,27 @@ def partial_totals(program: Program) -> list[PartialLoop]:
     """Return the totals of privileged calls. Those of other calls are evidently their caller's."""
     totals: list[PartialLoop] = []
     for call in restricted_calls(program):
-        policies = _listed_policies(call, (*LISTINGS, "len"))
-        tests = s.atoms_in(*(alternatives_of(program, policy) for policy in policies))
-        has_role = call.entry.handler is not None and names_of(call.entry.handler, ROLE)
-        if (tests and has_role) or any(map(is_ownership, tests)):
+        if _may_miss_rows(call) and not adds_no_check(program, call.entry):
             views = (_View(call, use) for use in _totals(call))
             totals += (*view.faults() for view in views if view.privileges)
     return totals
+
+
+def _may_miss_rows(call: CallShapes) -> bool:
+    """Return whether a call is worth evaluating: it needs a role, or it lists private rows."""
+    has_role = call.entry.handler is not None and bool(names_of(call.entry.handler, ROLE))
+    return any(
+        has_role or _is_private(alternatives_of(call.program, policy))
+        for policy in _listed_policies(call, (*LISTINGS, "len"))
+    )
+
+
+def _is_private(policy: Alternatives) -> bool:
+    """Return whether a policy shows a row to its owner, and not to all members of its group."""
+    others = (atoms for atoms in policy if not any(map(is_ownership, atoms)))
+    tests = [[atom for atom in atoms if atom.under(CALLER)] for atoms in others]
+    is_shared = any(atoms and not any(map(is_privilege, atoms)) for atoms in tests)
+    return len(tests) < len(policy) and not is_shared
 
 
 def _listed_policies(call: CallShapes, operations: tuple[str, ...]) -> Iterator[RowPolicy]:
@@ -215,5 +230,5 @@ class _View:
             return has_own_parent and bool(equalities)
         if has_own_parent or not by_input:
             return True
-        is_private = all(any(map(is_ownership, atoms)) for atoms in policy)
-        return is_private and (step is None or step.outcome.slot is slot)
+        is_only_owners = all(any(map(is_ownership, atoms)) for atoms in policy)
+        return is_only_owners and (step is None or step.outcome.slot is slot)

@@ -193,7 +193,7 @@ def outcomes(expected):
 @pytest.mark.parametrize("mode", ["[outside, effects]", "[effects]"])
 def test_every_builtin_fails_a_job_alike(run, send, mode):
     expected = {400: [400, 1], 402: [402, 1], 408: [408, 3], 429: [429, 3], 503: [503, 3]}
-    test = outcomes({**expected, 200: '"done"' if mode else [503, 3]})
+    test = outcomes({**expected, 200: '"done"' if "outside" in mode else [503, 3]})
     code, output = run(
         test, send=send, text=SHOP.replace("[outside, effects] { SEND", mode + "{ SEND")
     )

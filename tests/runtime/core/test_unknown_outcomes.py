@@ -36,7 +36,7 @@ HISTORIES = [  # the handler's body, the target and results of a stub, and `outc
 ]
 HANDLERS = """
 on JOB_start() { later JOB() [tries 3] }
-on JOB() [outside] { BODY }
+on JOB() [outside, effects] { BODY }
 on JOB_failed(error: Map) { unknown.set("JOB", error.outcome_unknown) }
 """
 SHOP = """cell Shop {
@@ -116,7 +116,7 @@ def test_the_search_tries_both_outcomes(tmp_path, capsys, condition, evidence):
         memory {{ seen: Map<String, Bool> [persistent] }}
         rule "never seen" for flag in seen {{ !flag }}
         on pay() [POST "/pay"] {{ later charge() }}
-        on charge() [outside] {{ {POST} }}
+        on charge() [outside, effects] {{ {POST} }}
         on charge_failed(error: Map) {{ if {condition} {{ seen.set("a", true) }} }}
     }}"""
     assert run(tmp_path, "verify", source) == 1

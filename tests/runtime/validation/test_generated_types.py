@@ -43,7 +43,7 @@ cell A {
     on _mixed(row: Map, change: Map) -> Any { { ...row, ...change } }
     on parse(text: String) -> Row { from_json(text, Row) }
     on enqueue(id: String, row: Row) { later echo(id, row) }
-    on echo(id: String, row: Row) -> Row [python("echoes:second"), outside]
+    on echo(id: String, row: Row) -> Row [python("echoes:second"), outside, effects]
     on echo_done(id: String, row: Row, result: Row) { rows.set(id, result) }
 }
 """
