@@ -18,7 +18,7 @@ from ...flow.values import Value
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import has_trait
 from ...frontend.declarations.identity_handlers import SESSION_ROLES, identity_handlers
-from ...frontend.declarations.policies import ANY_CALLER, CALLER_FIELDS, READ
+from ...frontend.declarations.policies import ANY_CALLER, CALLER_FIELDS
 from ...frontend.program import REQUEST, Program
 from ...resolve.access.policies import RowPolicy, policies_of, restricting
 from ...resolve.annotations.access_control import SIGNED, names_of
@@ -134,14 +134,10 @@ class _ClientWrites:
                 yield step
 
     def _is_restricted(self, grant: Grant) -> bool:
-        """Return whether a write policy or a rule about changes says what the field may become."""
-        column = f"{ROW}.{grant.field}".rstrip(".")
-        for policy in restricting(self._program, grant.slot, writes=True):
-            tests = s.atoms_in(alternatives_of(self._program, policy))
-            tests = frozenset(x for x in tests if x.operator != s.PRESENT or x.slots)
-            is_for_writes = set(policy.operations) - {READ, "delete"}
-            if is_for_writes and any(column in test.paths for test in tests):
-                return True
+        """Return whether an update policy or a rule about changes limits the field."""
+        policies = restricting(self._program, grant.slot, writes=True)
+        if any("update" in x.operations and _limits(self._program, x, grant) for x in policies):
+            return True
         rules = (part for _, part in parts_reading(self._program, grant.slot))
         reads = (*rule.reads[1:] for rule in rules if rule.over == n.CHANGES)
         uses = (read.uses for read in reads if read.member is grant.slot)
@@ -182,6 +178,15 @@ class _ClientWrites:
         return True
 
 
+def _limits(program: Program, policy: RowPolicy, grant: Grant) -> bool:
+    """Return whether a policy tests the granting field of the row that it is asked about."""
+    column = f"{ROW}.{grant.field}".rstrip(".")
+    tests = s.atoms_in(alternatives_of(program, policy))
+    return policy.slot is grant.slot and any(
+        column in test.paths and (test.operator != s.PRESENT or test.slots) for test in tests
+    )
+
+
 def _deciding(step: Step, grant: Grant) -> frozenset[str]:
     """Return the inputs that alone decide a computed value, as in `kind == "admin"`."""
     value = field_in_branches(step.args[-1], grant.field)
@@ -217,14 +222,32 @@ class _Guards:
         step, call = self._step, self._step.call
         if self._may_be_creation and step.args[1:] and is_new(step.args[0]):
             return True
-        # Any member passes the policy of a tenant, and must not promote itself for that.
-        passed = call.passed_policies(call.steps)
-        policies = (x for x in passed if not (x.node.of_tenant and self._grant.is_own))
+        policies = list(self._passed_policies())
+        if any(
+            "insert" in x.operations and _limits(self._program, x, self._grant) for x in policies
+        ):
+            return True
         facts: list[Alternatives] = [alternatives_of(self._program, x) for x in policies]
         facts += (*step.known, *call.known)
         if any(map(self._tests_input, s.atoms_in(*facts))):
             return True
         return any(all(any(map(self._guards, atoms)) for atoms in fact) for fact in facts)
+
+    def _passed_policies(self) -> Iterator[RowPolicy]:
+        """Yield the policies that the call meets whenever it makes the write."""
+        step, call = self._step, self._step.call
+        taken = {test.value.digest for test in step.position.path}
+        certain = (x for x in call.steps if all(y.value.digest in taken for y in x.position.path))
+        absent = (x for x in s.atoms_in(*step.known) if x.is_negated and _is_presence(x))
+        is_insertion = not step.args[1:] or is_new(step.args[0])
+        is_insertion = is_insertion or any(id(self._grant.slot) in x.slots for x in absent)
+        for policy in call.passed_policies(certain):
+            if policy.slot is self._grant.slot and policy.operations == ("insert",):
+                if is_insertion:
+                    yield policy
+            # Any member passes the policy of a tenant, and must not promote itself for that.
+            elif not (policy.node.of_tenant and self._grant.is_own):
+                yield policy
 
     def _guards(self, atom: Atom) -> bool:
         is_presence = _is_presence(atom)

@@ -256,6 +256,13 @@ def test_a_write_policy_or_a_rule_may_protect_the_field(more):
     assert codes_of(docs(*WHOLE, more=more)) == []
 
 
+def test_a_policy_about_insertions_does_not_protect_an_update():
+    more = 'policy "p" [insert] for p in profiles { !p.is_admin }'
+    assert codes_of(docs(*WHOLE, more=more)) == ["E613"]
+    insertion = f'require !profiles.has(req.user) else 409 "no"\n {WHOLE[1]}'
+    assert codes_of(docs(WHOLE[0], insertion, more=more)) == []
+
+
 ROLE_IN_TEAM = 'members[(d.team, caller.user)] == "admin"'
 JOIN = "members.set((team, req.user), role)"
 MEMBERSHIP = 'require members.has((team, req.user)) else 403 "no"\n'
