@@ -12,12 +12,12 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from ..frontend import nodes as n
-from ..frontend.catalogue.builtins import Effect
 from ..frontend.declarations.settings import setting_read
 from ..frontend.program import Program
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import literal_string
 from ..resolve.code.effects import Operation, effects_of
+from ..resolve.code.jobs import job_calls
 from ..resolve.code.page_parts import only_draws
 from . import values as v
 from .evaluator import Evaluator
@@ -97,13 +97,14 @@ class CallEvaluator(Evaluator):
     """The `outcomes` of all builtins and operations of one call, in their order.
 
     `influences` has each assignment, `return` and failing `require` in a loop, since the current
-    item matters to the call there.
+    item matters to the call there. `makers` has the first expression of each value, by its digest.
     """
 
     def __init__(self, program: Program) -> None:
         super().__init__(program, Trace(), lambda _: _Operations(self, program))
         self.outcomes: list[Outcome] = []
         self.influences: list[tuple[n.Node, Position]] = []
+        self.makers: dict[str, n.Node] = {}
         self._failures: list[Path] = []
         self._loops: tuple[Loop, ...] = ()
         self._is_in_job = False
@@ -133,11 +134,12 @@ class CallEvaluator(Evaluator):
             return self._operations.unfollowed([body], args, body.root)
         return super().call(body, args)
 
-    def run_job(self, job: Body, args: Sequence[Value]) -> None:
+    def run_job(self, job: Body, args: Sequence[Value]) -> Value:
         was_in_job, self._is_in_job = self._is_in_job, True
         with self._trace.inside(self._trace.drawn("job")):
-            self.call(job, args)
+            result = self.call(job, args)
         self._is_in_job = was_in_job
+        return result
 
     def applied(self, function: Value, items: Value) -> Value:
         """Return the result of a lambda for any item."""
@@ -152,6 +154,7 @@ class CallEvaluator(Evaluator):
         return ""
 
     def _converted(self, node: n.Node, value: Value) -> Value:
+        self.makers.setdefault(value.digest, node)
         return value
 
     def _lambda(self, node: n.Lambda) -> Value:
@@ -294,10 +297,12 @@ class _Operations:
 
     def later(self, node: n.Later) -> None:
         args = self._values(node.args)
-        operation = self._outcome(node, "later", args).operation
-        job = self._effects.resolution.handler(self._code.body.cell, node.name)
-        if job and operation and operation.effects & Effect.ENQUEUE:
-            self._code.run_job(job, args)
+        self._outcome(node, "later", args)
+        for job in job_calls(self._program):
+            if job.node is node and job.callee and not job.cancels:
+                result = self._code.run_job(job.callee, args)
+                for callback in filter(None, (job.done, job.failed)):
+                    self._code.run_job(callback, [*args, v.apply("outcome", result)])
 
 
 def _is_table(node: n.MapLit) -> bool:

@@ -132,7 +132,7 @@ class CallShapes:
         requests = self.program.requests(entry.handler) if entry.handler else ()
         paths = (CALLER if name in requests else f"{INPUT}.{name}" for name in entry.params)
         result = code.call(entry, [given(s.of_path(path)) for path in paths])
-        # The runtime calls the callbacks of jobs and the steps of workflows, with earlier values.
+        # The runtime calls the steps of workflows, with earlier values.
         used = frozenset(id(outcome.slot) for outcome in code.outcomes if outcome.slot)
         earlier = given(Shape(Atom(slots=used)))
         for body in self.bodies:

@@ -29,7 +29,7 @@ from ...resolve.code.jobs import job_calls
 from ...resolve.web.event_offers import may_stream
 from ...resolve.web.served_handlers import is_served
 from ..context import CheckContext, diagnose
-from .row_owners import is_for_owner
+lazy from ..access.row_owners import is_for_owner
 
 HASH_PASSWORD = "hash_password"
 

@@ -10,7 +10,6 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
 from ...flow import values as v
-from ...flow.row_uses import ARGUMENT, NEW, ROW, ROWS, RowEvaluator, RowWrite, facts_of, slot_value
 from ...flow.values import UNIT, Value
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
@@ -21,6 +20,9 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.jobs import job_calls
 from ...resolve.web.served_handlers import is_served
 from ..context import CheckContext, diagnose
+lazy from ...flow.calls import Outcome, parts
+lazy from ..access.call_shapes import Step, call_shapes
+lazy from ..access.stored_parts import is_new
 
 _NOTHING = (UNIT.digest, v.apply("number 0").digest, v.apply("list").digest)
 
@@ -29,18 +31,19 @@ def check_erased_fields(context: CheckContext) -> Iterator[Diagnostic]:
     """Report each record that erases fields once, whichever calls lead to its write."""
     reported: set[int] = set()
     for entry in _entries(context):
-        code = RowEvaluator(context.program)
-        code.evaluate(entry)
-        is_route = _is_route(context, entry)
-        for write in code.writes:
-            if not is_route and _is_constant(write.key) and _is_constant(write.row):
-                continue  # a script or `init` seeds the slot
-            optional = _optional_fields(context, write.slot)
-            for node, fields, facts in _records(code, write.row, write.facts):
+        for write in call_shapes(context.program, entry).steps:
+            slot = write.outcome.slot
+            if write.operation.name != "set" or slot is None or len(write.args) != 2:
+                continue
+            optional = _optional_fields(context, slot)
+            if not optional or (not _is_route(context, entry) and _is_constant(write)):
+                continue  # a script or `init` may seed a slot
+            known = [*_facts(test) for test in write.call.code.known(write.position)]
+            for node, fields, facts in _records(context, write, write.args[1], known):
                 erased = [field for field in optional if field.name not in fields]
-                if erased and id(node) not in reported and not _is_new(code.writes, write, facts):
+                if erased and id(node) not in reported and not _inserts(write, facts):
                     reported.add(id(node))
-                    yield _erasure(write, node, erased)
+                    yield _erasure(write, slot, node, erased)
 
 
 def _optional_fields(context: CheckContext, slot: n.Slot) -> list[n.Param]:
@@ -71,7 +74,7 @@ def _entries(context: CheckContext) -> list[Body]:
     ]
     # What a page or another handler passes to a route, a client can pass too.
     reaching = graph.reachable(writers, lambda body: [] if is_route(body) else callers(body))
-    entries = (body for body in reaching if is_route(body) or not callers(body))
+    entries = (x for x in reaching if is_route(x) or not (callers(x) or x.name.startswith("_")))
     return [body for body in entries if not _is_test(body) and not _is_first_login(body)]
 
 
@@ -79,9 +82,8 @@ def _is_route(context: CheckContext, body: Body) -> bool:
     return body.handler is not None and is_served(context.program, body.handler)
 
 
-def _is_constant(value: Value) -> bool:
-    is_input = value.operator.startswith((ARGUMENT, "request", "python", "read_", ROW, ROWS))
-    return not is_input and all(map(_is_constant, value.operands))
+def _is_constant(write: Step) -> bool:
+    return not (write.uses.paths or any(isinstance(x, Outcome) for x in parts(*write.args)))
 
 
 def _is_test(body: Body) -> bool:
@@ -93,76 +95,88 @@ def _is_first_login(body: Body) -> bool:
 
 
 def _records(
-    code: RowEvaluator, row: Value, facts: Sequence[Value]
+    context: CheckContext, write: Step, row: Value, facts: Sequence[Value]
 ) -> Iterator[tuple[n.Node, Collection[str], Sequence[Value]]]:
     """Yield the records that a row may be, each with its fields and with what holds if it is."""
-    known = code.records.get(row.digest)
+    records, maker = partial(_records, context, write), write.call.code.makers.get(row.digest)
     match row.operator, row.operands:
         case "if", (test, then, otherwise):
-            yield from _records(code, then, (*facts, *facts_of(test)))
-            yield from _records(code, otherwise, (*facts, *facts_of(v.negation(test))))
+            yield from records(then, (*facts, *_facts(test)))
+            yield from records(otherwise, (*facts, *_facts(v.negation(test))))
         case "with", (base, *entries):
             added = [entry.operator.removesuffix(":") for entry in entries]
-            for node, fields, holding in _records(code, base, facts):
+            for node, fields, holding in records(base, facts):
                 is_literal = isinstance(node, n.MapLit | n.Record)
-                yield node if is_literal or not known else known.node, {*fields, *added}, holding
+                yield node if is_literal else maker or node, {*fields, *added}, holding
         case "merge", (first, second):
-            for node, fields, holding in _records(code, first, facts):
-                for _, later, both in _records(code, second, holding):
-                    yield known.node if known else node, {*fields, *later}, both
-        case _ if known:
-            yield known.node, known.fields, facts
+            for node, fields, holding in records(first, facts):
+                for _, later, both in records(second, holding):
+                    yield maker or node, {*fields, *later}, both
+        case _ if maker and (given := _fields(context, maker)) is not None:
+            yield maker, given, facts
+
+
+def _fields(context: CheckContext, maker: n.Node) -> Collection[str] | None:
+    """Return the fields that a record has before any conversion fills in the others."""
+    if isinstance(maker, n.Record):
+        return [name for name, _ in maker.fields]
+    types = context.types
+    given = types.declarations.type(maker.type) if isinstance(maker, n.Param) else types.of(maker)
+    return types.declarations.fields(given.present)
 
 
 # --- Keys that no row has -------------------------------------------------------------------------
 
 
-def _is_new(writes: Sequence[RowWrite], write: RowWrite, facts: Sequence[Value]) -> bool:
+def _facts(condition: Value) -> Iterator[Value]:
+    """Yield the simplest conditions that follow from one."""
+    opposite = v.negation(condition)
+    if condition.operator == "&&":
+        yield from (*_facts(part) for part in condition.operands)
+    elif opposite.operator == "||":
+        yield from (*_facts(v.negation(part)) for part in opposite.operands)
+    else:
+        yield condition
+
+
+def _inserts(write: Step, facts: Sequence[Value]) -> bool:
     """Return whether a write is meant to insert. If that is doubtful, it is."""
-    slot = slot_value(write.slot).digest
-    lookup = v.apply(ROW, slot_value(write.slot), write.key)
-    if any(fact.digest == v.negation(v.equality(lookup, UNIT)).digest for fact in facts):
+    slot, key = write.outcome.slot, write.args[0]
+    found = filter(None, (_empty_read(v.negation(fact)) for fact in facts))
+    if any(read.slot is slot and _key(read) == key.digest for read in found):
         return False
+    missed = list(filter(None, map(_empty_read, facts)))
+    if any(read.slot is slot for read in missed):
+        return True
     # The key of a row that this call inserts into another slot is new in this one too.
-    inserted = {v.apply(ROW, slot_value(x.slot), x.key).digest: x.key for x in writes}
-    new_keys = set()
-    for read in filter(None, map(_empty_read, facts)):
-        if read.operands[0].digest == slot:
-            return True
-        if read.digest in inserted:
-            new_keys.add(inserted[read.digest].digest)
-    return _is_new_key(write.key, new_keys)
+    sets = (step.outcome for step in write.call.steps if step.operation.name == "set")
+    written = {(id(other.slot), _key(other)) for other in sets}
+    new_keys = {_key(read) for read in missed if (id(read.slot), _key(read)) in written}
+    is_in_step = write.call.program.is_in_workflow(write.operation.node.span)
+    return is_new(key, new_keys) or (is_in_step and not write.call.shape(key).atom.paths)
 
 
-def _empty_read(fact: Value) -> Value | None:
+def _key(operation: Outcome) -> str:
+    return operation.operands[0].digest if operation.operands else ""
+
+
+def _empty_read(fact: Value) -> Outcome | None:
     """Return the read of a slot of which a fact says that it has found nothing."""
     if fact.operator == "==":
-        found = [side for side in fact.operands if side.digest not in _NOTHING]
-        result = found[0] if len(found) == 1 else UNIT
+        others = [side for side in fact.operands if side.digest not in _NOTHING]
+        result = others[0] if len(others) == 1 else UNIT
     else:
         result = fact.operands[0] if fact.operator == "!" else UNIT
-    if result.operator == ROW:
-        return result
     # This follows a query, such as `any(filter(users.values, …), …)`, to its slot.
-    while result.operator.isidentifier() and result.operands and result.operator != "if":
+    while isinstance(result, Outcome) and not result.slot and result.operands:
         result = result.operands[0]
-    return result if result.operator == ROWS else None
+    return result if isinstance(result, Outcome) and result.slot else None
 
 
-def _is_new_key(key: Value, new_keys: Collection[str]) -> bool:
-    if key.operator == NEW or key.digest in new_keys:
-        return True
-    if key.operator in (ROW, ROWS):
-        return False
-    if key.operator == "if":
-        options = (x for x in key.operands[1:] if x is not UNIT)
-        return all(_is_new_key(option, new_keys) for option in options)
-    is_counter = key.operator == "+" and any(x.operator == "number 1" for x in key.operands)
-    return is_counter or any(_is_new_key(operand, new_keys) for operand in key.operands)
-
-
-def _erasure(write: RowWrite, record: n.Node, erased: Sequence[n.Param]) -> Diagnostic:
-    slot, key = write.slot.name, write.operation.args[0].span.text
+def _erasure(write: Step, stored: n.Slot, record: n.Node, erased: Sequence[n.Param]) -> Diagnostic:
+    slot, key = stored.name, write.operation.args[0].span.text
+    if isinstance(record, n.Param):
+        record = write.operation.args[1]
     names = ", ".join(f"`{field.name}`" for field in erased)
     message = f"this record may replace a row of '{slot}', and then erases its {names}"
     written = ", ".join(f"{x.name}: {x.default.span.text if x.default else '()'}" for x in erased)

@@ -17,6 +17,8 @@ cell A {
         %s
     }
     on _save(k: String, row: Row) { rows.set(k, row) }
+    on _name(k: String) -> String { k }
+    on _name_done(k: String, name: String) { rows.set(k, { name }) }
     on _made(name: String) -> Row { { name } }
     on _unused(k: String) { require !rows.has(k) else 409 "taken" }
     on _exists(k: String) -> Bool { rows.has(k) }
@@ -41,6 +43,7 @@ def errors_of(statements):
         "rows.set(k, _made(name))",
         "_save(k, { name })",
         "later _save(k, { name })",
+        "later _name(k)",
         "rows.set(k, draft)",
         "rows.set(k, { ...draft, level: 1 })",
         "rows.set(k, { level: 1, ...draft })",
@@ -80,6 +83,7 @@ def test_a_record_that_may_replace_a_row_is_rejected(statements):
         "numbered.set(now_ms(), { name })",
         "pairs.set((next_id(), k), { name })",
         '_save(sha256("{uuid()}"), { name }); _save(k, whole)',
+        'later _name("r{next_id()}")',
         'later _save("r{next_id()}", { name })',
         'require !rows.has(k) else 409 "taken"; rows.set(k, { name })',
         'require rows[k] == () && name != "" else 409 "taken"; _save(k, draft)',

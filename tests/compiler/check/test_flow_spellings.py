@@ -10,38 +10,8 @@ from somac.flow.term_graph import term_graph
 from somac.flow.texts import TextFinder
 from somac.load import load_text
 from somac.manifest import Manifest
+from tests.compiler.check.flow_ways import DISTANT_WAYS, HELPERS, WAYS
 from tests.compiler.prove.shop_rules import finding_on
-
-WAYS = {  # statements that get `x` to USE as `y`
-    "let": "let y = x; USE",
-    "assignment": 'let y = ""; y = x; USE',
-    "if": "let y = if n > 0 { x } else { x }; USE",
-    "match": "let y = match n { 0 -> x, _ -> x }; USE",
-    "record": "let r = { a: x }; let y = r.a; USE",
-    "record beside a client's text": "let r = { a: x, b: other }; let y = r.a; USE",
-    "update": "let r = { ...{ a: other }, a: x }; let y = r.a; USE",
-    "destructuring": "let { y } = { y: x }; USE",
-    "tuple": "let (y, _) = (x, other); USE",
-    "variant": "let y = match Boxed(x) { Boxed(inner) -> inner }; USE",
-    "try": "let y = try { x }.value ?? x; USE",
-    "loop": 'let y = ""; for v in [x] { y = v }; USE',
-    "shadowing": "for other in [x] { let y = other; USE }",
-    "lambda": "let f = v => v; print(f(other)); let y = f(x); USE",
-    "map": "let y = first([x] |> map(v => v)) ?? x; USE",
-    "helper": "print(_same(other)); let y = _same(x); USE",
-    "helper with return": "let y = _returned(x); USE",
-    "helper that tests another value": "let y = _guarded(x, n); USE",
-    "helper that counts": "let y = _counted(x); USE",
-    "helper with a lambda": "print(_applied(v => v, other)); let y = _applied(v => v, x); USE",
-    "helper with a record": "let y = _wrapped(x, other).a; USE",
-}
-DISTANT_WAYS = {  # A485 is advice about a route's own writes, so it does not follow these
-    "use in a lambda": "let f = y => { USE }; f(x)",
-    "use in a helper": "_use@(x, n) }; on _use@(y: String, n: Int) { USE",
-    "job": "later _use@(x, n) }; on _use@(y: String, n: Int) { USE",
-    "job with a record": "later _use@({ a: x, b: other }) }; on _use@(r: Pair) { let y = r.a; USE",
-    "slot": 'kept@.set(n, { a: x, b: other }) }; on _use@() { let y = kept@[1]?.a ?? ""; USE',
-}
 
 
 class Flow(NamedTuple):
@@ -73,12 +43,6 @@ cell type Status { variants { Open = "open" } }
 cell type Box { variants { Boxed(String) } }
 cell A {
     memory { rows: Map<Int, Row>  hits: Map<String, Int>  keys: Map<Int, Key>  %s }
-    on _same(s: String) -> String { s }
-    on _returned(s: String) -> String { return s }
-    on _guarded(s: String, n: Int) -> String { require n > 0 else 400 "no"  s }
-    on _counted(s: String) -> String { hits.set("all", 1)  s }
-    on _applied(f: Any, s: String) -> String { f(s) }
-    on _wrapped(a: String, b: String) -> Pair { { a, b } }
 """
 
 
@@ -88,7 +52,7 @@ def codes_by_way(flow, is_tainted):
     A harmless value has the source beside it, as `other`.
     """
     ways = WAYS if flow.code == "A485" else WAYS | DISTANT_WAYS
-    text = PROGRAM % f"kept{len(ways) - 1}: Map<Int, Pair>"
+    text = PROGRAM % f"kept{len(ways) - 1}: Map<Int, Pair>" + HELPERS
     value, other = (flow.source, "second") if is_tainted else ('"docs/a"', flow.source)
     lines = {}
     for at, (way, statements) in enumerate(ways.items()):
