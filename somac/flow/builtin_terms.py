@@ -12,7 +12,7 @@ from ..frontend import nodes as n
 from ..frontend.catalogue import operators
 from ..frontend.catalogue.builtins import HIGHER_ORDER, Builtin, Items
 from . import terms as t
-from .terms import ABSENT, Step, Term, item_of, list_of, unmarked
+from .terms import ABSENT, KEYS, Step, Term, item_of, list_of, unmarked
 
 Apply = Callable[[Term, Term], Term]
 """Returns the result of a lambda for an argument."""
@@ -150,7 +150,7 @@ def member(target: Term, node: n.Field | n.Method, args: Sequence[Term]) -> Term
         case ((n.Field(_, "values") | n.Method(_, "values")), _):
             return list_of(item_of(target))
         case ((n.Field(_, "keys") | n.Method(_, "keys")), _):
-            return list_of(t.Part(target, Step.KEY))
+            return t.Choice([list_of(t.Part(target, Step.KEY)), t.Part(target, KEYS)])
         case n.Field(_, "first" | "last" as name), _:
             return t.Choice([t.Part(target, name), t.Part(target, -1)])
         case n.Field(_, name), _:

@@ -20,7 +20,7 @@ from ..resolve.access.rights import is_exempt
 from ..resolve.code.bodies import Body
 from ..resolve.code.name_resolution import HandlerCall, LocalCall, resolve
 from ..resolve.code.scopes import Scopes, Var
-from ..typecheck import infer
+from ..typecheck import ProgramTypes, infer
 from ..typecheck.rules.suspensions import Suspension
 from . import values as v
 from .limits import NODES_PER_ROUTE
@@ -74,12 +74,13 @@ class Evaluator:
         trace: Trace,
         operations: Callable[[Evaluator], Operations],
         keeps_order: bool = False,
+        types: ProgramTypes | None = None,
     ) -> None:
         self._program = program
         self._trace = trace
         self._keeps_order = keeps_order
         self._resolution = resolve(program)
-        self._types = infer(program)
+        self._types = types or infer(program)
         self._operations = operations(self)
         self._stack: list[Body] = []
         self._nodes = 0

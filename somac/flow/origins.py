@@ -7,7 +7,7 @@ A client gives each place on the way a `Role`. Only explicit flows count: the re
 of a comparison contains nothing of what it has tested.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from enum import Flag, auto
 
 from . import terms as t
@@ -32,6 +32,7 @@ class OriginFinder(TextFinder):
 
     If it `follows_operations`, a computed value contains all of its operands, unless one of the
     builtins in `cleaners` has computed it. Otherwise it finds only values that arrive unchanged.
+    `further_operands` returns what a passage also contains, by rules that only the client has.
     """
 
     def __init__(
@@ -40,10 +41,12 @@ class OriginFinder(TextFinder):
         *,
         follows_operations: bool = False,
         cleaners: frozenset[str] = frozenset(),
+        further_operands: Callable[[Origin], Sequence[Term]] = lambda _: (),
     ) -> None:
         super().__init__(Reading(cleaners | _COMPARISONS, is_exact=not follows_operations))
         self._role_of = role_of
         self._follows_operations = follows_operations
+        self._further_operands = further_operands
         self._lambdas = TextFinder(Reading())
 
     def origins(self, term: Term, path: Path = ()) -> list[Origin]:
@@ -66,10 +69,14 @@ class OriginFinder(TextFinder):
 
     def _query(self, term: Term, path: Path, is_closed: bool) -> Query:
         while isinstance(term, t.Scalar) or (
-            isinstance(term, t.Marked) and self._role(term, path) is Role.PASSAGE
+            isinstance(term, t.Marked) and self._is_plain(term, path)
         ):
             term = term.value
         return Query(term, path, is_closed)
+
+    def _is_plain(self, mark: t.Marked, path: Path) -> bool:
+        is_passage = self._role(mark, path) is Role.PASSAGE
+        return is_passage and not self._further_operands(Origin(mark, path))
 
     def _limited(self, texts: list[Text], known: int) -> list[Text]:
         return texts  # there are no more of them than places
@@ -80,10 +87,12 @@ class OriginFinder(TextFinder):
 
     def _find(self, term: Term, path: Path, is_closed: bool) -> Iterable[Text]:
         match term:
-            case t.Marked(value):
-                role = self._role(term, path)
-                own: list[Text] = [(Origin(term, path),)] if Role.SOURCE in role else []
-                return own + self._known(value, path, is_closed) if Role.PASSAGE in role else own
+            case t.Marked():
+                return self._at_mark(Origin(term, path), is_closed)
+            case t.Merged(first, second):
+                made = t.unmarked(second)
+                is_replaced = isinstance(made, t.Entries) and bool(path) and path[0] in made.known
+                return self._any_of([second] if is_replaced else [second, first], path, is_closed)
             case t.Shared(load):
                 return self._known(load(), path, True)
             case t.Literal():
@@ -101,6 +110,14 @@ class OriginFinder(TextFinder):
                 texts = self._computed([address], CONTENT, is_closed)
                 return texts + self._computed(options, _WITHOUT_HEADERS, is_closed)
         return super()._find(term, path, is_closed)
+
+    def _at_mark(self, origin: Origin, is_closed: bool) -> list[Text]:
+        role = self._role(*origin)
+        texts: list[Text] = [(origin,)] if Role.SOURCE in role else []
+        if Role.PASSAGE in role:
+            texts += self._known(origin.mark.value, origin.path, is_closed)
+            texts += self._any_of(self._further_operands(origin), CONTENT, is_closed)
+        return texts
 
     def _computed(self, operands: Iterable[Term], path: Path, is_closed: bool) -> list[Text]:
         if not self._follows_operations:

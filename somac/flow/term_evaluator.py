@@ -1,14 +1,17 @@
 """Evaluates one body to terms. Each node is evaluated once, and no call is entered."""
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache, partial
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.program import Program
 from ..resolve.code.bodies import Body
+from ..resolve.code.scopes import Var
+from ..typecheck import ProgramTypes
 from ..typecheck.model import MAPS, Type
+from ..typecheck.rules.suspensions import Suspension
 from . import terms as t
 from . import values as v
 from .evaluator import Evaluator, Frame, Operations
@@ -36,17 +39,18 @@ class TermEvaluator(Evaluator):
     """The terms of one body.
 
     `indirect_calls` has the callee and the argument of each call of a computed lambda, and
-    `all_indirect_calls` returns those of the whole program.
+    `all_indirect_calls` returns those of the whole program. `variables` has all values of each.
     """
 
     def __init__(
         self,
-        program: Program,
+        types: ProgramTypes,
         operations: Callable[[TermEvaluator], Operations],
         function_of: Callable[[Body], t.Function],
         all_indirect_calls: Callable[[], list[tuple[Term, Term]]],
     ) -> None:
-        super().__init__(program, Trace(), lambda _: operations(self))
+        program = types.declarations.program
+        super().__init__(program, Trace(), lambda _: operations(self), types=types)
         self._function_of = function_of
         self._all_indirect_calls = all_indirect_calls
         self._of_nodes: dict[int, list[Term]] = {}
@@ -54,9 +58,12 @@ class TermEvaluator(Evaluator):
         self._arguments: dict[Term, list[Term]] = {}
         self._evaluated: list[Term] = []
         self.indirect_calls: list[tuple[Term, Term]] = []
+        self.variables: defaultdict[Var, t.Choice] = defaultdict(lambda: t.Choice([]))
 
     def evaluate(self, body: Body, parameters: Sequence[t.Parameter]) -> t.Function:
         frame = self._new_frame(body, [value_of(parameter) for parameter in parameters], ())
+        for var, (value, _) in frame.variables.items():
+            self.variables[var].options.append(self.term_of(value))
         return t.Function(parameters, self.term_of(self._enter(frame, body.root)))
 
     def term_at(self, node: n.Node) -> Term:
@@ -138,6 +145,24 @@ class TermEvaluator(Evaluator):
         if var := self._frame.scopes.var(node):
             value, depth = self._frame.variables[var]
             self._frame.variables[var] = value_of(self.term_of(value)), depth
+            self.variables[var].options.append(self.term_of(value))
+
+    def _bind(self, node: n.Node, value: Value) -> None:
+        super()._bind(node, value)
+        if var := self._frame.scopes.var(node):
+            self.variables[var].options.append(self.term_of(value))
+
+    def _statement(self, node: n.Node) -> Value:
+        """Add what only a workflow has: the result of a step, and an `undo` that runs later."""
+        frame, variables = self._frame, self._frame.variables
+        if isinstance(node, n.Undo):
+            frame.variables = {var: (value_of(self.variables[var]), 0) for var in variables}
+        value = super()._statement(node)
+        frame.variables = variables
+        if isinstance(node, Suspension):
+            result = self.term_at(node.call) if node.call else ABSENT
+            return value_of(t.list_of(result) if node.is_fan_out else result)
+        return value
 
     def _items(self, iterable: n.Expr) -> Value:
         """A loop over a Map visits its entries. A value of an unknown type may be a List too."""
@@ -167,7 +192,7 @@ class TermEvaluator(Evaluator):
         with self._trace.inside(v.UNIT):
             value = self.term(attempt)
         self._has_left = False
-        error = t.Derived("an error", [*self._evaluated[first:], t.ERROR])
+        error = t.Derived(t.QUOTING, [*self._evaluated[first:], t.ERROR])
         return value_of(t.Entries({"value": value, **dict.fromkeys(_ERROR_FIELDS, error)}))
 
     def _form_value(self, form: Value) -> Value:

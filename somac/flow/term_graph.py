@@ -10,15 +10,17 @@ from functools import cache, cached_property, partial
 from somart.core.model.http_options import STREAM_OPTIONS
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import children
 from ..frontend.catalogue.builtins import Builtin, Effect
 from ..frontend.declarations.settings import setting_read
-from ..frontend.program import Program, per_program
+from ..frontend.program import Program, per_program, sections
 from ..resolve.access.rights import client_handlers
 from ..resolve.annotations.routes import is_redraw_handler
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation, effects_of
 from ..resolve.code.jobs import JobCall, job_calls
 from ..resolve.web.served_handlers import is_served
+from ..typecheck.program_types import ProgramTypes, infer, infer_workflows
 from . import terms as t
 from .builtin_terms import member, pure_result
 from .term_evaluator import TermEvaluator, value_of
@@ -56,6 +58,11 @@ class TermGraph:
         """Return the term of an expression in a body."""
         return self._evaluation(body)[0].term_at(node)
 
+    def variable(self, body: Body, name: str) -> Term:
+        """Return all values that the variables of this name have in a body."""
+        variables = self._evaluation(body)[0].variables.items()
+        return t.Choice([values for var, values in variables if var.name == name])
+
     def function(self, body: Body) -> t.Function:
         """Return the parameters and the result of a body."""
         return self._evaluation(body)[1]
@@ -63,13 +70,19 @@ class TermGraph:
     def _evaluation(self, body: Body) -> tuple[TermEvaluator, t.Function]:
         if id(body.root) not in self._evaluations:
             operations = partial(_Operations, self)
-            code = TermEvaluator(self.program, operations, self.function, self._indirect_calls)
+            code = TermEvaluator(self._types, operations, self.function, self._indirect_calls)
             parameters = [
                 t.Parameter(t.Shared(cache(partial(self._arguments, body, at))), _default(body, at))
                 for at in range(len(body.params))
             ]
             self._evaluations[id(body.root)] = code, code.evaluate(body, parameters)
         return self._evaluations[id(body.root)]
+
+    @cached_property
+    def _types(self) -> ProgramTypes:
+        """A sequential reading is evaluated while it loads, when only its workflows have types."""
+        is_sequential = any(sections(cell, n.Workflow) for cell in self.program.all_cells)
+        return infer_workflows(self.program) if is_sequential else infer(self.program)
 
     def _indirect_calls(self) -> list[tuple[Term, Term]]:
         callers = self._indirect_callers
@@ -119,7 +132,8 @@ class TermGraph:
         result = t.Invocation(partial(self.function, callee), args)
         if job.done and job.done.root is callback.root:
             return result
-        return t.Derived("an error", [*args, result, t.ERROR])
+        error = t.Derived(t.QUOTING, [*args, result, t.ERROR])
+        return t.Marked(error, callee, callee.handler or callee.root)
 
     @cached_property
     def _entries(self) -> set[int]:
@@ -196,7 +210,8 @@ class _Operations:
         if use is None or use.slot is None:
             target = self._code.term(node.target)
             return value_of(member(target, node, self._terms(getattr(node, "args", ()))))
-        args, rows = self._terms(use.args), self._rows(node, use.slot[1])
+        self._terms(use.args)
+        rows = self._rows(node, use.slot[1])
         match use.name:
             case "keys":
                 return value_of(t.list_of(t.Part(rows, Step.KEY)))
@@ -205,7 +220,7 @@ class _Operations:
             case "set" | "append":
                 return value_of(t.ABSENT)
             case "len" | "has" | "delete" | "backend":
-                return value_of(t.Scalar(t.Derived(use.name, args), use.name == "len"))
+                return value_of(t.Scalar(t.Derived(use.name, []), use.name == "len"))
         return value_of(t.Choice([t.item_of(rows), t.ABSENT]))
 
     def builtin(self, node: n.Call) -> Value:
@@ -284,4 +299,4 @@ class _Operations:
         self._terms(node.args)
 
     def later(self, node: n.Later) -> None:
-        self._terms([*node.args, *(option.value for option in node.options)])
+        self._terms(children(node))

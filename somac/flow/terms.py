@@ -51,6 +51,9 @@ class Except:
     names: frozenset[str | int]
 
 
+KEYS = "keys"
+"""Selects a written field of this name, and no computed entry, as `.keys` would else be those."""
+
 Selector = str | int | Step | Applied | Except
 Path = tuple[Selector, ...]
 
@@ -80,7 +83,8 @@ class Marked(Term):
     """A value with the place where the program has it, which is usually an expression.
 
     With a `slot`, the value is all its rows by their keys, as `node` reads them. A `Later` marks
-    each argument that its job receives, and a `Param` what a client passes for it.
+    each argument that its job receives, a `Handler` the error with which it fails as a job, and a
+    `Param` what a client passes for it.
     """
 
     value: Term
@@ -169,7 +173,8 @@ class Response(Term):
 
 RESPONSE = Source(Provider.OUTSIDE, "a response")
 ERROR = Source(Provider.OUTSIDE, "an error")
-"""An error may quote any value of the code that has failed."""
+QUOTING = "quoting"
+"""The operation that makes an error, which may quote any value of the code that has failed."""
 
 
 @dataclass(eq=False)

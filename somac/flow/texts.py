@@ -221,6 +221,8 @@ class TextFinder:
         elif selector in known:
             assert not isinstance(selector, Step | Applied)
             values, inherited = [known[selector], *entries.others], []
+        elif selector == t.KEYS:
+            values = []
         else:
             values = [*entries.others] if inherited else [*entries.others, ABSENT]
         return self._any_of(values, path[1:], is_closed) + self._any_of(inherited, path, is_closed)

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from somart.core.model.workflow_spec import UNTIL, WorkflowSpec, generated_name
 
+from ..analyses.secret_flow import secret_flow
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtins import Effect
@@ -12,7 +13,6 @@ from ..frontend.program import Program, sections
 from ..resolve.access.policies import policies_at, slots_at
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation, effects_of
-from ..resolve.data_flow.secret_flow import secret_flow
 from ..resolve.stored.meaning import condition_digest
 from ..resolve.stored.stored_names import stored_names
 from .control_flow import steps_in
@@ -58,7 +58,7 @@ def _has_timed_policy(program: Program, read: Operation) -> bool:
 
 
 def _may_pass_secret(program: Program, reads: Iterable[Operation]) -> bool:
-    return any(secret_flow(program).in_value(arg) for read in reads for arg in read.args)
+    return any(secret_flow(program).in_values(read.body, read.args) for read in reads)
 
 
 def _check(step: n.Step, operations: list[Operation]) -> None:

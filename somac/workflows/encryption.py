@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from ..analyses.secret_flow import secret_flow
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.catalogue.builtins import Effect
@@ -14,18 +15,16 @@ from ..resolve.code.bodies import Body
 from ..resolve.code.callgraph import call_graph
 from ..resolve.code.effects import effects_of
 from ..resolve.code.jobs import is_unique, job_calls, job_targets
-from ..resolve.data_flow.secret_flow import secret_flow
 from ..typecheck.rules.suspensions import Suspension
 
 
 def stored_secret(sequential: Program, body: Body, variables: Iterable[str]) -> str:
     """Return the source of a secret in a workflow's stored variables, jobs or errors, or ""."""
     flow = secret_flow(sequential)
-    reached = call_graph(sequential).reachable([body])
-    nodes = (*walk(callee.root) for callee in reached)
-    sources = [flow.in_variable(body, name) for name in variables]
-    sources += (flow.in_value(part) for node in nodes for part in _stored_parts(node))
-    return next(filter(None, sources), flow.in_error(body))
+    sources = [flow.in_variables(body, variables)]
+    for callee in call_graph(sequential).reachable([body]):
+        sources.append(flow.in_values(callee, (*_stored_parts(x) for x in walk(callee.root))))
+    return next(filter(None, sources), "") or flow.in_error(body)
 
 
 def _stored_parts(node: n.Node) -> Iterator[n.Node]:
@@ -38,7 +37,7 @@ def _stored_parts(node: n.Node) -> Iterator[n.Node]:
             for statement in work.statements:
                 yield statement
                 if isinstance(statement, n.For):
-                    yield from statement.body.statements
+                    yield from (statement.iterable, *statement.body.statements)
             yield from node.call.args if node.call else ()
 
 
@@ -63,14 +62,15 @@ def _copies_of_slots(program: Program) -> Iterator[SecretStore]:
     """Yield the jobs and reports that take an encrypted slot's values to a cell without one."""
     if not any(map(encrypted_parts, program.all_cells)):
         return
+    flow = secret_flow(program)
     for job in job_calls(program):
         is_plain = not (job.cancels or job.caller.is_test or encrypted_parts(job.caller.cell))
-        if is_plain and (source := secret_flow(program).slot_in_job(job)):
+        if is_plain and (source := flow.slot_in_job(job)):
             yield SecretStore(job.caller.cell, job.node, source)
     effects = effects_of(program)
     for report in effects.in_bodies(effects.graph.bodies, Effect.STREAM):
         is_plain = not (report.body.is_test or encrypted_parts(report.body.cell))
-        if is_plain and (source := secret_flow(program).slot_in_values(report.args)):
+        if is_plain and (source := flow.in_values(report.body, report.args, only_slots=True)):
             yield SecretStore(report.body.cell, report.node, source)
 
 
@@ -93,11 +93,12 @@ def _stores_near_runs(sequential: Program) -> list[SecretStore]:
     stores = [
         SecretStore(job.caller.cell, job.node, source)
         for job in job_calls(sequential)
-        if not job.cancels and (source := flow.in_job(job))
+        if not (job.cancels or job.caller.is_test)
         if is_near_run(job.caller, job_bodies(job)) or (is_status_read and is_unique(job.node))
+        if (source := flow.in_job(job))
     ]
     for report in effects.in_bodies(after_runs, Effect.STREAM):
-        if source := next(filter(None, map(flow.in_value, report.args)), ""):
+        if source := flow.in_values(report.body, report.args):
             stores.append(SecretStore(report.body.cell, report.node, source))
     return stores
 

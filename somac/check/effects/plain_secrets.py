@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
+from ...analyses.secret_flow import secret_flow
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
@@ -11,7 +12,6 @@ from ...frontend.text_edits import Edit
 from ...resolve.annotations.scale_settings import consistency_of
 from ...resolve.annotations.slot_annotations import written_annotations
 from ...resolve.code.callgraph import call_graph
-from ...resolve.data_flow.secret_flow import secret_flow
 from ...workflows.encryption import can_encrypt, secret_stores
 from ..context import CheckContext, diagnose
 
@@ -47,7 +47,7 @@ def _plain_runs(flow: LoweredWorkflow) -> Diagnostic:
 def _plain_ids(sequential: Program) -> Iterator[Diagnostic]:
     for body in call_graph(sequential).bodies:
         if isinstance(body.handler, n.Workflow) and (
-            source := secret_flow(sequential).in_variable(body, body.params[0])
+            source := secret_flow(sequential).in_variables(body, body.params[:1])
         ):
             message = f"the id of a run is never encrypted, and may come from {source}"
             fix = "use the row's key or `sha256(…)` as the id"

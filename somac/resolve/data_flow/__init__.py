@@ -1,4 +1,1 @@
-"""Where ids, rows and secrets come from and go.
-
-Read `rule_reads` first, then `id_flow`, `value_flow` and `secret_flow`.
-"""
+"""What rules and loops read, and which keys are new. Read `rule_reads` first."""

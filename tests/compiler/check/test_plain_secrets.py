@@ -5,6 +5,7 @@ import pytest
 from somac.check import check
 from somac.load import load_text
 from somac.manifest import Manifest
+from tests.compiler.flow.flow_ways import WAYS, codes_through
 
 PROGRAM = """cell Vault {
     memory { pins: Map<String, Int> [encrypted] }
@@ -39,3 +40,32 @@ BY_VALUE, BY_KEY = "use_pin(Vault.pin(name))", "use_name(name)"
 def test_a_copy_that_cannot_be_encrypted_is_an_error(consistency, change, job, message):
     diagnostics = check(load_text(PROGRAM % (consistency, change, job)).program, Manifest())
     assert "".join(error.message for error in diagnostics if error.code == "A491") == message
+
+
+RUNS = """workflow w(id: String, note: String) { step a: sleep 1d }"""
+
+
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize(("use", "code"), [('w(y, "")', "A491"), ('w("a", y)', "A490")])
+def test_a_secret_is_followed_in_every_way_and_its_neighbour_is_not(way, use, code):
+    def codes(value, neighbour):
+        setting = "setting KEY: String [secret]"
+        return codes_through(way, value, neighbour, use, sections=RUNS, declarations=setting)
+
+    assert code in codes("KEY", '"a"')
+    # A job that carries the whole record does store the secret, but not in the run.
+    assert [x for x in codes('"a"', "KEY") if x in ("A490", "A491")] == (
+        ["A491"] if way == "job" else []
+    )
+
+
+def test_an_undo_sees_the_later_values_of_variables():
+    text = """setting KEY: String [secret]
+    cell A { workflow w(id: String) {
+        let x = ""
+        undo { B.relay(x) }
+        x = KEY
+        step a: sleep 1d
+    } }
+    cell B { on relay(x: String) { later send(x) }  on send(x: String) { print(x) } }"""
+    assert "A491" in [error.code for error in check(load_text(text).program, Manifest())]

@@ -69,6 +69,10 @@ def workflow(app, text):
         (FETCH, fetch("{ headers: { key: KEY } }")),
         (FETCH, fetch('require false else 400 "bad {KEY}"  1')),
         (FETCH, fetch("fail(400, KEY)  1")),
+        (FETCH, fetch("{ keys: [KEY] }.keys")),
+        (FETCH, fetch("try { _refuse() }.error") + "on _refuse() { fail(400, KEY) }"),
+        (FETCH, fetch("_error()?  1") + "on _error() { { error: KEY } }"),
+        (f"step r: let reply = fetch()  later send(reply)  {SLEEP}", fetch("KEY")),
         (FETCH, fetch(GET.replace("OPTIONS", "{ query: { key: KEY } }"))),
         (FETCH, CARDS + fetch('to_int(cards["a"])  1')),
     ],
@@ -164,6 +168,11 @@ AROUND_RUNS = {
         SLEEP,
     ),
     "error": ('on f() { later g() }  on g() { Shop.pay("a", "")  fail(409, KEY) }', SLEEP),
+    "failure": (
+        """on f() { later g() }  on g() { fail(409, KEY) }
+        on g_failed(error: Map) { Shop.pay("a", to_json(error)) }""",
+        SLEEP,
+    ),
     "progress": ('on f(text: String) { progress("p", text) }', "step a: Other.f(KEY)"),
 }
 

@@ -1,0 +1,1 @@
+"""What the checks, the planner and the generator ask about values, each as queries on `flow`."""
