@@ -35,10 +35,8 @@ def pure_result(builtin: Builtin, node: n.Call, args: Sequence[Term], apply: App
             apply(args[2], t.Entries({0: total, 1: item, "acc": total, "val": item}))
         )
         return total
-    takes_lambda = builtin.name in HIGHER_ORDER or builtin.items is not Items.NONE
     results = [
-        apply(arg, item_of(args[0])) if takes_lambda and _may_be_lambda(builtin, arg) else arg
-        for arg in args[1:]
+        apply(arg, item_of(args[0])) if _may_be_lambda(builtin, arg) else arg for arg in args[1:]
     ]
     term = _of_collections(builtin, args[0], results) or _of_strings(builtin.name, args)
     return term or t.Derived(builtin.name, [args[0], *results])

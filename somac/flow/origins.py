@@ -12,7 +12,7 @@ from enum import Flag, auto
 
 from . import terms as t
 from .terms import ABSENT, Applied, Except, Origin, Path, Step, Term
-from .texts import CONTENT, Query, Reading, Text, TextFinder
+from .texts import CONTENT, Piece, Query, Reading, Text, TextFinder
 
 _COMPARISONS = frozenset({"==", "<", "<="})
 _COMPUTED: Text = (t.OWN.text,)
@@ -55,10 +55,12 @@ class OriginFinder(TextFinder):
 
     def only_origins(self, term: Term, path: Path = ()) -> list[Origin] | None:
         """Return the sources of which a part is always one, or None. It may also be `()`."""
-        pieces = [piece for (piece,) in self.texts(term, path) if piece != ABSENT]
-        # A path that is too long ends in `CONTENT`, and no longer selects this very part.
-        origins = [x for x in pieces if isinstance(x, Origin) and Step.CONTENT not in x.path]
-        return origins if len(origins) == len(pieces) else None
+        origins = [_exact(piece) for (piece,) in self.texts(term, path) if piece != ABSENT]
+        return None if None in origins else [origin for origin in origins if origin]
+
+    def alternatives(self, term: Term, path: Path = ()) -> list[Origin | None]:
+        """Return the sources that a part may be, and None if it may be another value or `()`."""
+        return list(dict.fromkeys(_exact(piece) for (piece,) in self.texts(term, path)))
 
     def _role(self, mark: t.Marked, path: Path) -> Role:
         if any(isinstance(selector, Applied) for selector in path):
@@ -123,3 +125,8 @@ class OriginFinder(TextFinder):
         if not self._follows_operations:
             return [_COMPUTED]
         return [_COMPUTED, *self._any_of(operands, path, is_closed)]
+
+
+def _exact(piece: Piece) -> Origin | None:
+    """A path that is too long ends in `CONTENT`, and no longer selects the very part."""
+    return piece if isinstance(piece, Origin) and Step.CONTENT not in piece.path else None

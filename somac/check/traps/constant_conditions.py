@@ -5,6 +5,7 @@ import operator
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from ...analyses.argument_sources import argument_sources
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import Effect, Items, has_trait, items_of
@@ -12,7 +13,6 @@ from ...frontend.diagnostics import Diagnostic
 from ...resolve.code.alternatives import alternatives
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
-from ...resolve.data_flow.argument_sources import argument_sources
 from ...typecheck.declarations import REQUEST_FIELDS
 from ...typecheck.model import Type
 from ...typecheck.rules.record_sizes import is_date_part
@@ -184,7 +184,7 @@ class _Conditions:
                         yield from self._binding(match, part, is_whole=part is pattern)
 
     def _sources(self, value: n.Node) -> list[n.Node]:
-        return list(argument_sources(self._context.program, self._body, value))
+        return argument_sources(self._context.program, self._body, value)
 
     def _only_call(self, value: n.Node) -> n.Call | None:
         """Return the call of a builtin whose result `value` always is."""

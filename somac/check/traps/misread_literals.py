@@ -3,12 +3,12 @@
 import re
 from collections.abc import Iterator
 
+from ...analyses.argument_sources import argument_sources, only_literal
 from ...frontend import nodes as n
 from ...frontend.base.spelling import misspelt
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
-from ...resolve.data_flow.argument_sources import argument_sources
 from ...typecheck.rules.literal_parsers import option_positions, option_problem
 from ..context import CheckContext
 from .findings import BuiltinUse, builtin_uses, trap
@@ -46,13 +46,12 @@ def check_misread_literals(context: CheckContext, body: Body) -> Iterator[Diagno
 
 
 def _sources(use: BuiltinUse, position: int) -> list[n.Node]:
-    return list(argument_sources(use.context.program, use.body, use.args[position]))
+    return argument_sources(use.context.program, use.body, use.args[position])
 
 
 def _text(use: BuiltinUse, position: int) -> str:
     """Return the one literal that an argument can be, or else ""."""
-    sources = _sources(use, position)
-    return (literal_string(sources[0]) or "") if len(sources) == 1 else ""
+    return only_literal(use.context.program, use.body, use.args[position])
 
 
 def _invalid_alternatives(use: BuiltinUse) -> Iterator[Diagnostic]:

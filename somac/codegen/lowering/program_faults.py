@@ -6,12 +6,12 @@ format_time(at, ZONE_SETTING)        →    std.with_setting(std.format_time, 1)
 
 from collections.abc import Sequence
 
+from ...analyses.argument_sources import argument_sources
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import SETTING
 from ...frontend.program import Program
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
-from ...resolve.data_flow.argument_sources import argument_sources
 from ...typecheck.rules.literal_parsers import option_positions, option_problem
 from ..python.literals import string
 
@@ -23,7 +23,7 @@ def with_own_values(
     for position in option_positions(name, len(args)):
         if isinstance(args[position], n.Str):
             continue  # the type checker has tested it
-        sources = list(argument_sources(program, body, args[position]))
+        sources = argument_sources(program, body, args[position])
         computed = [source for source in sources if literal_string(source) is None]
         if computed and all(isinstance(x, n.Call) and x.name == SETTING.name for x in computed):
             function = f"std.with_setting({function}, {position})"

@@ -6,6 +6,7 @@ from somac.check import check
 from somac.cli import run_command
 from somac.manifest import Manifest
 from somart import App
+from tests.compiler.flow.flow_ways import WAYS, codes_through
 from tests.support.programs import compile_text, load_program
 
 PROGRAM = """cell type User { name: String, age: Int, hash: String, email: String? }
@@ -286,3 +287,11 @@ def test_a_value_or_a_helper_with_many_uses_is_followed_once():
     body = f"let v0 = rate * (end - start)  {doubled}  _h0()  v30"
     findings = diagnostics(program(f'{calls} on _h6() {{ note("b") }} @ {body}'))
     assert [finding.code for finding in findings] == ["A516"]
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_an_impossible_value_is_followed_in_every_way_and_its_neighbour_is_not(way):
+    """An operator or an earlier version may have stored any value in a slot."""
+    use = 'print(y == "A")'
+    assert ("A515" in codes_through(way, "lowercase(given)", "given", use)) == (way != "slot")
+    assert "A515" not in codes_through(way, "given", "lowercase(given)", use)

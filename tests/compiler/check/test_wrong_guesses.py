@@ -9,6 +9,7 @@ from somac.manifest import Manifest
 from somac.typecheck.rules.literal_parsers import PARSERS
 from somart import App
 from somart.core.errors import SomaError, error_status
+from tests.compiler.flow.flow_ways import WAYS, codes_through
 from tests.support.programs import compile_text, load_program
 
 PROGRAM = """cell type User { name: String, team: String, email: String? }
@@ -314,3 +315,11 @@ def test_each_pattern_format_zone_and_option_has_a_parser():
         if parameter.name in names.split() and position not in PARSERS.get(builtin.name, ())
     }
     assert without_parser == {"sort_by"}  # its typing rule tells directions from further keys
+
+
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize(("pattern", "code"), [('"/a+/i"', "A503"), (r'"\\w+"', "A508")])
+def test_a_pattern_is_followed_in_every_way_and_its_neighbour_is_not(way, pattern, code):
+    use = 'print(regex_replace("text", y, ""))'
+    assert code in codes_through(way, pattern, '"a+"', use)
+    assert code not in codes_through(way, '"a+"', pattern, use)
