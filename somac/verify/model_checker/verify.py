@@ -20,7 +20,6 @@ from .checks.refinement import (
 from .checks.temporal import TemporalChecker
 from .checks.termination import TerminationChecker
 from .logic.model_cache import ModelCache
-from .machines.constant_propagation import ConstantPropagation
 from .machines.handler_graph import EffectiveMachine, effective_machine
 from .machines.machine_owner import MachineOwner
 from .machines.properties import MachineProperties, TemporalProperty, VerifyConfig
@@ -56,14 +55,14 @@ def verify(
         return VerifyReport(diagnostics=tuple(wishes.diagnostics))
     work = _VerifyRun(wishes, delivers, memory or ModelCache())
     for program in programs:
-        constants, termination = ConstantPropagation(program), TerminationChecker(program)
+        termination = TerminationChecker(program)
         running = Reachability(program)
         for cell in program.live:
             if cell.name not in skipped_cells:
-                work.cell(MachineOwner(program, cell, constants, running), termination)
+                work.cell(MachineOwner(program, cell, running), termination)
         for cell in _inner_cells(program):
             if cell.name not in skipped_cells:
-                work.inner(MachineOwner(program, cell, constants, running))
+                work.inner(MachineOwner(program, cell, running))
     if wishes.count() and not (work.temporal or skipped_cells):
         work.diagnostics.append(_no_machine_warning(wishes.count()))
     costs = (*cost_verdicts(x) for x in programs)

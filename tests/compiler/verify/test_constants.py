@@ -1,12 +1,13 @@
-"""A private handler's parameter is a known transition target if every call passes a literal."""
+"""A computed transition target is known if only literals can reach it."""
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somac.frontend.program import handlers_of
+from somac.frontend.catalogue.builtins import Effect
 from somac.load import load_text
-from somac.verify.model_checker.machines.constant_propagation import VALUES_MAX, ConstantPropagation
+from somac.resolve.code.effects import effects_of
+from somac.verify.model_checker.machines.known_targets import VALUES_MAX, known_targets
 from tests.compiler.verify.verify_programs import about, report_on
 
 MACHINE = "state m { new -> paid paid -> sent new -> gone }"
@@ -16,14 +17,14 @@ def program(*handlers: str, more: str = "") -> str:
     return f"cell A {{\n{MACHINE}\n" + "\n".join(handlers) + f"\n}}\n{more}"
 
 
-def known(text: str, name: str = "_go") -> dict[str, list[str]]:
-    """Return the possible values of each handler parameter whose values are known."""
+def known(text: str, name: str = "_go") -> list[str]:
+    """Return the possible targets of a handler's `transition`, or none if it may have any."""
     loaded = load_text(text)
     assert loaded.program is not None, loaded.diagnostics
-    handlers = [h for c in loaded.program.all_cells for h in handlers_of(c).values()]
-    constants = ConstantPropagation(loaded.program)
-    (handler,) = [h for h in handlers if h.name == name]
-    return {param: sorted(values) for param, values in constants.of(handler).items()}
+    effects = effects_of(loaded.program)
+    calls = effects.in_bodies(effects.graph.bodies, Effect.TRANSITION)
+    (call,) = [call for call in calls if call.body.name == name]
+    return known_targets(loaded.program, call.body, call.args[1])
 
 
 GO = "on _go(id: String, to: String) { transition(id, to) }"
@@ -70,6 +71,11 @@ def test_a_counterexample_names_the_handler() -> None:
         ('try { _go(id, "gone") }', "gone paid"),
         ('[id] |> map(id => _go(id, "gone"))', "gone paid"),
         ("_go(id, Gone)", "Gone paid"),
+        ('["gone"] |> sum_by(t => _go(id, t))', "gone paid"),
+        ('_go(id, { to: "gone", id }.to)', "gone paid"),
+        ('let g = t => _go(id, t) g("gone")', "gone paid"),
+        ('_go(id, _same("gone")) _same(id) } on _same(t: String) { t', "gone paid"),
+        ('delegate("A", id, id, "gone")', "gone paid"),
         ('_f(id, "gone") } on _f(id: String, t: String) { _go(id, t)', "gone paid"),
         ("1 } on _f(id: String, t: String) { _f(id, t) _go(id, t)", "paid"),
         ('1 } every 5s { _go("1", "gone")', "gone paid"),
@@ -77,7 +83,8 @@ def test_a_counterexample_names_the_handler() -> None:
 )
 def test_constants_propagate_through_all_call_forms(more: str, values: str) -> None:
     more = f"on f(id: String, b: Bool) {{ {more} }}"
-    assert known(program(PAY, more, GO)) == {"to": values.split()}
+    variants = "cell type End { variants { Gone } }"
+    assert known(program(PAY, more, GO, more=variants)) == values.split()
 
 
 @pytest.mark.parametrize(
@@ -88,50 +95,50 @@ def test_constants_propagate_through_all_call_forms(more: str, values: str) -> N
         'on f(id: String) { _go(id, "go{id}") }',
         'on f(id: String) { _go(id, lower("GONE")) }',
         "on f(id: String) { _go(id) }",
-        'on f(id: String, h: String) { delegate("A", h, id, "gone") }',
+        'on f(id: String, h: String) { delegate("A", h, id, id) }',
+        'on f(id: String) { later _go(id, "gone") }',  # an earlier version may have enqueued any
+        'memory { to: List<String> } on f(id: String) { to.append("gone") _go(id, to.list[0]) }',
         'on f(id: String) { let t = "gone" t += "x" _go(id, t) }',
         'on f(ids: List) { let t = "gone" for t in ids { _go(t, t) } }',
-        'on f(id: String) { let name = "_go" link(name) }',
         "on f(xs: List) { map(xs, _go) }",
         'on f(id: String, b: Bool) { _go(id, if b { "gone" } else { id }) }',
     ],
 )
 def test_nonliteral_arguments_leave_the_target_unknown(more: str) -> None:
-    assert known(program(PAY, more, GO)) == {}
+    assert known(program(PAY, more, GO)) == []
 
 
 def test_arguments_of_public_handlers_are_unknown() -> None:
     public = GO.replace("_go", "go")
     calls = 'on pay(id: String) { go(id, "paid") }'
-    assert known(program(calls, public), "go") == {}
+    assert known(program(calls, public), "go") == []
     assert about(report_on(program(calls, public)), "non-literal")
 
 
 def test_an_uncalled_handler_has_unknown_arguments() -> None:
-    assert known(program(GO)) == {}
+    assert known(program(GO)) == []
 
 
 @pytest.mark.parametrize(
-    "body",
-    ['to = "gone" transition(id, to)', "let to = id transition(id, to)", "map([1], to => to)"],
+    ("rebinding", "targets"), [('to = "gone"', ["gone"]), ("let to = id", []), ("to += id", [])]
 )
-def test_a_rebound_parameter_is_not_constant(body: str) -> None:
-    go = f"on _go(id: String, to: String) {{ {body} }}"
-    assert known(program(PAY, go)) == {}
+def test_a_rebound_parameter_has_its_new_value(rebinding: str, targets: list[str]) -> None:
+    go = f"on _go(id: String, to: String) {{ {rebinding} transition(id, to) }}"
+    assert known(program(PAY, go)) == targets
 
 
 def test_other_cells_and_tests() -> None:
     beside = 'cell B { on f(id: String) { delegate("A", "_go", id, "gone") } }\n'
     tests = 'cell test T { test "t" { assert _go("1", "nowhere") == 1 } }\n'
-    assert known(program(PAY, GO, more=beside + tests)) == {"to": ["gone", "paid"]}
+    assert known(program(PAY, GO, more=beside + tests)) == ["gone", "paid"]
     emits = 'cell B { on f(id: String) { emit _go(id, "sent") } }\n'
-    assert known(program(PAY, GO, more=emits)) == {"to": ["paid", "sent"]}
+    assert known(program(PAY, GO, more=emits)) == ["paid", "sent"]
 
 
 def test_too_many_values_widen_to_unknown() -> None:
     calls = [f'on f{i}(id: String) {{ _go(id, "s{i}") }}' for i in range(VALUES_MAX + 1)]
-    assert known(program(*calls[:-1], GO))["to"] == sorted(f"s{i}" for i in range(VALUES_MAX))
-    assert known(program(*calls, GO)) == {}
+    assert known(program(*calls[:-1], GO)) == sorted(f"s{i}" for i in range(VALUES_MAX))
+    assert known(program(*calls, GO)) == []
 
 
 @pytest.mark.slow
@@ -145,7 +152,7 @@ def test_propagated_values_match_the_call_chains(
     handlers = []
     for at in range(5):
         calls = " ".join(f"_h{to}(p)" for source, to in edges if source == at)
-        handlers.append(f"on _h{at}(p: String) {{ {calls} () }}")
+        handlers.append(f"on _h{at}(p: String) {{ {calls} transition(p, p) }}")
     outside = " ".join(f'_h{at}("{text}")' for at, text in given_to.items())
     text = program(*handlers, f"on f() {{ {outside} () }}")
     for at in range(5):
@@ -157,4 +164,4 @@ def test_propagated_values_match_the_call_chains(
                     leading.add(source)
                     todo.append(source)
         wanted = sorted({given_to[source] for source in leading if source in given_to})
-        assert known(text, f"_h{at}") == ({"p": wanted} if wanted else {})
+        assert known(text, f"_h{at}") == wanted

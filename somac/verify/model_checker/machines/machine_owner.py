@@ -9,7 +9,6 @@ from ....frontend.program import Program, sections
 from ....resolve.code.bodies import Body, all_bodies, statement_bodies
 from ....resolve.code.effects import effects_of
 from ....resolve.code.name_resolution import resolve
-from .constant_propagation import ConstantPropagation
 from .reachable_code import Reachability
 from .state_graph import state_names
 from .transition_calls import TransitionCall, transition_calls
@@ -21,7 +20,6 @@ class MachineOwner:
 
     program: Program
     cell: n.Cell
-    constants: ConstantPropagation
     running: Reachability
 
     @cached_property
@@ -76,7 +74,6 @@ class MachineOwner:
         return [*statement_bodies(cell), *guards]
 
     def _transition_calls(self, body: Body) -> list[TransitionCall]:
-        known = self.constants.of(body.handler)
         entered = self._effect_states.get(id(body.root), "")
         found = self._timeout_states.get(id(body.root), "")
         sites = transition_calls(
@@ -84,7 +81,6 @@ class MachineOwner:
             body,
             self._status_values,
             self._effects_may_transition,
-            known,
             entered,
             found,
         )

@@ -1,6 +1,6 @@
 """Collection of the `transition` calls in a body, with their targets and path conditions."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import NamedTuple, assert_never
 
@@ -11,7 +11,7 @@ from ....frontend.source import Span
 from ....resolve.code.bodies import Body
 from ....resolve.code.name_resolution import resolve
 from . import report_format
-from .constant_propagation import NOTHING
+from .known_targets import known_targets
 from .state_guards import StatusFacts
 
 THE_TRANSITION = -1  # The call number of the transition whose effect is being analyzed.
@@ -51,15 +51,13 @@ def transition_calls(
     body: Body,
     states: Iterable[str],
     effects_transition: bool,
-    constants: Mapping[str, frozenset[str]] = NOTHING,
     entered: str = "",
     found: str = "",
 ) -> list[TransitionCall]:
     """Return the `transition` calls of a body in source order.
 
     `states` are the values that `get_status` can return. `effects_transition` means that one
-    transition may cause another. `constants` holds the known parameter values (see
-    `constant_propagation`). For an effect, `entered` is the state just entered, and calls from
+    transition may cause another. For an effect, `entered` is the state just entered, and calls from
     there follow `THE_TRANSITION`. For a state timeout, `found` is the instance's state.
     """
     facts = StatusFacts.none(states)
@@ -67,7 +65,7 @@ def transition_calls(
         facts = facts.narrowed(n.Name("_id"), [found])
     if entered:
         facts = facts.moved(n.Name("_id"), entered, THE_TRANSITION)
-    walker = _TransitionCollector(program, body, facts, effects_transition, constants)
+    walker = _TransitionCollector(program, body, facts, effects_transition)
     if isinstance(body.root, n.Block):
         walker.block(body.root)
     else:
@@ -85,11 +83,9 @@ class _TransitionCollector:
         body: Body,
         facts: StatusFacts,
         effects_transition: bool,
-        constants: Mapping[str, frozenset[str]],
     ) -> None:
         self.resolution = resolve(program)
         self.body = body
-        self.constants = constants
         self.facts = facts
         self.effects_transition = effects_transition
         self.path: list[str] = []
@@ -246,7 +242,7 @@ class _TransitionCollector:
             self.facts = self.facts.empty()
 
     def site(self, instance: n.Node, target: n.Node, span: Span, machine: str) -> None:
-        names = self.targets(target)
+        names = known_targets(self.resolution.program, self.body, target)
         possible: list[str | None] = [*names] if names else [None]
         for name in possible:
             self.sites.append(
@@ -269,13 +265,6 @@ class _TransitionCollector:
         elif names[0] in self.facts.states:  # Otherwise it belongs to another machine.
             self.facts = self.facts.moved(instance, names[0], self.calls)
         self.calls += 1
-
-    def targets(self, target: n.Node) -> list[str]:
-        """Return the possible states of a target, or [] if it is computed."""
-        if isinstance(target, n.Name) and target.name in self.constants:
-            return sorted(self.constants[target.name])
-        state = self.resolution.state(self.body, target)
-        return [] if state is None else [state]
 
     def match(self, node: n.Match) -> None:
         self.visit(node.subject)
