@@ -1,19 +1,24 @@
 """Finds code that expects more of `next_id()` than it promises: an order, or a small number."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import takewhile
 from typing import NamedTuple
 
+from ...analyses.id_flow import draws_ids
+from ...flow.origins import OriginFinder, Role
+from ...flow.term_graph import term_graph
+from ...flow.terms import Origin, Path
+from ...flow.texts import CONTENT
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
-from ...frontend.catalogue.builtins import has_trait
+from ...frontend.catalogue.builtins import Effect, has_trait
 from ...frontend.diagnostics import Diagnostic
 from ...plan.code import Code, Source
 from ...plan.pipelines import pipelines_of
 from ...resolve.annotations.scale_settings import consistency_of
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
-from ...resolve.data_flow.id_flow import ITSELF, IdWrite, id_writes
+from ...resolve.code.effects import Operation
 from ..context import CheckContext, diagnose
 
 _FROM_THE_END = ("reverse", "last")
@@ -32,24 +37,66 @@ class _Call(NamedTuple):
     args: Sequence[n.Node]
 
 
+_HasId = Callable[[Path], bool]
+"""Returns whether the part at a path of a slot's keys or rows may be an unchanged id."""
+
+
 def check_id_uses(context: CheckContext) -> Iterator[Diagnostic]:
     """Report orders by ids that do not follow time, and about fields that are too narrow."""
-    writes = id_writes(context.program)
-    for write in writes:
-        yield from _narrow_fields(context, write)
-    unordered = [
-        write for write in writes if consistency_of(write.slot[0]) in ("eventual", "causal")
-    ]
-    if unordered:
-        yield from _orders(context, unordered)
+    if not draws_ids(context.program):
+        return
+    ids = _StoredIds(context)
+    writes = context.effects.in_bodies(term_graph(context.program).bodies, Effect.WRITE_SLOT)
+    for write in filter(_stores, writes):
+        yield from _narrow_fields(context, ids, write)
+    if any(map(_has_unordered_ids, context.program.all_cells)):
+        yield from _orders(context, ids)
 
 
-def _narrow_fields(context: CheckContext, write: IdWrite) -> Iterator[Diagnostic]:
+def _stores(use: Operation) -> bool:
+    return use.name in ("set", "append") and bool(use.args) and not use.body.is_test
+
+
+def _has_unordered_ids(cell: n.Cell) -> bool:
+    return consistency_of(cell) in ("eventual", "causal")
+
+
+class _StoredIds:
+    """Finds the results of `next_id()` in what a program writes."""
+
+    def __init__(self, context: CheckContext) -> None:
+        self._graph = term_graph(context.program)
+        self._finder = OriginFinder(self._role)
+
+    def _role(self, origin: Origin) -> Role:
+        is_id = origin.mark.builtin == "next_id" and origin.path in ((), CONTENT)
+        return Role.SOURCE if is_id else Role.PASSAGE
+
+    def draws(self, body: Body, value: n.Node, path: Path) -> list[Body]:
+        """Return the bodies whose ids a part of a value may be."""
+        return [x.mark.body for x in self._finder.origins(self._graph.term(body, value), path)]
+
+    def unordered(self, slot: n.Slot, position: int) -> _HasId:
+        """Return the test for a slot's keys, which are at `position` -2, or for its rows."""
+        writes = [x for x in self._graph.effects.on_slot(slot) if _stores(x)]
+        values = [(x.body, x.args[position]) for x in writes if len(x.args) >= -position]
+        return lambda path: any(
+            consistency_of(body.cell) != "strong"
+            for value in values
+            for body in self.draws(*value, path)
+        )
+
+
+def _narrow_fields(
+    context: CheckContext, ids: _StoredIds, write: Operation
+) -> Iterator[Diagnostic]:
+    assert write.slot is not None
     row = context.types.declarations.type(write.slot[1].type).element
     if (record := context.program.records.get(row.name)) is None:
         return
     for field in record.fields:
-        if field.name in write.value_parts and (bound := _upper_bound(field)) is not None:
+        bound = _upper_bound(field)
+        if bound is not None and ids.draws(write.body, write.args[-1], (field.name,)):
             message = (
                 f"field '{field.name}' gets an id from next_id(), but is limited to {bound}: "
                 "after a restore, ids are larger, and this write fails"
@@ -67,7 +114,7 @@ def _upper_bound(field: n.Param) -> int | None:
     return None
 
 
-def _orders(context: CheckContext, writes: list[IdWrite]) -> Iterator[Diagnostic]:
+def _orders(context: CheckContext, ids: _StoredIds) -> Iterator[Diagnostic]:
     code = pipelines_of(context.program).code
     nodes = ((body, node) for body in context.bodies for node in context.resolution.nodes(body))
     queries = [query for body, node in nodes if (query := _query(code, body, node))]
@@ -78,8 +125,7 @@ def _orders(context: CheckContext, writes: list[IdWrite]) -> Iterator[Diagnostic
         if not calls or id(calls[-1].node) in continued:
             continue
         cell, slot = source.slot
-        own = [write for write in writes if write.slot[1] is slot]
-        if (node := _ordering_call(source, calls, own)) is not None:
+        if _has_unordered_ids(cell) and (node := _ordering_call(source, calls, ids)):
             message = (
                 f"this orders '{slot.name}' by an id, but under `{consistency_of(cell)}`, ids do "
                 "not follow time: each node draws from its own block"
@@ -120,51 +166,50 @@ def _query(code: Code, body: Body, node: n.Node) -> tuple[Source, list[_Call]] |
     return None
 
 
-def _ordering_call(source: Source, calls: list[_Call], writes: list[IdWrite]) -> n.Node | None:
+def _ordering_call(source: Source, calls: list[_Call], ids: _StoredIds) -> n.Node | None:
     """Return the call that orders a query's rows by an id, or that compares ids by size."""
-    key_parts = {*write.key_parts for write in writes}
-    value_parts = {*write.value_parts for write in writes}
-    parts = key_parts if source.part == "keys" else value_parts
+    in_keys = ids.unordered(source.slot[1], -2)
+    has_id = in_keys if source.part == "keys" else ids.unordered(source.slot[1], -1)
     calls = list(takewhile(lambda call: call.name not in _NEW_ITEMS, calls))
     # Only the first key of a sort matters. An id is a good way to break ties, also in a cursor.
     for node, name, args in reversed(calls):
         if has_trait(name, "sorts"):
-            return node if _sorts_by_id(name, args, parts) else None
+            return node if _sorts_by_id(name, args, has_id) else None
     for node, name, args in calls:
-        is_by_key = bool(key_parts) and source.part != "list" and name in _FROM_THE_END
-        if is_by_key or any(_compares_ids(arg, parts) for arg in args):
+        is_by_key = source.part != "list" and name in _FROM_THE_END and in_keys(CONTENT)
+        if is_by_key or any(_compares_ids(arg, has_id) for arg in args):
             return node
     return None
 
 
-def _sorts_by_id(name: str, args: Sequence[n.Node], parts: Collection[str]) -> bool:
+def _sorts_by_id(name: str, args: Sequence[n.Node], has_id: _HasId) -> bool:
     if name == "sort" or not args:
-        return ITSELF in parts
+        return has_id(())
     if isinstance(args[0], n.Lambda):
-        return _is_id(args[0].body, args[0].param, parts)
-    return literal_string(args[0]) in parts
+        return _is_id(args[0].body, args[0].param, has_id)
+    return has_id((field,)) if (field := literal_string(args[0])) else False
 
 
-def _compares_ids(test: n.Node, parts: Collection[str]) -> bool:
+def _compares_ids(test: n.Node, has_id: _HasId) -> bool:
     if not isinstance(test, n.Lambda):
         return False
     return any(
-        _is_id(operand, test.param, parts)
+        _is_id(operand, test.param, has_id)
         for node in walk(test.body)
         if isinstance(node, n.Binary) and node.op in _INEQUALITIES
         for operand in (node.left, node.right)
     )
 
 
-def _is_id(node: n.Node, item: str, parts: Collection[str]) -> bool:
-    """Return whether an expression is one of the `parts` of the variable `item`."""
+def _is_id(node: n.Node, item: str, has_id: _HasId) -> bool:
+    """Return whether an expression is a part of the variable `item` that has an id."""
     match node:
         case n.Name(name):
-            return name == item and ITSELF in parts
+            return name == item and has_id(())
         case n.Field(n.Name(name), field):
-            return name == item and field in parts
+            return name == item and has_id((field,))
         case n.Method(n.Name(name), n.INDEX, (n.Int(position),)):
-            return name == item and str(position) in parts
+            return name == item and has_id((position,))
         case n.Unary("-", operand):
-            return _is_id(operand, item, parts)
+            return _is_id(operand, item, has_id)
     return False

@@ -4,9 +4,9 @@ transition(id, "paid")  →       self.transition(id_, "paid")
 next_id()               →       self.next_id()
 """
 
+from ...analyses.id_flow import backfill_id_targets
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import PROGRESS
-from ...resolve.data_flow.id_flow import backfill_id_targets
 from ...resolve.stored.stored_names import stored_names
 from ..analysis import kinds as k
 from ..python.literals import literal, string

@@ -2,7 +2,9 @@
 
 import pytest
 
+from somac.analyses.id_flow import id_sources
 from tests.compiler.check.checked_programs import findings
+from tests.compiler.flow.flow_ways import WAYS, codes_through, program_through
 
 ADD = "let id = next_id()  tickets.set(id, { id, created: now_ms(), parent: 0 })"
 
@@ -66,3 +68,26 @@ def test_a_field_that_gets_an_id_must_hold_those_after_a_restore():
     assert codes(add=add, bound="[ge(0), le(2147483647)]") == ["W174"]
     assert codes(add=add, bound="[le(9223372036854775807)]") == []
     assert codes(bound="[le(2147483647)]") == []
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_an_id_is_followed_in_every_way_and_its_neighbour_is_not(way):
+    parts = {
+        "of_type": "Int",
+        "declarations": "cell type Row { n: Int [le(99)] }",
+        "sections": "memory { rows: Map<Int, Row> }",
+    }
+    assert "W174" in codes_through(way, "next_id()", "1", "rows.set(1, { n: y })", **parts)
+    assert "W174" not in codes_through(way, "1", "next_id()", "rows.set(1, { n: y })", **parts)
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_a_table_has_the_counter_of_the_new_ids_in_its_keys(way):
+    def counters(value, neighbour):
+        rows = "memory { rows: Map<Int, Int> }"
+        use = "rows.set(y, 0)"
+        program = program_through(way, value, neighbour, use, of_type="Int", sections=rows)
+        return id_sources(program).get("A.rows")
+
+    assert counters("next_id()", "1") == (None if way == "slot" else {"A": "go"})
+    assert counters("1", "next_id()") is None
