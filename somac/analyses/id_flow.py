@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from somart.core.model.stored_types import IN_VALUES
 
 from ..flow.origins import OriginFinder, Role
-from ..flow.term_graph import term_graph
+from ..flow.term_graph import is_entity_id, term_graph
 from ..flow.terms import QUOTING, Marked, Origin
 from ..flow.texts import CONTENT
 from ..frontend import nodes as n
@@ -106,7 +106,6 @@ def _role(origin: Origin) -> Role:
     if mark.builtin == "next_id":
         return Role.SOURCE
     # An id that was read from a slot, a run or a state machine is no new one.
-    is_entity = mark.body.handler is None and mark.node == n.Name("_id")
     is_of_run = isinstance(mark.node, n.Call) and mark.node.machine
-    is_stored = mark.slot or slot_operation(mark.node) or is_of_run or is_entity
+    is_stored = mark.slot or slot_operation(mark.node) or is_of_run or is_entity_id(mark)
     return Role.CLEAN if is_stored else Role.PASSAGE

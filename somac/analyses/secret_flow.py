@@ -96,6 +96,10 @@ class SecretFlow:
     # --- Errors -----------------------------------------------------------------------------------
 
     def _further_operands(self, origin: Origin) -> Sequence[Term]:
+        return [t.Part(term, Step.CONTENT) for term in self._quoted(origin)]
+
+    def _quoted(self, origin: Origin) -> Sequence[Term]:
+        """Return what the error of a `try` or of a job, and the status of a job, may contain."""
         mark = origin.mark
         if isinstance(mark.node, n.Try) and origin.path[0] != "value":
             return [self._graph.term(mark.body, mark.node.body), self._error(mark.body)]

@@ -9,6 +9,7 @@ of a comparison contains nothing of what it has tested.
 
 from collections.abc import Callable, Iterable, Sequence
 from enum import Flag, auto
+from functools import cache
 
 from . import terms as t
 from .terms import ABSENT, Applied, Except, Origin, Path, Step, Term
@@ -32,7 +33,7 @@ class OriginFinder(TextFinder):
 
     If it `follows_operations`, a computed value contains all of its operands, unless one of the
     builtins in `cleaners` has computed it. Otherwise it finds only values that arrive unchanged.
-    `further_operands` returns what a passage also contains, by rules that only the client has.
+    `further_operands` returns what else a passage may be, by rules that only the client has.
     """
 
     def __init__(
@@ -46,7 +47,7 @@ class OriginFinder(TextFinder):
         super().__init__(Reading(cleaners | _COMPARISONS, is_exact=not follows_operations))
         self._role_of = role_of
         self._follows_operations = follows_operations
-        self._further_operands = further_operands
+        self._further_operands = cache(further_operands)  # new terms would be new queries
         self._lambdas = TextFinder(Reading())
 
     def origins(self, term: Term, path: Path = ()) -> list[Origin]:
@@ -92,9 +93,7 @@ class OriginFinder(TextFinder):
             case t.Marked():
                 return self._at_mark(Origin(term, path), is_closed)
             case t.Merged(first, second):
-                made = t.unmarked(second)
-                is_replaced = isinstance(made, t.Entries) and bool(path) and path[0] in made.known
-                return self._any_of([second] if is_replaced else [second, first], path, is_closed)
+                return self._merged(first, second, path, is_closed)
             case t.Shared(load):
                 return self._known(load(), path, True)
             case t.Literal():
@@ -118,8 +117,15 @@ class OriginFinder(TextFinder):
         texts: list[Text] = [(origin,)] if Role.SOURCE in role else []
         if Role.PASSAGE in role:
             texts += self._known(origin.mark.value, origin.path, is_closed)
-            texts += self._any_of(self._further_operands(origin), CONTENT, is_closed)
+            texts += self._any_of(self._further_operands(origin), origin.path, is_closed)
         return texts
+
+    def _merged(self, first: Term, second: Term, path: Path, is_closed: bool) -> list[Text]:
+        texts, made = self._known(second, path, is_closed), t.unmarked(second)
+        known = made.known if isinstance(made, t.Entries) else {}
+        if path and isinstance(path[0], str) and known.get(path[0], ABSENT) is not ABSENT:
+            return texts
+        return [*(x for x in texts if x != (ABSENT,)), *self._known(first, path, is_closed)]
 
     def _computed(self, operands: Iterable[Term], path: Path, is_closed: bool) -> list[Text]:
         if not self._follows_operations:

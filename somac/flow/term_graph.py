@@ -44,6 +44,11 @@ def address_of(use: Operation) -> n.Expr | None:
     return use.args[position] if position < len(use.args) else None
 
 
+def is_entity_id(mark: t.Marked) -> bool:
+    """Return whether this is the `_id` of a guard, an effect or a state timeout."""
+    return mark.body.handler is None and mark.node == n.Name("_id")
+
+
 class TermGraph:
     """The terms of one program. The calls and writes of its tests do not count."""
 

@@ -200,6 +200,8 @@ class Merged(Term):
 
 @dataclass(eq=False)
 class Part(Term):
+    """A part of a value. Each part of its `CONTENT` is all of that."""
+
     whole: Term
     selector: Selector
 

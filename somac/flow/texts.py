@@ -349,6 +349,8 @@ def _is_ordered(path: Path) -> bool:
 
 
 def _within(selector: Selector, path: Path) -> Path:
+    if selector is Step.CONTENT:
+        return CONTENT
     longer = (selector, *path)
     if len(longer) <= PATH_DEPTH:
         return longer

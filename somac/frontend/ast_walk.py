@@ -149,17 +149,6 @@ def _is_binder(kind: type[Node]) -> bool:
     return issubclass(kind, statements | n.Binding | n.Lambda | n.PrefixPattern)
 
 
-def supplied_names(node: Node) -> Iterator[tuple[str, Node]]:
-    """Yield the variables of a loop, of patterns or of lambdas, each with what supplies it."""
-    if isinstance(node, n.For):
-        yield node.name, node.iterable
-    elif isinstance(node, n.Match):
-        parts = (part for arm in node.arms for pattern in arm.patterns for part in walk(pattern))
-        yield from ((name, node.subject) for part in parts for name in bound_names(part))
-    elif isinstance(node, n.Call):
-        yield from ((arg.param, node.args[0]) for arg in node.args[1:] if isinstance(arg, n.Lambda))
-
-
 def variable_starts(nodes: Iterable[n.Node]) -> dict[str, int]:
     """Return the offset from which each name that these nodes bind may be a variable."""
     starts: dict[str, int] = {}

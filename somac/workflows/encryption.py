@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from ..analyses.protected_flow import job_bodies
 from ..analyses.secret_flow import secret_flow
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.catalogue.builtins import Effect
 from ..frontend.program import Program, per_program, sections, slots_of
-from ..resolve.access.protected_flow import job_bodies
 from ..resolve.annotations.scale_settings import consistency_of, is_shared
 from ..resolve.annotations.slot_annotations import written_annotations
 from ..resolve.code.bodies import Body

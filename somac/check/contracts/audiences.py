@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from functools import partial
 
+from ...analyses.protected_flow import EVENTS, event_arguments, job_bodies, protected_flow
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
 from ...frontend.catalogue.builtins import Effect
@@ -12,7 +13,6 @@ from ...frontend.linking.slot_names import spelling_of
 from ...frontend.program import Program
 from ...resolve.access.audiences import audience_of, channel_options, named_slot
 from ...resolve.access.policies import bypasses, policies_at, policies_of
-from ...resolve.access.protected_flow import EVENTS, event_arguments, job_bodies, protected_flow
 from ...resolve.annotations.access_control import PUBLIC
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import calls

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 
+from ...analyses.protected_flow import EVENTS, protected_flow
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.access.audiences import audience_of, channels_of, named_slot
 from ...resolve.access.channels import SentEvent, builtin_calls, may_be_equal, names_in, sent_events
 from ...resolve.access.policies import policies_of
-from ...resolve.access.protected_flow import EVENTS, protected_flow
 from ...resolve.annotations.access_control import PUBLIC
 from ...resolve.web.event_offers import Parts, socket_events, socket_handler
 from ..context import CheckContext, diagnose

@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
+from ...analyses.protected_flow import job_bodies
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.declarations.foreign_keys import fields_of
@@ -11,7 +12,6 @@ from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
 from ...resolve.access.audiences import named_slot
 from ...resolve.access.policies import BYPASS, bypasses, restricting, slots_at
-from ...resolve.access.protected_flow import job_bodies
 from ...resolve.access.rights import is_exempt, rights_of
 from ...resolve.access.tenants import Tenant, tenant_of
 from ...resolve.access.unchecked_code import policy_operations

@@ -5,6 +5,7 @@ from textwrap import shorten
 
 from somart.core.model.policy_spec import READ, PolicySpec
 
+from ...analyses.protected_flow import protected_flow
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
@@ -14,7 +15,6 @@ from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.program import Program, per_program, slots_of
 from ...resolve.access.audiences import named_slot
 from ...resolve.access.policies import RowPolicy, bypasses, depends_on_caller, policies_of, uses_key
-from ...resolve.access.protected_flow import protected_flow
 from ...resolve.access.tenants import tenant_of
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string

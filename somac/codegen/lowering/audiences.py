@@ -5,11 +5,11 @@ from typing import NamedTuple
 
 from somart.core.model.policy_spec import EARLIER_DATA, EARLIER_KEYS, PROTECTED, UNPROTECTED, VALUE
 
+from ...analyses.protected_flow import protected_flow
 from ...frontend import nodes as n
 from ...frontend.program import Program
 from ...resolve.access.audiences import audience_of, named_row, named_slot
 from ...resolve.access.policies import policies_of
-from ...resolve.access.protected_flow import protected_flow
 from ...resolve.code.bodies import Body
 from ...resolve.code.name_resolution import FoundSlot
 

@@ -10,6 +10,7 @@ therefore lists all that lowering reads of the whole program.
 
 from collections.abc import Iterator, Sequence
 
+from ...analyses.protected_flow import protected_flow
 from ...check.storage.affinity import has_links
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
@@ -20,7 +21,6 @@ from ...plan.pipelines import pipelines_of
 from ...plan.program_plans import plans_of
 from ...plan.read_plans import roles_handler
 from ...resolve.access.policies import policies_of
-from ...resolve.access.protected_flow import protected_flow
 from ...resolve.access.rights import rights_of
 from ...resolve.annotations.access_control import enforced_access
 from ...resolve.annotations.rate_limits import rate_limits_of

@@ -3,35 +3,34 @@
 The runtime tracks the rows of one transaction. This finds what comes from an earlier one.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
-from functools import cached_property
+from collections.abc import Iterable, Sequence
+from functools import cached_property, partial
 
-from ...frontend import nodes as n
-from ...frontend.ast_walk import bound_names, walk
-from ...frontend.catalogue.builtins import Effect
-from ...frontend.program import Program
-from ..code.bodies import Body
-from ..code.effects import Operation, effects_of
-from ..code.jobs import JobCall, job_calls, job_targets
-from ..data_flow.each_sources import EachSources
-from .policies import policies_of, restricting, slots_at, uses_key
+from ..flow.origins import OriginFinder, Role
+from ..flow.term_graph import is_entity_id, term_graph
+from ..flow.terms import Marked, Origin, Part, Step, Term
+from ..flow.texts import CONTENT
+from ..frontend import nodes as n
+from ..frontend.ast_walk import bound_names, walk
+from ..frontend.catalogue.builtins import Effect
+from ..frontend.program import Program, per_program
+from ..resolve.access.policies import policies_of, restricting, slots_at, uses_key
+from ..resolve.code.bodies import Body
+from ..resolve.code.effects import Operation, effects_of
+from ..resolve.code.jobs import JobCall, job_calls, job_targets
+from ..resolve.data_flow.each_sources import EachSources
 
 EVENTS = Effect.EMIT | Effect.PUBLISH
 _BY_KEY = ("get", "has", "set", "delete")
-_BINDERS = (n.Let, n.Assign, n.Match, n.Call)
+_STRUCTURES = (n.Field, n.Record, n.RecordBuilder, n.Merge, n.ListLit)
 
 Row = tuple[n.Slot, n.Node]
 """A slot with policies, and an expression for a key."""
-_Region = tuple[Body, n.Node, frozenset[str]]
-"""Code in a body, with the variables that hold data from an earlier transaction."""
 
 
+@per_program
 def protected_flow(program: Program) -> ProtectedFlow:
-    """Return the analysis, creating and caching it on first use."""
-    flow = program.analyses.get(ProtectedFlow)
-    if not isinstance(flow, ProtectedFlow):
-        flow = program.analyses[ProtectedFlow] = ProtectedFlow(program)
-    return flow
+    return ProtectedFlow(program)
 
 
 def event_arguments(event: Operation) -> tuple[n.Expr, ...]:
@@ -130,71 +129,84 @@ class ProtectedFlow:
     @cached_property
     def with_earlier_keys(self) -> set[int]:
         """The ids of the events that may contain anything from an earlier transaction."""
-        return self._events_reached(keys=True)
+        return _EarlierValues(self._program, self, counts_keys=True).events()
 
     @cached_property
     def with_earlier_data(self) -> set[int]:
         """The ids of those that may contain more than the keys of rows that they use again."""
-        return self._events_reached(keys=False)
+        return _EarlierValues(self._program, self, counts_keys=False).events()
 
-    def _events_reached(self, keys: bool) -> set[int]:
-        pending, seen, events = list(self._starts(keys)), set(), set()
-        for body, root, given in pending:  # grows during iteration
-            if not given or (id(root), given) in seen:
-                continue
-            seen.add((id(root), given))
-            taint, nodes = _Taint(self, body, given, keys), list(walk(root))
-            taint.spread(nodes)
-            for node in nodes:
-                use = self._effects.at(body, node)
-                if use and use.effects & EVENTS and any(map(taint.reaches, event_arguments(use))):
-                    events.add(id(use.node))
-                for edge in self._graph.edges_at(body, node):
-                    passed = zip(edge.callee.params, edge.args, strict=False)
-                    names = frozenset(name for name, arg in passed if taint.reaches(arg))
-                    pending.append((edge.callee, edge.callee.root, names))
-        return events
 
-    def _starts(self, keys: bool) -> Iterator[_Region]:
-        for call in self.jobs.values():
-            if not call.cancels and self.is_protected(call.caller):
-                yield from ((body, body.root, frozenset(body.params)) for body in job_bodies(call))
-        for use in self._effects.in_bodies(self._graph.bodies, Effect.COMMIT):
-            body, each = use.body, use.node
+class _EarlierValues:
+    """Finds what depends on a job's arguments, or on rows read before a step of `each`."""
+
+    def __init__(self, program: Program, flow: ProtectedFlow, counts_keys: bool) -> None:
+        self._flow, self._counts_keys = flow, counts_keys
+        self._graph = term_graph(program)
+        finder = partial(OriginFinder, follows_operations=True, further_operands=self._operands)
+        self._earlier, self._private_reads = finder(self._role), finder(self._role_of_read)
+        self._captured: dict[int, frozenset[int]] = {}
+        """The code of its transaction, for each use of a variable from before a step of `each`."""
+        self._reread_batches: set[int] = set()
+        for use in self._graph.effects.in_bodies(self._graph.bodies, Effect.COMMIT):
+            each = use.node
             assert isinstance(each, n.Each)
-            before = [node for node in walk(body.root) if node.span.end <= each.span.start]
-            taint = _Taint(self, body, frozenset(), keys=True)
-            for node in (node for node in before if bound_names(node)):
-                if self.reads_private_data(body, walk(node)):
-                    taint.names.update(bound_names(node))
-            taint.spread(before)
-            is_reread = EachSources(self._graph, body).source(each) is not None
-            is_private = self.reads_private_data(body, walk(each.iterable))
-            if (is_private or taint.reaches(each.iterable)) and (keys or not is_reread):
-                taint.names.add(each.loop.name)
-            yield body, each, frozenset(taint.names)
+            for part in filter(None, (each.step, each.rest)):
+                self._note_captured(use.body, part)
+            if EachSources(self._graph.effects.graph, use.body).source(each):
+                self._reread_batches.add(id(each.loop.iterable))
+
+    def _note_captured(self, body: Body, transaction: n.Lambda) -> None:
+        scopes, nodes = self._graph.effects.resolution.scopes(body), list(walk(transaction.body))
+        own = {scopes.var(x) for x in nodes if bound_names(x) and not isinstance(x, n.Assign)}
+        uses = (x for x in nodes if isinstance(x, n.Name) and scopes.var(x) not in own)
+        self._captured |= dict.fromkeys(map(id, uses), frozenset(map(id, nodes)))
+
+    def events(self) -> set[int]:
+        """Return the ids of the events that may reveal such a value."""
+        return {
+            id(event.node)
+            for event in self._graph.effects.in_bodies(self._graph.bodies, EVENTS)
+            for argument in event_arguments(event)
+            if self._earlier.origins(self._graph.term(event.body, argument), CONTENT)
+        }
+
+    def _role(self, origin: Origin) -> Role:
+        mark, node = origin.mark, origin.mark.node
+        if isinstance(node, n.Later):
+            return Role.SOURCE if self._flow.is_protected(mark.body) else Role.CLEAN
+        # The runtime tracks the rows that this transaction reads, such as the entity of an effect.
+        if mark.slot or is_entity_id(mark) or (not self._counts_keys and self._is_key(mark)):
+            return Role.CLEAN
+        if transaction := self._captured.get(id(node)):
+            reads = self._private_reads.origins(mark.value, origin.path)
+            if any(id(read.mark.node) not in transaction for read in reads):
+                return Role.SOURCE
+        return Role.PASSAGE
+
+    def _is_key(self, mark: Marked) -> bool:
+        """Return whether a value only selects rows that this transaction reads again."""
+        keys = (key for slot, key in self._flow.rows_of(mark.body) if self._flow.hides(slot))
+        return id(mark.node) in self._reread_batches or mark.node in keys
+
+    def _role_of_read(self, origin: Origin) -> Role:
+        if origin.mark.slot or isinstance(origin.mark.node, n.Later):
+            return Role.CLEAN
+        is_private = self._flow.reads_private_data(origin.mark.body, [origin.mark.node])
+        return Role.SOURCE if is_private else Role.PASSAGE
+
+    def _operands(self, origin: Origin) -> list[Term]:
+        """Return the operands of an expression, since even a test of a value reveals something."""
+        body, node = origin.mark.body, origin.mark.node
+        operands: list[n.Node] = []
+        if isinstance(node, n.Name):
+            matches = (x for x in walk(body.root) if isinstance(x, n.Match))
+            operands += (match.subject for match in matches if _assigns(match, node))
+        elif isinstance(node, n.Expr) and not isinstance(node, _STRUCTURES):
+            parts = walk(node, lambda part: part is node or not isinstance(part, n.Expr))
+            operands += (part for part in parts if part is not node)
+        return [Part(self._graph.term(body, operand), Step.CONTENT) for operand in operands]
 
 
-class _Taint:
-    """The variables of a body that derive from `given`. Keys of its rows count only with `keys`."""
-
-    def __init__(self, flow: ProtectedFlow, body: Body, given: frozenset[str], keys: bool) -> None:
-        self.names = set(given)
-        self._exempt = [] if keys else [key for slot, key in flow.rows_of(body) if flow.hides(slot)]
-
-    def reaches(self, root: n.Node) -> bool:
-        """Return whether an expression uses one of the variables."""
-        nodes = walk(root, lambda node: node not in self._exempt)
-        used = (node for node in nodes if isinstance(node, n.Name) and node not in self._exempt)
-        return any(node.name in self.names for node in used)
-
-    def spread(self, nodes: list[n.Node]) -> None:
-        """Add the variables that `nodes` derive from these."""
-        size = -1
-        while size < len(self.names):
-            size = len(self.names)
-            for node in nodes:
-                if isinstance(node, n.For) and self.reaches(node.iterable):
-                    self.names.add(node.name)
-                elif isinstance(node, _BINDERS) and self.reaches(node):
-                    self.names.update(*bound_names(inner) for inner in walk(node))
+def _assigns(code: n.Node, variable: n.Name) -> bool:
+    return any(isinstance(node, n.Assign) and node.name == variable.name for node in walk(code))
