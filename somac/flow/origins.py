@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from enum import Flag, auto
 from functools import cache
 
+from ..frontend.catalogue.builtins import Items, has_trait, items_of
 from . import terms as t
 from .terms import ABSENT, Applied, Except, Origin, Path, Step, Term
 from .texts import CONTENT, Piece, Query, Reading, Text, TextFinder
@@ -102,6 +103,8 @@ class OriginFinder(TextFinder):
                 return self._computed(parts, CONTENT, is_closed)
             case t.Replaced(template, _, new):
                 return self._computed([template, new], CONTENT, is_closed)
+            case t.Derived(operation, operands) if self._keeps_parts(operation, path):
+                return [_COMPUTED, *self._any_of(operands, _moved(operation, path), is_closed)]
             case t.Derived(operation, operands):
                 is_clean = operation in self._reading.cleaners
                 return self._computed([] if is_clean else operands, CONTENT, is_closed)
@@ -111,6 +114,11 @@ class OriginFinder(TextFinder):
                 texts = self._computed([address], CONTENT, is_closed)
                 return texts + self._computed(options, _WITHOUT_HEADERS, is_closed)
         return super()._find(term, path, is_closed)
+
+    def _keeps_parts(self, operation: str, path: Path) -> bool:
+        """Return whether a path may select whole fields or items of a builtin's arguments."""
+        keeps_parts = has_trait(operation, "copies-fields") or items_of(operation, 1) is Items.SOME
+        return keeps_parts and bool(path) and not self._follows_operations
 
     def _at_mark(self, origin: Origin, is_closed: bool) -> list[Text]:
         role = self._role(*origin)
@@ -131,6 +139,13 @@ class OriginFinder(TextFinder):
         if not self._follows_operations:
             return [_COMPUTED]
         return [_COMPUTED, *self._any_of(operands, path, is_closed)]
+
+
+def _moved(operation: str, path: Path) -> Path:
+    """Return the path in the arguments. An item may have moved, and a slice is not the whole."""
+    if path == CONTENT and items_of(operation, 1) is Items.SOME:
+        return Step.ANY, Step.CONTENT
+    return (Step.ANY, *path[1:]) if isinstance(path[0], int) else path
 
 
 def _exact(piece: Piece) -> Origin | None:

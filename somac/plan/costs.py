@@ -10,6 +10,7 @@ from somart.core.model import query as q
 from somart.core.model.query_joins import JOIN_ROWS_PER_KEY
 from somart.core.model.query_plan import Access, Layout, Plan, equality_ranges, shape_of
 
+from ..analyses.file_uses import file_uses
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
 from ..frontend.base.limits import COSTED_CALLS
@@ -31,7 +32,6 @@ from ..resolve.data_flow.rule_aggregates import balances
 from ..resolve.data_flow.rule_checks import is_checked_by_change, parts_reading
 from ..resolve.data_flow.rule_reads import Read, RuleReads
 from ..typecheck.rules.orders import KEYED
-from ..typecheck.uses.file_uses import file_uses
 from .amounts import ONE, ZERO, Amount, Amounts, Bound, Symbol, capacity_of, largest
 from .code import text_of
 from .columns import Term, inlined_terms, is_spread

@@ -42,7 +42,7 @@ EXCEPTIONS = {
         data_flow/rule_reads._SELECTIONS expansion/form_records.(NEW_FORM,BIND_FORM)
         expansion/time_formats.TAKE_TIME_FORMAT linking/name_expansion._READS_TYPE
         lowering/cell_operations.context_call node/doubles.CONNECTIONS plan/stages._JOINS
-        plan/amounts._builtin plan/substring_tests._TESTS uses/file_uses.partial_read""",
+        plan/amounts._builtin plan/substring_tests._TESTS analyses/file_uses.partial_read""",
     "one diagnostic is about these builtins, and knows their arguments": """
         contracts/password_paths.PASSWORD_BUILTINS contracts/user_names._NAMING
         data/exposed_fields._SENT_ARGUMENT plan/scan_advice._TEXT_TESTS

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from somart.core.base import limits
 
+from ...analyses.file_uses import CONTENT, EXTERNAL, file_uses
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import Effect, builtins_marked
@@ -20,7 +21,6 @@ from ...resolve.annotations.wire_options import holds_streamed_files, streams_fi
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.python_modules import FILE_STREAMS
-from ...typecheck.uses.file_uses import CONTENT, EXTERNAL, file_uses
 from ..context import CheckContext, diagnose
 
 _LOADED = f"{limits.FILE_LOADED_BYTES >> 20} MiB"

@@ -8,6 +8,7 @@ analysis is a fixpoint over the call graph. Each result covers a whole subtree, 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from ...analyses.file_uses import file_uses
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import BUILTINS, HIGHER_ORDER, Effect
@@ -21,7 +22,6 @@ from ...resolve.code.jobs import is_unique
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall
 from ...typecheck import infer
 from ...typecheck.rules.orders import KEYED
-from ...typecheck.uses.file_uses import file_uses
 from ..naming.routines import Routine, Routines
 
 

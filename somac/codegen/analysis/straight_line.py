@@ -10,6 +10,7 @@ from functools import cached_property
 
 from somart.core.model.read_plan import Terms
 
+from ...analyses.file_uses import file_uses
 from ...frontend import nodes as n
 from ...frontend.program import Program
 from ...plan.pipelines import Instance, pipelines_of
@@ -18,7 +19,6 @@ from ...plan.read_tracing import READING
 from ...resolve.access.policies import policies_at
 from ...resolve.code.bodies import Body
 from ...resolve.code.name_resolution import BuiltinCall
-from ...typecheck.uses.file_uses import file_uses
 from ..naming.routines import Routine, Routines
 from .effect_analysis import EffectAnalysis
 

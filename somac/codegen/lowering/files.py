@@ -6,9 +6,9 @@ sha256(file.content)    →       std.file_sha256(file["content"])
 slice(file.content, 4)  →       await std.file_slice_async(file["content"], 4)
 """
 
+from ...analyses.file_uses import CONTENT, file_uses
 from ...frontend import nodes as n
 from ...resolve.annotations.wire_options import streams_files
-from ...typecheck.uses.file_uses import CONTENT, file_uses
 from ..python.py_expr import PyExpr, argument_list, async_suffix
 from .members import field, method
 from .state import Lowering

@@ -10,6 +10,7 @@ therefore lists all that lowering reads of the whole program.
 
 from collections.abc import Iterator, Sequence
 
+from ...analyses.file_uses import file_uses
 from ...analyses.protected_flow import protected_flow
 from ...check.storage.affinity import has_links
 from ...frontend import nodes as n
@@ -38,7 +39,6 @@ from ...resolve.web.download_checks import granted_statements
 from ...resolve.web.error_statuses import rolls_back_on_error
 from ...resolve.web.request_tests import may_test_requests
 from ...resolve.web.served_handlers import is_served, only_fetches
-from ...typecheck.uses.file_uses import file_uses
 from ..analysis.effect_analysis import effect_of
 from ..cells.cell_classes import CellLowering
 from ..descriptions.policies import is_in_condition

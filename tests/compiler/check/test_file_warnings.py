@@ -162,3 +162,22 @@ def test_a_successful_response_sends_only_its_declared_fields(declared, status, 
 def test_a_file_is_followed_through_the_untyped_result_of_a_job():
     helpers = HELPERS.replace("-> File { row().file }", "-> Map { return { file: row().file } }")
     assert codes(helpers + route('job_status("k")', ", bounded")) == "E471 W420"
+
+
+@pytest.mark.parametrize(
+    "way",
+    [
+        "let x: Any = VALUE  let z: Any = NEIGHBOUR  print(z == ())  x",
+        "wrap({ a: VALUE, b: NEIGHBOUR }).data.a",
+        "let g = v => wrap(v)  let _ = g(NEIGHBOUR)  g(VALUE)",
+        "let _ = wrap(NEIGHBOUR)  wrap(VALUE)",
+        "kept.set(1, { a: VALUE, b: NEIGHBOUR })  kept[1]?.a",
+    ],
+)
+def test_a_file_is_followed_in_every_way_and_its_neighbour_is_not(way):
+    def is_reported(value, neighbour):
+        result = way.replace("VALUE", value).replace("NEIGHBOUR", neighbour)
+        return "W420" in codes("memory { kept: Map<Int, Any> }" + HELPERS + route(result))
+
+    assert is_reported("row().file", "1")
+    assert not is_reported("1", "row().file")

@@ -3,16 +3,20 @@
 from collections.abc import Iterator
 from functools import cached_property
 
-from ...frontend import nodes as n
-from ...frontend.catalogue.builtins import Effect, builtins_marked
-from ...frontend.program import Program, per_program
-from ...resolve.annotations.wire_options import holds_streamed_files, streams_files
-from ...resolve.code.bodies import Body
-from ...resolve.code.effects import effects_of
-from ..model import Type, has_untyped_part, inner_types
-from ..program_types import infer
-from ..rules.record_sizes import has_byte_size
-from .result_sources import ResultSources
+from ..flow import texts
+from ..flow.origins import OriginFinder, Role
+from ..flow.term_graph import term_graph
+from ..flow.terms import Except, Origin, Part, Step, Term
+from ..flow.typed_paths import types_at
+from ..frontend import nodes as n
+from ..frontend.catalogue.builtins import Effect, builtins_marked
+from ..frontend.program import Program, per_program
+from ..resolve.annotations.wire_options import holds_streamed_files, streams_files
+from ..resolve.code.bodies import Body
+from ..resolve.code.effects import effects_of
+from ..typecheck.model import Type, has_untyped_part, inner_types
+from ..typecheck.program_types import infer
+from ..typecheck.rules.record_sizes import has_byte_size
 
 CONTENT = "content"
 EXTERNAL = Effect.NETWORK | Effect.SEND | Effect.PYTHON | Effect.WRITE_FILE | Effect.WORKER
@@ -69,29 +73,70 @@ class FileUses:
         else:
             is_untyped = has_untyped_part(result)
         # A declared record drops all other fields, so a file in its source need not be sent.
-        if not is_untyped and (is_certain or not self._has_untyped_field(result)):
+        is_loose = result.kind == "Record" and self._may_hide_file(result)
+        if not is_untyped and (is_certain or not is_loose):
             return False
         has_file_job = self._file_jobs == {True} if is_certain else True in self._file_jobs
         reported = {id(x.args[1]) for x in self._responses(body)}  # by `encodings`
         return any(
-            (self.holds_file(node) and id(node) not in reported)
-            or (self.is_builtin(owner, node, "job_status") and has_file_job)
-            for owner, node in self._sources.of(body, is_certain=is_certain)
+            has_file_job if mark.builtin == "job_status" else self.holds_file(mark.node)
+            for mark, _ in self._in_result(body, is_certain)
+            if id(mark.node) not in reported
         )
-
-    def _has_untyped_field(self, static: Type) -> bool:
-        return static.kind == "Record" and self._sources.may_hide_file(static)
 
     def sent_contents(self, body: Body) -> Iterator[n.Node]:
         """Yield each `file.content` that may be in the result of a route."""
         if body.handler and body.handler.routes:
-            for _, node in self._sources.of(body, is_certain=True):
-                if isinstance(node, n.Field) and node.name == CONTENT and self.is_file(node.target):
-                    yield node
+            nodes = (origin.mark.node for origin in self._in_result(body, is_certain=True))
+            yield from filter(self._is_content, nodes)
+
+    def _is_content(self, node: n.Node) -> bool:
+        return isinstance(node, n.Field) and node.name == CONTENT and self.is_file(node.target)
+
+    def _in_result(self, body: Body, is_certain: bool) -> list[Origin]:
+        """Return the files, contents and statuses of jobs that a result's type may not show.
+
+        Those of which only some fields are kept are not certain to be sent.
+        """
+        if not self._may_hide_file(infer(self._program).result(body)):
+            return []
+        result = term_graph(self._program).function(body).result
+        return [
+            origin
+            for (origin,) in self._finder.texts(result, texts.CONTENT, is_closed=False)
+            if isinstance(origin, Origin)
+            if not (is_certain and any(isinstance(step, str | Except) for step in origin.path))
+        ]
 
     @cached_property
-    def _sources(self) -> ResultSources:
-        return ResultSources(self._program)
+    def _finder(self) -> OriginFinder:
+        return OriginFinder(self._role, further_operands=self._response_body)
+
+    def _role(self, origin: Origin) -> Role:
+        mark, types = origin.mark, infer(self._program)
+        if mark.slot or not isinstance(mark.node, n.Expr):
+            return Role.PASSAGE
+        if mark.builtin == "job_status":
+            return Role.SOURCE if origin.overlaps(("result",)) else Role.CLEAN
+        if self._is_content(mark.node):
+            return Role.SOURCE if origin.path == texts.CONTENT else Role.CLEAN
+        parts = list(types_at(types.declarations, types.of(mark.node), origin.path))
+        role = Role.SOURCE if any(map(self._has_file, parts)) else Role.CLEAN
+        return role | Role.PASSAGE if any(map(self._may_hide_file, parts)) else role
+
+    def _response_body(self, origin: Origin) -> list[Term]:
+        mark = origin.mark
+        if mark.builtin != "response" or not isinstance(mark.node, n.Call):
+            return []
+        graph = term_graph(self._program)
+        return [Part(graph.term(mark.body, arg), Step.CONTENT) for arg in mark.node.args[1:2]]
+
+    def _may_hide_file(self, static: Type) -> bool:
+        """Return whether a value of a type can hold a file, or its content, without saying so."""
+        if static.kind == "Record" and (record := self._program.records.get(static.name)):
+            return any(_is_opaque(field.type) for field in record.fields)
+        is_opaque = static.kind == "Bytes" or has_untyped_part(static)
+        return is_opaque or any(map(self._may_hide_file, inner_types(static)))
 
     @cached_property
     def _file_jobs(self) -> set[bool]:
@@ -108,8 +153,8 @@ class FileUses:
         result = infer(self._program).result(job)
         if self._has_file(result):
             return True
-        sources = self._sources.of(job, is_certain=True)
-        return has_untyped_part(result) and any(self.holds_file(node) for _, node in sources)
+        origins = self._in_result(job, is_certain=True) if has_untyped_part(result) else []
+        return any(self.holds_file(origin.mark.node) for origin in origins)
 
     def _responses(self, body: Body) -> list[n.Call]:
         calls = (node for node in self._resolution.nodes(body) if isinstance(node, n.Call))
@@ -191,3 +236,9 @@ class FileUses:
                 if read and read[0] == "slice" and self._names_content(body, read[1][0]):
                     reads.append(node)
         return set(map(id, reads))
+
+
+def _is_opaque(declared: n.TypeRef) -> bool:
+    if declared.args:
+        return any(map(_is_opaque, declared.args))
+    return declared.name in ("Bytes", "Any", "List", "Map")
