@@ -34,7 +34,7 @@ from .pages import with_pages_lowered
 from .pages.library import imports_of
 from .resolve.code.scenario_helpers import with_scenario_helpers
 from .workflows import with_workflows_lowered
-lazy from .typecheck.checked_constant import CheckedConstant
+lazy from .analyses.checked_constant import CheckedConstant
 
 Parser = Callable[[Source], ParseResult]
 

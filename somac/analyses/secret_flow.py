@@ -1,6 +1,6 @@
 """Where `encrypted` slots and secret settings may flow (design/workflow-engine.md)."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 
 from ..flow import terms as t
 from ..flow.origins import OriginFinder, Role
@@ -46,8 +46,9 @@ class SecretFlow:
         """Return a source that the values of some expressions may contain, or ""."""
         return self._source((self._graph.term(body, node) for node in nodes), only_slots)
 
-    def in_variables(self, body: Body, names: Iterable[str]) -> str:
-        return self._source(self._graph.variable(body, name) for name in names)
+    def in_variables(self, body: Body, names: Container[str]) -> str:
+        variables = self._effects.resolution.scopes(body).function.variables
+        return self._source(self._graph.variable(body, x) for x in variables if x.name in names)
 
     def in_error(self, body: Body) -> str:
         return self._source([self._error(body)])

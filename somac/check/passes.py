@@ -2,12 +2,12 @@
 
 from collections.abc import Callable, Iterator
 
+from ..analyses.lost_types.operations import lost_types
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
 from ..resolve.access.policies import policies_of
-from ..typecheck.uses.lost_types import lost_types
 from .context import CheckContext
 from .contracts.face_contracts import check_faces, check_interior
 from .contracts.identity_handlers import check_identity_handlers

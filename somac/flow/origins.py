@@ -90,6 +90,7 @@ class OriginFinder(TextFinder):
         return (function,) in texts or _COMPUTED in texts
 
     def _find(self, term: Term, path: Path, is_closed: bool) -> Iterable[Text]:
+        is_exact = not self._follows_operations
         match term:
             case t.Marked():
                 return self._at_mark(Origin(term, path), is_closed)
@@ -103,7 +104,7 @@ class OriginFinder(TextFinder):
                 return self._computed(parts, CONTENT, is_closed)
             case t.Replaced(template, _, new):
                 return self._computed([template, new], CONTENT, is_closed)
-            case t.Derived(operation, operands) if self._keeps_parts(operation, path):
+            case t.Derived(operation, operands) if path and is_exact and _keeps_parts(operation):
                 return [_COMPUTED, *self._any_of(operands, _moved(operation, path), is_closed)]
             case t.Derived(operation, operands):
                 is_clean = operation in self._reading.cleaners
@@ -114,11 +115,6 @@ class OriginFinder(TextFinder):
                 texts = self._computed([address], CONTENT, is_closed)
                 return texts + self._computed(options, _WITHOUT_HEADERS, is_closed)
         return super()._find(term, path, is_closed)
-
-    def _keeps_parts(self, operation: str, path: Path) -> bool:
-        """Return whether a path may select whole fields or items of a builtin's arguments."""
-        keeps_parts = has_trait(operation, "copies-fields") or items_of(operation, 1) is Items.SOME
-        return keeps_parts and bool(path) and not self._follows_operations
 
     def _at_mark(self, origin: Origin, is_closed: bool) -> list[Text]:
         role = self._role(*origin)
@@ -139,6 +135,27 @@ class OriginFinder(TextFinder):
         if not self._follows_operations:
             return [_COMPUTED]
         return [_COMPUTED, *self._any_of(operands, path, is_closed)]
+
+
+def computed_from(origin: Origin) -> Sequence[Term] | None:
+    """Return the operands of an expression that computes this part, or None if it passes it on."""
+    value = origin.mark.value
+    while isinstance(value, t.Scalar):
+        value = value.value
+    is_whole = origin.path in ((), CONTENT)
+    match value:
+        case t.Derived(operation, operands) if is_whole or not _keeps_parts(operation):
+            return operands
+        case t.Joined(parts) if is_whole:
+            return parts
+        case t.Literal() | t.Replaced() | t.Response():
+            return ()
+    return () if is_whole and isinstance(value, t.Entries | t.Merged) else None
+
+
+def _keeps_parts(operation: str) -> bool:
+    """Return whether a builtin's result has whole fields or items of its arguments."""
+    return has_trait(operation, "copies-fields") or items_of(operation, 1) is Items.SOME
 
 
 def _moved(operation: str, path: Path) -> Path:

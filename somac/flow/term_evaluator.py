@@ -117,6 +117,9 @@ class TermEvaluator(Evaluator):
         return value_of(t.Invocation(partial(self._function_of, body), terms))
 
     def _converted(self, node: n.Node, value: Value) -> Value:
+        """Mark the result of `+=`, which no expression has."""
+        if isinstance(node, n.Assign) and node.op != "=":
+            return value_of(self._marked(self.term_of(value), node))
         return value
 
     def _string(self, node: n.Str) -> Value:
@@ -130,6 +133,7 @@ class TermEvaluator(Evaluator):
         function = t.Function([], OWN)
         parameter = t.Parameter(t.Shared(cache(partial(self._arguments_of, function))))
         function.parameters = [parameter]
+        self.variables[self._frame.scopes.variables[id(node)]].options.append(parameter)
         function.result = self.term_of(self.function(node)(value_of(parameter)))
         self._arguments[function] = []
         return value_of(function)

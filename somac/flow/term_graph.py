@@ -19,6 +19,7 @@ from ..resolve.annotations.routes import is_redraw_handler
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation, effects_of
 from ..resolve.code.jobs import JobCall, job_calls
+from ..resolve.code.scopes import Var
 from ..resolve.web.served_handlers import is_served
 from ..typecheck.program_types import ProgramTypes, infer, infer_workflows
 from . import terms as t
@@ -63,10 +64,9 @@ class TermGraph:
         """Return the term of an expression in a body."""
         return self._evaluation(body)[0].term_at(node)
 
-    def variable(self, body: Body, name: str) -> Term:
-        """Return all values that the variables of this name have in a body."""
-        variables = self._evaluation(body)[0].variables.items()
-        return t.Choice([values for var, values in variables if var.name == name])
+    def variable(self, body: Body, var: Var) -> Term:
+        """Return all values that a variable of a body ever has."""
+        return self._evaluation(body)[0].variables[var]
 
     def function(self, body: Body) -> t.Function:
         """Return the parameters and the result of a body."""
@@ -112,7 +112,8 @@ class TermGraph:
             else:
                 calls.append((job.caller, job.node, job.node.args))
         for caller, node, args in calls:
-            if not _is_test(caller):
+            # A generic handler is also judged by the types that tests give it.
+            if body.handler.type_params or not _is_test(caller):
                 is_passed = position < len(args)
                 given = self.term(caller, args[position]) if is_passed else _default(body, position)
                 options.append(
@@ -162,11 +163,18 @@ class TermGraph:
             self._stores[key] = t.Shared(cache(load))
         return self._stores[key]
 
-    def rows(self, slot: n.Slot) -> Term:
-        """Return all that the program writes to a slot."""
+    def rows(self, slot: n.Slot, key_start: str) -> Term:
+        """Return all that the program writes to a slot, under keys that may start like this."""
         keys, rows = [], []
         for write in self.effects.on_slot(slot):
-            if write.name in ("set", "append") and write.args and not _is_test(write.body):
+            start = _key_start(write)
+            may_match = start.startswith(key_start) or key_start.startswith(start)
+            if (
+                write.name in ("set", "append")
+                and write.args
+                and not _is_test(write.body)
+                and may_match
+            ):
                 *key, row = (self.term(write.body, arg) for arg in write.args)
                 keys += key
                 rows.append(row)
@@ -183,6 +191,15 @@ class TermGraph:
 
 def _is_test(body: Body) -> bool:
     return body.is_test or body.cell.kind == "test"
+
+
+def _key_start(use: Operation) -> str:
+    """Return the constant start of an operation's key, followed by NUL if that is the whole key."""
+    key = use.args[0] if use.args and use.name != "append" else None
+    if not isinstance(key, n.Str):
+        return ""
+    start, brace, _ = key.value.partition("{")
+    return start if brace else f"{start}\0"
 
 
 def _default(body: Body, position: int) -> Term:
@@ -202,13 +219,14 @@ class _Operations:
     def _terms(self, nodes: Sequence[n.Node]) -> list[Term]:
         return [self._code.term(node) for node in nodes]
 
-    def _rows(self, node: n.Node, slot: n.Slot) -> Term:
-        rows = self._graph.stored(id(slot), partial(self._graph.rows, slot))
-        return t.Marked(rows, self._code.body, node, slot)
+    def _rows(self, use: Operation, slot: n.Slot) -> Term:
+        start = _key_start(use)
+        rows = self._graph.stored((id(slot), start), partial(self._graph.rows, slot, start))
+        return t.Marked(rows, use.body, use.node, slot)
 
     def name(self, node: n.Name) -> Value:
         use = self._graph.effects.at(self._code.body, node)
-        return value_of(self._rows(node, use.slot[1]) if use and use.slot else OWN)
+        return value_of(self._rows(use, use.slot[1]) if use and use.slot else OWN)
 
     def member(self, node: n.Field | n.Method) -> Value:
         use = self._graph.effects.at(self._code.body, node)
@@ -216,7 +234,7 @@ class _Operations:
             target = self._code.term(node.target)
             return value_of(member(target, node, self._terms(getattr(node, "args", ()))))
         self._terms(use.args)
-        rows = self._rows(node, use.slot[1])
+        rows = self._rows(use, use.slot[1])
         match use.name:
             case "keys":
                 return value_of(t.list_of(t.Part(rows, Step.KEY)))

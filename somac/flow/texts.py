@@ -125,7 +125,12 @@ class TextFinder:
             self._pending.update(self._readers[query])
 
     def _limited(self, texts: list[Text], known: int) -> list[Text]:
-        return _scattered(texts) if known + len(texts) > TEXTS_PER_VALUE else texts
+        return self._fewer(texts) if known + len(texts) > TEXTS_PER_VALUE else texts
+
+    def _fewer(self, texts: Iterable[Text]) -> list[Text]:
+        """Return few strings in place of many. Each source may then come first, as may the rest."""
+        pieces = (piece for text in texts for piece in text if not isinstance(piece, str))
+        return [(), *((piece,) for piece in dict.fromkeys(pieces))]
 
     def _present(self, query: Query) -> list[Text]:
         return [text for text in self._known(*query) if text != (ABSENT,)]
@@ -315,7 +320,7 @@ class TextFinder:
             longer = [self._normalized(text + end, path) for text in texts for end in endings]
             texts = list(dict.fromkeys(longer))
             if len(texts) > TEXTS_PER_VALUE or any(len(x) > PIECES_PER_TEXT for x in texts):
-                texts = _scattered(texts)
+                texts = self._fewer(texts)
             ended += (text for text in texts if self._has_ended(text, path))
             texts = [text for text in texts if not self._has_ended(text, path)]
             if not texts:
@@ -365,9 +370,3 @@ def _moved(path: Path, leaving: t.Invocation | None) -> Path:
         return Applied(applied.argument, leaving) if survives else Applied()
 
     return tuple(moved(x) if isinstance(x, Applied) else x for x in path)
-
-
-def _scattered(texts: Iterable[Text]) -> list[Text]:
-    """Return few strings in place of many. Each source may then come first, as may what follows."""
-    pieces = (piece for text in texts for piece in text if not isinstance(piece, str))
-    return [(), *((piece,) for piece in dict.fromkeys(pieces))]

@@ -8,7 +8,6 @@ Reading order, from the lowest layer up:
 2. `rules/`: the typing rules of each kind of expression.
 3. `origins`: follows a value back to the expressions that it is made from.
 4. `body_checker` and `program_types`: the traversal of a body and of a program.
-5. `uses/`: traces typed values to their uses, and finds the types that are lost on the way.
 6. `units`: the units of times and durations.
 7. `refinements`: what generated code may assume of a value beyond its type.
 """

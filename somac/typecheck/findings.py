@@ -88,7 +88,6 @@ class NodeFacts:
     stored_calls: set[int] = field(default_factory=set)  # of lambdas that a step has stored
     named_rows: dict[int, tuple[n.Expr, ...]] = field(default_factory=dict)  # untyped, by a name
     sent: set[int] = field(default_factory=set)  # the values that leave the program
-    encoded: set[int] = field(default_factory=set)  # in a URL of `markup`; see `encoded_urls.py`
     too_deep: set[int] = field(default_factory=set)  # nested too deeply to be typed
 
     def reset(self, node: n.Node) -> None:

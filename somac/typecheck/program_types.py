@@ -17,7 +17,6 @@ from . import model as t
 from .body_checker import BodyChecker
 from .context import BodyContext
 from .conversions import Conversion
-from .encoded_urls import note_url_values
 from .findings import (
     INVALID_LITERAL,
     MISMATCH,
@@ -34,6 +33,7 @@ from .rules.operators import compared_enums, time_function
 from .rules.record_sizes import has_byte_size
 from .rules.sequential_types import SequentialTypes
 from .signatures import Signatures
+from .url_values import note_url_maps
 
 
 @per_program
@@ -109,7 +109,7 @@ class ProgramTypes:
                 self.mismatches += self._callback(job.callee, job.done, result)
                 self.mismatches += self._callback(job.callee, job.failed, t.MAP)
         if only is None:
-            note_url_values(self.signatures, self.facts)
+            note_url_maps(self.signatures, self.facts)
         if program.sequential is not None:
             self.mismatches += (x for x in reading.mismatches if program.is_in_workflow(x.span))
 

@@ -1,6 +1,6 @@
 """Decides whether runs and jobs may store a secret, and whether the compiler can encrypt them."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from typing import NamedTuple
 
 from ..analyses.protected_flow import job_bodies
@@ -18,7 +18,7 @@ from ..resolve.code.jobs import is_unique, job_calls, job_targets
 from ..typecheck.rules.suspensions import Suspension
 
 
-def stored_secret(sequential: Program, body: Body, variables: Iterable[str]) -> str:
+def stored_secret(sequential: Program, body: Body, variables: Container[str]) -> str:
     """Return the source of a secret in a workflow's stored variables, jobs or errors, or ""."""
     flow = secret_flow(sequential)
     sources = [flow.in_variables(body, variables)]

@@ -35,8 +35,7 @@ EXCEPTIONS = {
         symbolic/builtin_calls._COUNTED""",
     "each has its own rule for types": """
         rules/orders.AGGREGATES
-        typecheck/units.SELECTORS typecheck/units._KEEP_UNIT
-        uses/result_sources._COMBINING""",
+        typecheck/units.SELECTORS typecheck/units._KEEP_UNIT""",
     "each has its own expansion, plan, generated code or part of the runtime": """
         data_flow/rule_aggregates._ROW_BY_ROW data_flow/rule_aggregates._TOTALS
         data_flow/rule_reads._SELECTIONS expansion/form_records.(NEW_FORM,BIND_FORM)
@@ -48,7 +47,7 @@ EXCEPTIONS = {
         data/exposed_fields._SENT_ARGUMENT plan/scan_advice._TEXT_TESTS
         rules/literal_parsers._ENCODERS storage/id_uses._FROM_THE_END storage/id_uses._NEW_ITEMS
         traps/calls._MISREAD traps/calls.check_calls
-        traps/misread_values._NEED_STRINGS typecheck/encoded_urls._RECODING
+        traps/misread_values._NEED_STRINGS analyses/encoded_urls._RECODING
         traps/addresses._NUMERIC_URL types/time_units._TAKE_COUNTS""",
 }
 """The constants and functions that may have a list, by the reason."""

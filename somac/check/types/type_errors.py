@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from ...analyses.encoded_urls import encoded_urls
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.source import Source, Span
 from ...typecheck.findings import (
@@ -42,7 +43,8 @@ def with_type_errors(
             result.append(_type_error(mismatch))
         else:
             result[advised[line]] = replace(found[advised[line]], code=mismatch.kind, kind="type")
-    traps = [trap for trap in context.types.traps if trap.message] + lost
+    traps = [trap for trap in context.types.traps if trap.message]
+    traps += encoded_urls(context.program).traps + lost
     return result + [_diagnostic(trap) for trap in traps if _line(trap.node.site) not in reported]
 
 

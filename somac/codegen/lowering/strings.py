@@ -5,6 +5,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from ...analyses.encoded_urls import encoded_urls
 from ...frontend import nodes as n
 from ...resolve.web.html_contexts import UNWRITTEN, Interpolation, Link, read_template
 from ..analysis import kinds as k
@@ -66,7 +67,7 @@ def _escaped(lowering: Lowering, part: Interpolation, ex: PyExpr) -> list[str | 
 def _value(lowering: Lowering, part: Interpolation, ex: PyExpr) -> PyExpr:
     if ex.kind in INTS:
         return ex
-    escape = part.escaping(id(part.hole.expr) in lowering.types.facts.encoded)
+    escape = part.escaping(id(part.hole.expr) in encoded_urls(lowering.routines.program).encoded)
     return PyExpr(f"{lowering.use('std')}.{escape}({ex.text})", form=Form.TO_STRING)
 
 

@@ -10,6 +10,7 @@ therefore lists all that lowering reads of the whole program.
 
 from collections.abc import Iterator, Sequence
 
+from ...analyses.encoded_urls import encoded_urls
 from ...analyses.file_uses import file_uses
 from ...analyses.protected_flow import protected_flow
 from ...check.storage.affinity import has_links
@@ -71,6 +72,7 @@ class Summaries:
         tables += map(
             dict.fromkeys, (granted_statements(program), file_uses(program).waiting_reads)
         )
+        tables.append(dict.fromkeys(encoded_urls(program).encoded))
         for number, table in enumerate(tables):
             for node, decision in table.items():
                 self._decisions.setdefault(node, []).extend((number, decision))

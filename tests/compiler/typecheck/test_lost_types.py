@@ -1,11 +1,14 @@
 """`Any` never arises silently: where a lost type would change a result, `check` says so."""
 
 from functools import partial
+from unittest.mock import patch
 
 import pytest
 
+from somac.analyses.lost_types.hidden_types import HiddenTypes
 from somac.check import check
 from somac.cli import run_command
+from somac.flow.origins import OriginFinder
 from somac.frontend.ast_walk import walk
 from somac.frontend.base.limits import TYPE_SIZE, TYPED_DEPTH, UNION_MEMBERS
 from somac.frontend.diagnostics import Severity
@@ -13,8 +16,7 @@ from somac.load import load, load_text
 from somac.manifest import Manifest
 from somac.resolve.code.callgraph import call_graph
 from somac.typecheck import infer
-from somac.typecheck.origins import Part
-from somac.typecheck.uses.hidden_types import HiddenTypes
+from tests.compiler.flow.flow_ways import WAYS, codes_through
 from tests.compiler.typecheck.typed_programs import running
 from tests.compiler.typecheck.untyped_results import untyped_results
 from tests.support.paths import ROOT
@@ -464,7 +466,10 @@ def test_a_recursion_over_many_fields_is_followed_in_bounded_work():
     hidden = HiddenTypes(infer(program))
     (body,) = (body for body in call_graph(program).bodies if body.name == "_walk")
     read = next(node for node in walk(body.root) if getattr(node, "name", "") == "at")
-    assert len(list(hidden.traced([Part(body, read)]))) < 5_000
+    real = OriginFinder._find
+    with patch.object(OriginFinder, "_find", autospec=True, side_effect=real) as find:
+        hidden.of(body, read)
+    assert find.call_count < 5_000
     assert "takes a time" in reported("_walk({ f3: lines[0] })", helper)[0].message
 
 
@@ -634,3 +639,11 @@ def test_a_patch_of_an_untyped_field_keeps_its_wire_name():
     assert "A467" not in {diagnostic.code for diagnostic in check(program, Manifest())}
     with running(source) as app:
         assert app.Shop.run() == '{"extraData": 2, "edits": 1}'
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_a_lost_type_is_followed_in_every_way_and_its_neighbour_is_not(way):
+    time, use = 'datetime("2030-01-01T00:00:00Z")', "print(y + 1d)"
+    parts = {"of_type": "Any", "sections": "on _hide(value: Any) -> Any { value }"}
+    assert "A467" in codes_through(way, f"_hide({time})", "_hide(1)", use, **parts)
+    assert "A467" not in codes_through(way, "_hide(1)", f"_hide({time})", use, **parts)

@@ -6,6 +6,7 @@ import re
 import pytest
 
 from tests.runtime.markup.marked_programs import app_of, codes
+from tests.compiler.flow.flow_ways import WAYS, codes_through
 
 PROGRAM = """cell type Link { query: String }
 cell type Filter [camel_case] { part_name: String, page: Int? }
@@ -50,6 +51,9 @@ LINKS = [
     ("/p?a=1&{q}#{q}", "let q = Filter { part_name: v }", "/p?a=1&partName=@#partName=@"),
     ("{base}&{q}", 'let base = "/p?a=1"\nlet q = { v }', "/p?a=1&v=@"),
     ("/p?{v}#{v}", "", "/p?@#@"),
+    ("/p?{q}", "let q = _query(v)\nprint(q)\nq = v", "/p?@"),
+    ("/p?{q}", 'let q = ""\nfor e in { "{v}": _query(v) } { q = e.key }', "/p?@"),
+    ("/p?{q}", 'let q = join([_query(v)], "&")', "/p?q=@"),
     ("/p?q={url_decode(url_encode(v))}", "", "/p?q=@"),
     ("/in?next={back}", 'let back = "/p?" + _query(v)', f"/in?next=%2Fp%3Fq%3D{TWICE}"),
     ("/in?state={url_encode(_query(v))}", "", f"/in?state=q%3D{TWICE}"),
@@ -74,7 +78,7 @@ def test_each_value_is_encoded_once(address, before, expected):
         ("/p?{q}", 'let q = "{_query(v)}&raw={v}"', ""),
         ("/p?{q}", 'let q = if v == "" { v } else { _query(v) }', ""),
         ("/p?{q}", 'let q = join([_query(v), v], "&")', ""),
-        ("/p?{q}", "let q = _query(v)\nq = from_json(v)", ""),
+        ("/p?{q}", 'let q = _query(v)\nif v == "" { q = from_json(v) }', ""),
         ("/p?{links[1]?.query}", "links.set(1, { query: _query(v) })", ""),
         ("/p?state={_query(v)}", "", ""),
         ("/p?{q}", 'let q = regex_replace(_query(v), "&p=.*", "")', ""),
@@ -84,12 +88,24 @@ def test_each_value_is_encoded_once(address, before, expected):
         ("", "[_anchor(_query(v)), _anchor(v)]", ANCHOR),
         ("", "anchor(_query(v))", ANCHOR.replace("_anchor", "anchor")),
         ("", "_anchor(_query(v))\nlater _anchor(v)", ANCHOR),
-        (
-            "",
-            """for e in { "{v}": _query(v) } { print(markup("<a href='?{e.key}'>")) }""",
-            "",
-        ),
     ],
 )
 def test_a_value_that_may_be_either_is_an_error(address, before, helpers):
     assert "E593" in codes(source(address, before, helpers))
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_a_mixed_value_is_followed_in_every_way_and_its_neighbour_is_not(way):
+    mixed, use = "url_encode(given) + given", """print(markup("<a href='/p?{y}'>"))"""
+    assert "E593" in codes_through(way, mixed, "given", use)
+    assert "E593" not in codes_through(way, "given", mixed, use)
+
+
+def test_the_number_of_optional_parts_does_not_hide_text():
+    names = [f"p{at}" for at in range(20)]
+    params = ", ".join(f"{name}: String" for name in names)
+    parts = " + ".join(f'(if {name} == "" {{ "" }} else {{ "&" + {name} }})' for name in names)
+    helper = f"on _all({params}) -> String {{ {parts} }}"
+    for last, is_mixed in (("_query(v)", False), ("v", True)):
+        call = f"let q = _all({'_query(v), ' * 19}{last})"
+        assert ("E593" in codes(source("/p?{q}", call, helper))) == is_mixed

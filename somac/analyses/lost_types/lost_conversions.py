@@ -10,10 +10,10 @@ from functools import cached_property
 
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children
-from .. import model as t
-from ..context import BodyContext
-from ..model import Type
-from ..rules.operators import ORDERINGS
+from ...typecheck import model as t
+from ...typecheck.context import BodyContext
+from ...typecheck.model import Type
+from ...typecheck.rules.operators import ORDERINGS
 
 
 class NumberUses:

@@ -11,28 +11,37 @@ from collections.abc import Iterator
 from functools import cached_property
 from itertools import product
 
+from ...flow.terms import Step
 from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import ROW_STREAMS, has_trait
 from ...frontend.program import Program
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
-from .. import model as t
-from ..context import BodyContext, quoted
-from ..conversions import is_widened
-from ..findings import RESETTING_PATCH, UNTYPED_WIRE, Trap
-from ..model import Type
-from ..origins import DEEP, EACH, Part, Path
-from ..program_types import ProgramTypes, infer_sequentially
-from ..rules.field_names import declared_rows
-from ..rules.generics import given_types, unconverted_record
-from ..rules.members import positional_index
-from ..rules.operators import ORDERINGS, compared_enums, time_function
-from ..rules.orders import DIRECTIONS, KEYED, has_typed_items, is_ordered, sort_keys, typed_fields
-from ..rules.record_equality import ignored_fields
+from ...typecheck import model as t
+from ...typecheck.context import BodyContext, quoted
+from ...typecheck.conversions import is_widened
+from ...typecheck.findings import RESETTING_PATCH, UNTYPED_WIRE, Trap
+from ...typecheck.model import Type
+from ...typecheck.program_types import ProgramTypes, infer_sequentially
+from ...typecheck.rules.field_names import declared_rows
+from ...typecheck.rules.generics import given_types, unconverted_record
+from ...typecheck.rules.members import positional_index
+from ...typecheck.rules.operators import ORDERINGS, compared_enums, time_function
+from ...typecheck.rules.orders import (
+    DIRECTIONS,
+    KEYED,
+    has_typed_items,
+    is_ordered,
+    sort_keys,
+    typed_fields,
+)
+from ...typecheck.rules.record_equality import ignored_fields
 from .hidden_types import HiddenTypes
 from .lost_conversions import NumberUses
 from .stored_reads import stored_reads
 
+Path = tuple[str | Step, ...]
 LOST_TYPE = "A467"
 _CAUSE = "because its type was lost on the way here"
 _FIX = (
@@ -73,7 +82,7 @@ def _untyped_paths(kind: Type, path: Path = ()) -> Iterator[Path]:
             yield from _untyped_paths(field, (*path, name))
     elif not kind.is_response:
         for inner in t.inner_types(kind):
-            yield from _untyped_paths(inner, path if kind.members else (*path, EACH))
+            yield from _untyped_paths(inner, path if kind.members else (*path, Step.ANY))
 
 
 class _Operations:
@@ -87,8 +96,8 @@ class _Operations:
         self._facts, self._declarations, self._type = types.facts, types.declarations, types.of
         self._nodes = self.context.resolution.nodes(body)
 
-    def _hidden_in(self, node: n.Node, *path: str) -> list[Type]:
-        return self._hidden.of(Part(self._body, node, path))
+    def _hidden_in(self, node: n.Node, *path: str | Step) -> list[Type]:
+        return self._hidden.of(self._body, node, *path)
 
     def traps(self) -> Iterator[Trap]:
         """Yield the findings, of which a node may have several."""
@@ -130,16 +139,20 @@ class _Operations:
         if op in ("==", "!="):
             yield from self._comparison(left, right)
         elif op in ("+", "-", *ORDERINGS):
-            start = Part(self._body, left)
-            origins = [start] if is_binary else self._hidden.origins.of_variable(start)
-            lefts = self._hidden.of(*origins) if _is_inexact(before) else []
+            lefts = self._left_operands(left) if _is_inexact(before) else []
             for sides in product(lefts or [before], self._hidden_in(right) or compiled[1:]):
                 if time_function(op, *sides) not in (None, time_function(op, *compiled)):
                     yield _lost(node, f"`{node.op}` takes a time for a String")
                 if compared_enums(op, *sides) and not compared_enums(op, *compiled):
                     yield _lost(node, f"`{node.op}` cannot order these variants")
 
-    def _comparison(self, left: n.Node, right: n.Node, *path: str) -> Iterator[Trap]:
+    def _left_operands(self, left: n.Node) -> list[Type]:
+        if isinstance(left, n.Assign) and (var := self.context.scopes.var(left)):
+            values = self._hidden.graph.variable(self._body, var)
+            return [found.type for found in self._hidden.in_term(values)]
+        return self._hidden_in(left)
+
+    def _comparison(self, left: n.Node, right: n.Node, *path: str | Step) -> Iterator[Trap]:
         """Report a record that is compared with a Map, which may lack its optional fields."""
         if (
             self._type(right).kind in (*t.SCALARS, "Unit")
@@ -193,7 +206,7 @@ class _Operations:
             yield from self._nested_patches(last)
         elif name in ("contains", "index_of") and self._type(rows).kind != "String":
             if _is_inexact(self._type(rows)) or _is_inexact(self._type(last)):
-                yield from self._comparison(rows, last, EACH)
+                yield from self._comparison(rows, last, Step.ANY)
         else:
             yield from self._rows(call, rows)
 
@@ -202,10 +215,12 @@ class _Operations:
         name, is_alone = call.name, len(call.args) == 1
         is_inexact = _is_inexact(self._type(rows).element)
         if name == "sort" and is_inexact and not has_typed_items(self._type(rows)):
-            if any(has_typed_items(t.list_of(item)) for item in self._hidden_in(rows, EACH)):
+            if any(has_typed_items(t.list_of(item)) for item in self._hidden_in(rows, Step.ANY)):
                 yield _lost(call, "`sort` orders variants and Lists as untyped data")
         elif name == "distinct" and is_inexact and is_alone:
-            items = [] if id(rows) in self._facts.last_conversions else self._hidden_in(rows, EACH)
+            items = (
+                [] if id(rows) in self._facts.last_conversions else self._hidden_in(rows, Step.ANY)
+            )
             if any(ignored_fields(self._declarations, *pair) for pair in product(items, items)):
                 effect = "keeps the duplicates that only lack a record's optional fields"
                 yield _lost(rows, f"`{quoted(rows)}` {effect}")
@@ -229,19 +244,18 @@ class _Operations:
         if call.name == "sort_by":
             keys = [key.by for key in sort_keys(self._declarations, call.args, self._type)]
         if any(literal_string(x) is None and self._type(x).kind != "Lambda" for x in keys):
-            for row in self._hidden_in(rows, EACH):
+            for row in self._hidden_in(rows, Step.ANY):
                 names.update(self._declarations.fields(row) or ())
         return names - DIRECTIONS.keys()
 
     def _written_fields(self, rows: n.Expr, field: str) -> Iterator[Type]:
         """Yield the types of a field. A default such as `row.name ?? ""` declares no order."""
-        for part, kinds in self._hidden.traced([Part(self._body, rows, (EACH, field))]):
-            for kind in kinds:
-                if part.path or kind.kind != "String" or kind.format or kind.ref:
-                    yield kind
+        for _, path, kind in self._hidden.traced(self._body, rows, (Step.ANY, field)):
+            if path or kind.kind != "String" or kind.format or kind.ref:
+                yield kind
 
     def _computed_name(self, name: n.Node, lists: tuple[n.Expr, ...]) -> Iterator[Trap]:
-        for item in (*self._hidden_in(rows, EACH) for rows in lists):
+        for item in (*self._hidden_in(rows, Step.ANY) for rows in lists):
             if rows := declared_rows(self.context, item):
                 if any(field != wire for field, wire in rows.wire_names.items()):
                     yield _lost(name, f"`{quoted(name)}` cannot be a wire name")
@@ -279,11 +293,10 @@ class _Operations:
         """Report an untyped Decimal or Float that may be an Int, such as the sum of no rows."""
         if not self._numbers.may_be_int(node):
             return
-        for part, kinds in self._hidden.traced([Part(self._body, node)]):
-            is_operand = not part.path and part.body.root is self._body.root  # as in `row.n * 1.5`
-            for kind in filter(is_widened, () if is_operand else kinds):
-                if self._numbers.need_conversion(node, kind):
-                    yield _lost(node, f"`{quoted(node)}` is not converted to {kind.present}")
+        for body, path, kind in self._hidden.traced(self._body, node):
+            is_operand = not path and body.root is self._body.root  # as in `row.n * 1.5`
+            if not is_operand and is_widened(kind) and self._numbers.need_conversion(node, kind):
+                yield _lost(node, f"`{quoted(node)}` is not converted to {kind.present}")
 
     @cached_property
     def _numbers(self) -> NumberUses:
@@ -296,13 +309,14 @@ class _Operations:
         if not layouts.renamed or UNTYPED_WIRE in self._reported or is_restored:
             return
         for path in _untyped_paths(self._type(value)):
-            for kind in self._hidden_in(value, *path, DEEP):
+            for kind in self._hidden_in(value, *path, Step.CONTENT):
                 if not layouts.renamings(layouts.of(kind)) <= layouts.renamings(layout):
                     yield _lost(value, f"`{quoted(value)}` is sent without its wire names")
 
     def _route_results(self) -> Iterator[Trap]:
         if t.has_untyped_part(self._declarations.result(self._body)):
             layout = self.context.signatures.layouts.get(id(self._body.root), "")
-            for result in self._hidden.origins.results(Part(self._body, self._body.root)):
-                for leaf, _ in self.context.results(result.node):
+            own = walk(self._body.root, lambda node: not isinstance(node, n.Lambda))
+            for result in (self._body.root, *(x.value for x in own if isinstance(x, n.Return))):
+                for leaf, _ in self.context.results(result):
                     yield from self._wire_names(leaf, layout)

@@ -27,10 +27,11 @@ from ..frontend.program import Program, sections
 from ..resolve.stored.runtime_types import runtime_type
 from ..resolve.stored.type_facts import codecs_for
 from ..resolve.web.html_contexts import Interpolation, Link, read_template
-from .conversions import Conversion
-from .model import Type
-from .program_types import infer
-from .rules.orders import enums_in, has_typed_items, key_count, named_fields, sort_keys
+from ..typecheck.conversions import Conversion
+from ..typecheck.model import Type
+from ..typecheck.program_types import infer
+from ..typecheck.rules.orders import enums_in, has_typed_items, key_count, named_fields, sort_keys
+from .encoded_urls import encoded_urls
 
 _FIELD_READERS: dict[str, Callable[[Value, str], Value]] = {
     "entry": ops.entry,
@@ -118,7 +119,9 @@ class CheckedConstant:
                 return std.joined_url(*map(rendered, part.pieces))
             if isinstance(part, str):
                 return part
-            return _escaped(part, value(part.hole), self._types.facts.encoded)
+            return _escaped(
+                part, value(part.hole), encoded_urls(self._types.declarations.program).encoded
+            )
 
         return std.markup("".join(map(rendered, template.parts)))
 

@@ -4,15 +4,16 @@ A lambda is stored as the String "<lambda>", and the result of a `try` without i
 `suspensions.py` marks their types as `stored`. An untyped value is followed back across the step.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterator
 
+from ...flow.terms import Marked
+from ...flow.texts import CONTENT
 from ...frontend import nodes as n
-from .. import model as t
-from ..context import BodyContext, quoted
-from ..findings import NOT_STORED, Trap
-from ..model import Type
-from ..origins import DEEP, Part
-from ..rules.suspensions import Suspension, has_lambda
+from ...typecheck import model as t
+from ...typecheck.context import BodyContext, quoted
+from ...typecheck.findings import NOT_STORED, Trap
+from ...typecheck.model import Type
+from ...typecheck.rules.suspensions import Suspension, has_lambda
 from .hidden_types import HiddenTypes
 
 
@@ -32,14 +33,15 @@ def stored_reads(context: BodyContext, hidden: HiddenTypes) -> Iterator[Trap]:
 
 
 def _reads_lambda(context: BodyContext, hidden: HiddenTypes, node: n.Node) -> bool:
-    if not isinstance(node, n.Name | n.Call) or context.scopes.var(node) is None:
+    if not isinstance(node, n.Name | n.Call) or (var := context.scopes.var(node)) is None:
         return False
     if id(node) in context.facts.stored_calls or _has_stored_lambda(context.type(node)):
         return True
     if isinstance(node, n.Name) and not t.has_untyped_part(context.type(node)):
         return False
-    origins = hidden.origins.of_variable(Part(context.body, node, (DEEP,)))
-    return _crosses_step(context, node, hidden.traced(origins), has_lambda)
+    values = hidden.graph.variable(context.body, var)
+    is_lost = any(has_lambda(found.type) for found in hidden.in_term(values, CONTENT))
+    return is_lost and _crosses_step(context, node, hidden.on_the_way(values, CONTENT))
 
 
 def _has_stored_lambda(kind: Type) -> bool:
@@ -56,22 +58,16 @@ def _reads_failure(context: BodyContext, hidden: HiddenTypes, node: n.Node) -> b
         case _:
             return False
     if (compiled := context.type(outcome)).kind in ("Any", "Map"):
-        traced = hidden.traced([Part(context.body, outcome)])
-        return _crosses_step(context, node, traced, lambda kind: kind.is_outcome)
+        if not any(kind.is_outcome for kind in hidden.of(context.body, outcome)):
+            return False
+        way = hidden.on_the_way(hidden.graph.term(context.body, outcome), ())
+        return _crosses_step(context, node, way)
     return any((option.fields or {}).get("error", t.ANY).stored for option in compiled.options)
 
 
-def _crosses_step(
-    context: BodyContext,
-    use: n.Node,
-    traced: Iterable[tuple[Part, list[Type]]],
-    is_lost: Callable[[Type], bool],
-) -> bool:
-    """Return whether a step may lie between a use and the origin of a type that `is_lost`."""
-    origins = list(traced)
-    if not any(is_lost(kind) for _, kinds in origins for kind in kinds):
-        return False
-    own = [part.node.span.start for part, _ in origins if part.body.root is context.body.root]
+def _crosses_step(context: BodyContext, use: n.Node, way: list[Marked]) -> bool:
+    """Return whether a step may lie between a use and the expressions on its value's way."""
+    own = [mark.node.span.start for mark in way if mark.body.root is context.body.root]
     made, nodes = min(own, default=use.span.start), context.resolution.nodes(context.body)
     loops = (node.span for node in nodes if isinstance(node, n.For | n.While))
     around = [loop.end for loop in loops if made < loop.start <= use.span.start < loop.end]
