@@ -2,11 +2,10 @@
 
 from functools import partial
 
-from ..flow.origins import OriginFinder, Role
+from ..flow.origins import OriginFinder, Role, computed_from
 from ..flow.term_graph import term_graph
 from ..flow.terms import Origin
 from ..frontend import nodes as n
-from ..frontend.catalogue.builtins import Items, items_of
 from ..frontend.program import Program, per_program
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import literal_string
@@ -58,10 +57,6 @@ def _role(program: Program, origin: Origin) -> Role:
             return Role.SOURCE | Role.PASSAGE if is_tested else Role.PASSAGE
         case n.Field(owner, name):
             is_made = is_date_part(infer(program).of(owner), name)
-        case n.Binary(operator):
-            is_made = operator != "??"
-        case n.Call(args=args) if mark.builtin:
-            is_made = items_of(mark.builtin, len(args)) is not Items.ONE
         case _:
-            is_made = isinstance(mark.node, n.Str | n.ListLit)
+            is_made = computed_from(origin) is not None
     return Role.SOURCE if is_made and not origin.path else Role.PASSAGE

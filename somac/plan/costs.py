@@ -11,6 +11,7 @@ from somart.core.model.query_joins import JOIN_ROWS_PER_KEY
 from somart.core.model.query_plan import Access, Layout, Plan, equality_ranges, shape_of
 
 from ..analyses.file_uses import file_uses
+from ..analyses.rule_checks import is_checked_by_change, parts_reading
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
 from ..frontend.base.limits import COSTED_CALLS
@@ -29,7 +30,6 @@ from ..resolve.code.effects import Operation
 from ..resolve.code.jobs import batched_jobs, is_outside, is_unique, job_calls
 from ..resolve.code.name_resolution import FoundSlot, LocalCall
 from ..resolve.data_flow.rule_aggregates import balances
-from ..resolve.data_flow.rule_checks import is_checked_by_change, parts_reading
 from ..resolve.data_flow.rule_reads import Read, RuleReads
 from ..typecheck.rules.orders import KEYED
 from .amounts import ONE, ZERO, Amount, Amounts, Bound, Symbol, capacity_of, largest

@@ -9,6 +9,7 @@ from somart.core.model.query import IN
 from somart.core.model.query_joins import PARTNER_STEPS
 from somart.core.model.query_plan import Fold, Index, Plan, Route, intersected_column
 
+from ..analyses.rule_checks import checked_parts
 from ..check.storage.query_costs import cost_verdicts
 from ..check.storage.shard_routing import routings
 from ..frontend import nodes as n
@@ -25,7 +26,6 @@ from ..resolve.annotations.slot_annotations import slot_annotations
 from ..resolve.annotations.unique_fields import unique_fields
 from ..resolve.code.bodies import Body
 from ..resolve.code.name_resolution import FoundSlot
-from ..resolve.data_flow.rule_checks import checked_parts
 from .read_statements import statement_verdicts
 from .slot_locks import slot_locks
 

@@ -6,10 +6,9 @@ Reading order, from the lowest layer up:
 
 1. `model`, `declarations` and `context`: types, and the state of checking one body.
 2. `rules/`: the typing rules of each kind of expression.
-3. `origins`: follows a value back to the expressions that it is made from.
-4. `body_checker` and `program_types`: the traversal of a body and of a program.
-6. `units`: the units of times and durations.
-7. `refinements`: what generated code may assume of a value beyond its type.
+3. `body_checker` and `program_types`: the traversal of a body and of a program.
+4. `units`: the units of times and durations.
+5. `refinements`: what generated code may assume of a value beyond its type.
 """
 
 from .program_types import ProgramTypes, infer

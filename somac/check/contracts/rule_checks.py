@@ -7,14 +7,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from ...frontend import nodes as n
-from ...frontend.declarations.foreign_keys import REFERENCES
-from ...frontend.diagnostics import Diagnostic
-from ...frontend.program import Program, sections
-from ...frontend.text_edits import Edit
-from ...plan.pipelines import pipelines_of
-from ...plan.references import referring_columns
-from ...resolve.data_flow.rule_checks import (
+from ...analyses.rule_checks import (
     PROVED,
     SCAN,
     UNCHECKED,
@@ -25,6 +18,13 @@ from ...resolve.data_flow.rule_checks import (
     scans,
     unfollowed,
 )
+from ...frontend import nodes as n
+from ...frontend.declarations.foreign_keys import REFERENCES
+from ...frontend.diagnostics import Diagnostic
+from ...frontend.program import Program, sections
+from ...frontend.text_edits import Edit
+from ...plan.pipelines import pipelines_of
+from ...plan.references import referring_columns
 from ...resolve.data_flow.rule_reads import rule_reads
 from ..context import CheckContext, error
 

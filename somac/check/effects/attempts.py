@@ -9,6 +9,7 @@ A `try` checks the foreign keys and enforced rules when it ends, and so before t
 from collections.abc import Iterator, Sequence
 from itertools import islice, product
 
+from ...analyses.rule_checks import checked_rules
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
 from ...frontend.catalogue.builtins import Effect
@@ -16,7 +17,6 @@ from ...frontend.declarations.foreign_keys import REFERENCES
 from ...frontend.diagnostics import Diagnostic
 from ...resolve.code.bodies import Body, rule_body
 from ...resolve.code.effects import Operation
-from ...resolve.data_flow.rule_checks import checked_rules
 from ...resolve.data_flow.rule_reads import RuleReads, rule_parts
 from ..context import CheckContext, error
 

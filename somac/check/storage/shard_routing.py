@@ -9,6 +9,7 @@ from collections.abc import Hashable, Iterable, Iterator
 from itertools import combinations, takewhile
 from typing import Any, NamedTuple
 
+from ...analyses.rule_checks import checked_rules
 from ...frontend import nodes as n
 from ...frontend.base.limits import SHARD_KEYS_TRACKED
 from ...frontend.catalogue.builtins import Effect
@@ -32,7 +33,6 @@ from ...resolve.code.callgraph import CallEdge, call_graph
 from ...resolve.code.effects import Operation, effects_of
 from ...resolve.code.jobs import JobCall, is_unique, job_calls
 from ...resolve.code.name_resolution import FoundSlot
-from ...resolve.data_flow.rule_checks import checked_rules
 from ...resolve.data_flow.rule_reads import Read, rule_reads
 from .shard_keys import (
     VARYING,

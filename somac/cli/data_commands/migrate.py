@@ -26,6 +26,7 @@ lazy from somart.postgres.database_checks import check_program
 from ...frontend.base.gc_pause import gc_paused
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stderr, print_stdout, progress
+lazy from ...analyses.rule_checks import PROVED, is_checked
 lazy from ...data.access_findings import SIGN_IN_AGAIN, has_guards
 lazy from ...data.background_findings import reads_job_results
 lazy from ...data.data_check import DataCheck
@@ -39,7 +40,6 @@ lazy from ...frontend.linking.migration_files import as_written
 lazy from ...frontend.nodes import DataRule
 lazy from ...frontend.program import Program, sections
 lazy from ...properties.data_rules import has_manifest_properties, has_properties
-lazy from ...resolve.data_flow.rule_checks import PROVED, is_checked
 lazy from ...verify.scheduler.rule_verification import assumptions_of
 lazy from ..pipeline.certificate_cache import cached_verdicts, store_verdicts
 lazy from ..pipeline.compile_pipeline import (

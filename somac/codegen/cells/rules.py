@@ -18,6 +18,7 @@ from somart.core.model.rule_spec import (
     RuleSpec,
 )
 
+from ...analyses.rule_checks import is_checked, is_checked_by_change
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
 from ...frontend.catalogue.builtins import Effect
@@ -38,7 +39,6 @@ from ...resolve.data_flow.rule_aggregates import (
     required_tests,
     shared_aggregates,
 )
-from ...resolve.data_flow.rule_checks import is_checked, is_checked_by_change
 from ...resolve.data_flow.rule_reads import Read, RuleReads, rule_parts
 from ...resolve.stored.meaning import condition_digest
 from ...resolve.stored.shard_fields import shard_field

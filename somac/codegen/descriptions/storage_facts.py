@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
+from ...analyses.field_habits import field_habits
 from ...analyses.id_flow import id_sources, seeded_id_tables
 from ...frontend.program import Program
 from ...resolve.code.jobs import job_calls
-from ...resolve.data_flow.field_habits import field_habits
 from ...resolve.stored.stored_forms import translation_facts
 from ...resolve.stored.stored_names import stored_names
 from ...resolve.stored.type_facts import type_facts

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from itertools import count
 
+from ...analyses.rule_checks import checked_rules
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import HIGHER_ORDER, has_trait
 from ...frontend.expansion.builtin_types import has_tuple_keys
@@ -21,7 +22,6 @@ from ...resolve.code.each_loops import has_each
 from ...resolve.code.jobs import internal_handlers
 from ...resolve.code.name_resolution import FoundSlot, Target, resolve
 from ...resolve.code.scopes import Scopes
-from ...resolve.data_flow.rule_checks import checked_rules
 from ...resolve.stored.backfills import backfills_of
 from ...typecheck import infer
 from .names import ProgramNames

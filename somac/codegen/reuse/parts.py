@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+from ...analyses.rule_checks import parts_reading
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import Effect
@@ -22,7 +23,6 @@ from ...resolve.batched_reads import batched_reads, calls_stored_lambda
 from ...resolve.code.bodies import Body, all_bodies
 from ...resolve.code.effects import effects_of
 from ...resolve.code.jobs import job_calls
-from ...resolve.data_flow.rule_checks import parts_reading
 from ..cells.cell_modules import CellModules, file_name
 from ..lowering import ModuleContext
 from ..naming.routines import Routine

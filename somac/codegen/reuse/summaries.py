@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from ...analyses.encoded_urls import encoded_urls
 from ...analyses.file_uses import file_uses
 from ...analyses.protected_flow import protected_flow
+from ...analyses.rule_checks import is_checked
 from ...check.storage.affinity import has_links
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
@@ -34,7 +35,6 @@ from ...resolve.code.call_syntax import calls
 from ...resolve.code.jobs import batched_jobs
 from ...resolve.code.name_resolution import FoundSlot
 from ...resolve.data_flow.fresh_keys import inserting_handlers
-from ...resolve.data_flow.rule_checks import is_checked
 from ...resolve.stored.meaning import condition_digest
 from ...resolve.web.download_checks import granted_statements
 from ...resolve.web.error_statuses import rolls_back_on_error

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Literal, NamedTuple
 
+from ...analyses.rule_checks import CommitCheck, commit_check
 from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
 from ...frontend.declarations.foreign_keys import REFERENCES
@@ -16,7 +17,6 @@ from ...frontend.source import Source
 from ...manifest import Manifest
 from ...properties.data_rules import named_states, possible_title, state_rules
 from ...resolve.access.policies import RowPolicy, policies_of
-from ...resolve.data_flow.rule_checks import CommitCheck, commit_check
 from .influence import Influence, users_of
 from .machines.state_graph import state_names
 

@@ -8,6 +8,7 @@ import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from ...analyses.rule_checks import is_checked
 from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import REFERENCES
 from ...frontend.program import Program, sections, stated_rules
@@ -19,7 +20,6 @@ from ...properties.data_rules import (
 )
 from ...resolve.access.policies import policies_of
 from ...resolve.annotations.scale_settings import consistency_of
-from ...resolve.data_flow.rule_checks import is_checked
 from ...resolve.data_flow.rule_reads import rule_reads
 from ..model_checker.machines.waiting_states import LIVENESS
 from ..model_checker.results.findings import (

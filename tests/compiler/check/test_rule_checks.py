@@ -2,13 +2,13 @@
 
 import pytest
 
+from somac.analyses.rule_checks import CommitCheck, commit_check
 from somac.check import check
 from somac.frontend import nodes as n
 from somac.frontend.program import sections
 from somac.frontend.text_edits import apply_edits
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.resolve.data_flow.rule_checks import CommitCheck, commit_check
 
 SHOP = """cell type Hold { quota: Int, seats: Int, weight: Float, code: String, other: Int? }
 cell type Quota { id: Int, taken: Int, open: Bool, load: Float, tag: Int? }
@@ -147,6 +147,8 @@ def outcome_of_write(write, rule=SAME_CURRENCY, source=ORDERS):
         "let order = _order(id)  order = { ...order, note: given.note }  _save(order)",
         'for o in orders.values |> filter(o => o.note == "") { _save({ ...o, note: "a" }) }',
         "orders.delete(id)",
+        "let f = o => o  print(f(given))  _save(f(_order(id)))",
+        "let r = { old: _order(id), given }  _save(r.old)",
         'orders.set(id, { ...(_order(id)), ...without(given, "currency") })',
         "orders.set(id, { ..._order(id), ...{ note: given.note } })",
         "let all = orders.values  orders.set(id, { ...all[0], note: given.note })",
@@ -170,6 +172,8 @@ def test_a_write_that_keeps_the_field_of_a_parent_is_cheap(write):
             "_save",
         ),
         ("_save(_order(id))  _save(given)", "_save"),
+        ("let f = o => o  print(f(_order(id)))  _save(f(given))", "_save"),
+        ("let r = { old: _order(id), given }  _save(r.given)", "_save"),
     ],
 )
 def test_a_write_that_changes_the_field_of_a_parent_is_costly(write, site):

@@ -2,8 +2,8 @@
 
 import pytest
 
+from somac.analyses.field_habits import field_habits
 from somac.load import load_text
-from somac.resolve.data_flow.field_habits import field_habits
 
 SOURCE = """
 cell type Row { code: String, email: String = "" }

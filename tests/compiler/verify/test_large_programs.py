@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from somac.analyses.rule_checks import CommitCheck
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.resolve.data_flow.rule_checks import CommitCheck
 from somac.verify.prover.goals import program_proofs
 from somac.verify.prover.goals.program_model import ProgramModel
 from somac.verify.prover.goals.prover import Prover

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 
+from ....analyses.rule_checks import is_checked
 from ....frontend import nodes as n
 from ....frontend.declarations.foreign_keys import REFERENCES
 from ....frontend.declarations.row_rules import change_of
@@ -15,7 +16,6 @@ from ....frontend.program import sections
 from ....frontend.source import Span
 from ....manifest import Manifest
 from ....resolve.code.bodies import Body, all_bodies
-from ....resolve.data_flow.rule_checks import is_checked
 from ....resolve.data_flow.rule_reads import rule_reads
 from ...model_checker.results.findings import PropertyKind
 from ..memory_model import values as v

@@ -4,18 +4,18 @@ from collections.abc import Iterator
 from enum import Enum, auto
 from typing import NamedTuple
 
-from ...frontend import nodes as n
-from ...frontend.declarations.foreign_keys import REFERENCES
-from ...frontend.expansion.builtin_types import tuple_key
-from ...frontend.program import Program, per_program, sections
-from ...frontend.syntax.printer import expr_text
-from ..annotations.scale_settings import consistency_of, is_replicated, scale_of
-from ..annotations.slot_annotations import slot_annotations
-from ..annotations.unique_fields import unique_fields
-from ..code.bodies import Body, rule_body
+from ..frontend import nodes as n
+from ..frontend.declarations.foreign_keys import REFERENCES
+from ..frontend.expansion.builtin_types import tuple_key
+from ..frontend.program import Program, per_program, sections
+from ..frontend.syntax.printer import expr_text
+from ..resolve.annotations.scale_settings import consistency_of, is_replicated, scale_of
+from ..resolve.annotations.slot_annotations import slot_annotations
+from ..resolve.annotations.unique_fields import unique_fields
+from ..resolve.code.bodies import Body, rule_body
+from ..resolve.data_flow.rule_aggregates import Balances, balances, has_only_links, may_add_floats
+from ..resolve.data_flow.rule_reads import Read, RuleReads, is_range, may_be_null, rule_parts
 from .field_changes import changing_write
-from .rule_aggregates import Balances, balances, has_only_links, may_add_floats
-from .rule_reads import Read, RuleReads, is_range, may_be_null, rule_parts
 
 SCAN, UNCHECKED, PROVED = "scan", "unchecked", "proved"
 

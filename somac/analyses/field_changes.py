@@ -8,17 +8,20 @@ This decides a cost, and no guarantee. So a row that was read from a slot is tak
 back under its own key.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
-from ...frontend import nodes as n
-from ...frontend.ast_walk import children, walk
-from ...frontend.program import Program
-from ..annotations.slot_annotations import slot_annotations
-from ..code.call_syntax import written_fields
-from ..code.callgraph import CallEdge
-from ..code.effects import Operation, effects_of
-from .fresh_keys import inserting_handlers
-from .value_origins import ITEM, MAX_CALLS, Frame, Path, is_served, leads_to
+from ..flow.terms import Origin, Path
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children, walk
+from ..frontend.program import Program
+from ..resolve.annotations.slot_annotations import slot_annotations
+from ..resolve.code.bodies import Body
+from ..resolve.code.call_syntax import written_fields
+from ..resolve.code.effects import Operation, effects_of
+from ..resolve.data_flow.fresh_keys import inserting_handlers
+from .written_values import MAX_CALLS, Calls, is_served, written_values
+
+_IsSource = Callable[[Operation, Path], bool]
 
 
 def changing_write(program: Program, slot: n.Slot, field: str) -> Operation | None:
@@ -43,13 +46,10 @@ class _Write:
         self._program, self._write, self._part = program, write, part
         self._effects = effects_of(program)
 
-    def may_change(self, calls: tuple[CallEdge, ...] = ()) -> bool:
+    def may_change(self, calls: Calls = ()) -> bool:
         """Return whether the part may change when these calls, outermost first, lead here."""
         entry = calls[0].caller if calls else self._write.body
-        frames = [Frame(entry)]
-        for call in calls:
-            frames.append(frames[-1].calling(call.callee, call.args))
-        if self._inserts(frames, calls) or self._keeps_part(frames[-1]):
+        if self._inserts(entry, calls) or self._keeps_part(calls):
             return False
         edges = self._effects.graph.callers(entry)
         callers = [edge for edge in edges if is_served(self._program, edge.caller)]
@@ -57,28 +57,46 @@ class _Write:
             return True
         return any(self.may_change((edge, *calls)) for edge in callers)
 
-    def _keeps_part(self, frame: Frame) -> bool:
-        def is_stored(read: Operation, path: Path) -> bool:
-            steps = {"get": self._part, "values": (ITEM, *self._part)}
-            return self._is_on_slot(read) and path == steps.get(read.name)
+    def _is_always(
+        self, is_source: _IsSource, calls: Calls, body: Body, node: n.Node, path: Path = ()
+    ) -> bool:
+        """Return whether a part of an expression always comes from such an operation."""
+        pieces = written_values(self._program).pieces(calls, body, node, path)
+        return bool(pieces) and all(
+            isinstance(piece, Origin)
+            and (use := self._effects.at(piece.mark.body, piece.mark.node))
+            and is_source(use, piece.path)
+            for piece in pieces
+        )
 
-        return leads_to(self._program, is_stored, frame, self._write.args[1], self._part)
+    def _keeps_part(self, calls: Calls) -> bool:
+        def is_stored(read: Operation, path: Path) -> bool:
+            is_item = read.name == "values" and bool(path) and not isinstance(path[0], str)
+            is_part = (
+                path[1:] == self._part if is_item else read.name == "get" and path == self._part
+            )
+            return self._is_on_slot(read) and is_part
+
+        return self._is_always(is_stored, calls, self._write.body, self._write.args[1], self._part)
 
     def _is_on_slot(self, read: Operation) -> bool:
         return bool(read.slot and self._write.slot and read.slot[1] is self._write.slot[1])
 
-    def _inserts(self, frames: list[Frame], calls: tuple[CallEdge, ...]) -> bool:
+    def _inserts(self, entry: Body, calls: Calls) -> bool:
         key = self._write.args[0]
         handlers = inserting_handlers(self._program, key)
-        if handlers == () or frames[0].body.name in (handlers or ()):
+        if handlers == () or entry.name in (handlers or ()):
             return True
-        if leads_to(self._program, _draws_id, frames[-1], key):
+        if self._is_always(_draws_id, calls, self._write.body, key):
             return True
-        sites = [*(call.node for call in calls), self._write.node]
+        sites = [
+            *((call.caller, call.node) for call in calls),
+            (self._write.body, self._write.node),
+        ]
         return any(
-            self._shows_absence(frame, condition, outcome)
-            for frame, site in zip(frames, sites, strict=True)
-            for condition, outcome in _conditions(frame.body.root, site)
+            self._shows_absence(calls[:depth], body, condition, outcome)
+            for depth, (body, site) in enumerate(sites)
+            for condition, outcome in _conditions(body.root, site)
         )
 
     def _keys(self) -> Iterator[n.Node]:
@@ -89,7 +107,7 @@ class _Write:
                 if isinstance(let, n.Let) and n.Name(let.name) == key.target:
                     yield written_fields(let.value).get(key.name, key)
 
-    def _shows_absence(self, frame: Frame, condition: n.Node, outcome: bool) -> bool:
+    def _shows_absence(self, calls: Calls, body: Body, condition: n.Node, outcome: bool) -> bool:
         """Return whether the outcome of a condition means that the written key has no row."""
 
         def reads_key(read: Operation, path: Path) -> bool:
@@ -99,13 +117,15 @@ class _Write:
 
         match condition:
             case n.Not(operand) | n.Unary("!", operand):
-                return self._shows_absence(frame, operand, not outcome)
+                return self._shows_absence(calls, body, operand, not outcome)
             case n.Binary("&&" | "||" as op, left, right) if outcome == (op == "&&"):
-                return any(self._shows_absence(frame, side, outcome) for side in (left, right))
+                return any(
+                    self._shows_absence(calls, body, side, outcome) for side in (left, right)
+                )
             case n.Binary("==" | "!=" as op, row, n.Unit()):
                 is_unit = outcome == (op == "==")
-                return is_unit and leads_to(self._program, reads_key, frame, row)
-        return not outcome and leads_to(self._program, reads_key, frame, condition)
+                return is_unit and self._is_always(reads_key, calls, body, row)
+        return not outcome and self._is_always(reads_key, calls, body, condition)
 
 
 def _conditions(node: n.Node, site: n.Node) -> Iterator[tuple[n.Node, bool]]:
