@@ -157,12 +157,14 @@ class TermEvaluator(Evaluator):
             self.variables[var].options.append(self.term_of(value))
 
     def _statement(self, node: n.Node) -> Value:
-        """Add what only a workflow has: the result of a step, and an `undo` that runs later."""
+        """Add the values of a loop and of a workflow's step, and let an `undo` run later."""
         frame, variables = self._frame, self._frame.variables
         if isinstance(node, n.Undo):
             frame.variables = {var: (value_of(self.variables[var]), 0) for var in variables}
         value = super()._statement(node)
         frame.variables = variables
+        if isinstance(node, n.For | n.While):
+            return value_of(t.Choice([ABSENT, self.term_at(node.body)]))
         if isinstance(node, Suspension):
             result = self.term_at(node.call) if node.call else ABSENT
             return value_of(t.list_of(result) if node.is_fan_out else result)

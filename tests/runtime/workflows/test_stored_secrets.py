@@ -69,6 +69,7 @@ def workflow(app, text):
         (FETCH, fetch("{ headers: { key: KEY } }")),
         (FETCH, fetch('require false else 400 "bad {KEY}"  1')),
         (FETCH, fetch("fail(400, KEY)  1")),
+        (FETCH, fetch("for x in [KEY] { x }")),
         (FETCH, fetch("{ keys: [KEY] }.keys")),
         (FETCH, fetch("try { _refuse() }.error") + "on _refuse() { fail(400, KEY) }"),
         (FETCH, fetch("_error()?  1") + "on _error() { { error: KEY } }"),

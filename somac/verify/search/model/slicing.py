@@ -18,7 +18,7 @@ from ....resolve.code.bodies import Body
 from ....resolve.code.callgraph import call_graph
 from ....resolve.code.effects import Operation, effects_of
 from ....resolve.code.jobs import job_targets
-from .result_flow import used_results
+from .python_results import python_results
 
 STATES = "#states"
 """A pseudo slot name that stands for all state machines."""
@@ -79,7 +79,9 @@ class Slicer:
         self._graph = call_graph(program)
         self._effects = effects_of(program)
         self._jobs = job_targets(program)
-        self._python = {id(body.root): self._python_results(body) for body in self._graph.bodies}
+        self._python = {
+            id(body.root): python_results(self._graph.program, body) for body in self._graph.bodies
+        }
         bodies = [body for body in self._graph.bodies if body.cell.kind == "cell"]
         self._rules = [body for body in bodies if body.kind == "rule"]
         self._starts = [(body, self._footprint(body)) for body in bodies if body.is_entry]
@@ -171,9 +173,3 @@ class Slicer:
         operations += self._effects.in_bodies(graph.reachable(policy_bodies))
         python = frozenset(*self._python[id(body.root)] for body in bodies)
         return Footprint(slots_read(operations), _slots(operations, Effect.WRITE_DATA), python)
-
-    def _python_results(self, body: Body) -> list[str]:
-        """Return the impure Python functions whose results `body` or its job callbacks use."""
-        sources = used_results(self._graph.program)[id(body.root)]
-        operations = self._effects.in_bodies(sources, Effect.PYTHON)
-        return [operation.name for operation in operations if operation.effects & Effect.SEND]
