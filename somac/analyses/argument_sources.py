@@ -53,7 +53,10 @@ def _role(program: Program, origin: Origin) -> Role:
         return Role.SOURCE
     match mark.node:
         case n.Name(name) if name in mark.body.params:
-            is_tested = any(edge.caller.is_test for edge in call_graph(program).callers(mark.body))
+            callers = call_graph(program).callers(mark.body)
+            if origin.path and callers[1:]:
+                return Role.SOURCE  # a shared helper's records lead to most of the program
+            is_tested = any(edge.caller.is_test for edge in callers)
             return Role.SOURCE | Role.PASSAGE if is_tested else Role.PASSAGE
         case n.Field(owner, name):
             is_made = is_date_part(infer(program).of(owner), name)

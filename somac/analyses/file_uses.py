@@ -49,10 +49,15 @@ class FileUses:
 
     def _has_file(self, static: Type) -> bool:
         if static.kind in ("Record", "Variant"):
-            return holds_streamed_files(self._program, n.TypeRef(static.name))
+            return static.name in self._types_with_files
         if static.kind == "Shape" and has_byte_size(infer(self._program).declarations, static):
             return True
         return not static.is_response and any(map(self._has_file, inner_types(static)))
+
+    @cached_property
+    def _types_with_files(self) -> set[str]:
+        names = (*self._program.records, *self._program.sums)
+        return {name for name in names if holds_streamed_files(self._program, n.TypeRef(name))}
 
     def sent_files(self, body: Body, *, is_certain: bool = False) -> Iterator[n.Node]:
         """Yield the operations that encode whole files, and a route whose result does.
@@ -90,6 +95,19 @@ class FileUses:
             nodes = (origin.mark.node for origin in self._in_result(body, is_certain=True))
             yield from filter(self._is_content, nodes)
 
+    @cached_property
+    def _near_files(self) -> set[int]:
+        """The ids of the roots of the bodies that may get a file."""
+        graph = self._effects.graph
+        return {id(body.root) for body in graph.reaching(filter(self._gets_file, graph.bodies))}
+
+    def _gets_file(self, body: Body) -> bool:
+        types = infer(self._program)
+        return any(map(self.holds_file, self._resolution.nodes(body))) or any(
+            use.effects & Effect.READ_JOBS or self._may_hide_file(types.of(use.node))
+            for use in self._effects.own(body, Effect.READ_SLOT | Effect.READ_JOBS)
+        )
+
     def _is_content(self, node: n.Node) -> bool:
         return isinstance(node, n.Field) and node.name == CONTENT and self.is_file(node.target)
 
@@ -98,7 +116,8 @@ class FileUses:
 
         Those of which only some fields are kept are not certain to be sent.
         """
-        if not self._may_hide_file(infer(self._program).result(body)):
+        may_hide = self._may_hide_file(infer(self._program).result(body))
+        if not (may_hide and id(body.root) in self._near_files):
             return []
         result = term_graph(self._program).function(body).result
         return [
@@ -173,6 +192,8 @@ class FileUses:
 
     def encodings(self, body: Body) -> Iterator[n.Node]:
         """Yield the operations that turn whole files into JSON or CSV."""
+        if id(body.root) not in self._near_files:
+            return
         for node in self._resolution.nodes(body):
             if not isinstance(node, n.Call | n.Emit) or self._drops_files(body, node):
                 continue

@@ -14,7 +14,7 @@ from functools import cache
 from ..frontend.catalogue.builtins import Items, has_trait, items_of
 from . import terms as t
 from .terms import ABSENT, Applied, Except, Origin, Path, Step, Term
-from .texts import CONTENT, Piece, Query, Reading, Text, TextFinder
+from .texts import CONTENT, Piece, Query, Reading, Text, TextFinder, within
 
 _COMPARISONS = frozenset({"==", "<", "<="})
 _COMPUTED: Text = (t.OWN.text,)
@@ -72,11 +72,15 @@ class OriginFinder(TextFinder):
         return role & ~Role.PASSAGE if is_cleaned else role
 
     def _query(self, term: Term, path: Path, is_closed: bool) -> Query:
-        while isinstance(term, t.Scalar) or (
-            isinstance(term, t.Marked) and self._is_plain(term, path)
-        ):
-            term = term.value
-        return Query(term, path, is_closed)
+        while True:
+            if isinstance(term, t.Part):
+                term, path = term.whole, within(term.selector, path)
+            elif isinstance(term, t.Scalar) or (
+                isinstance(term, t.Marked) and self._is_plain(term, path)
+            ):
+                term = term.value
+            else:
+                return Query(term, path, is_closed)
 
     def _is_plain(self, mark: t.Marked, path: Path) -> bool:
         is_passage = self._role(mark, path) is Role.PASSAGE

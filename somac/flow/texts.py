@@ -10,7 +10,8 @@ its own arguments there. The work therefore grows with the program, and not with
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from heapq import heappop, heappush
 from itertools import groupby
 from typing import NamedTuple
 
@@ -69,6 +70,17 @@ class Query(NamedTuple):
     is_closed: bool
 
 
+@dataclass(eq=False)
+class _Solution:
+    """The strings of a query so far, and the queries that have read them."""
+
+    query: Query
+    number: int
+    texts: dict[Text, None] = field(default_factory=dict)
+    readers: dict[_Solution, None] = field(default_factory=dict)
+    is_pending: bool = False
+
+
 class TextFinder:
     """Evaluates queries under one reading, by iterating to a fixed point.
 
@@ -77,26 +89,26 @@ class TextFinder:
 
     def __init__(self, reading: Reading) -> None:
         self._reading = reading
-        self._solutions: dict[Query, dict[Text, None]] = {}
-        self._readers: dict[Query, dict[Query, None]] = {}
-        self._pending: dict[Query, None] = {}
+        self._solutions: dict[Query, _Solution] = {}
+        self._pending: list[tuple[int, _Solution]] = []
+        """A heap with the newest first, so that a choice waits until its options are complete."""
         self._empty_parts: list[Query] = []
         self._results: dict[tuple[Term, Applied], Term] = {}
-        self._current: Query | None = None
+        self._current: _Solution | None = None
 
     def texts(self, term: Term, path: Path = (), is_closed: bool = True) -> list[Text]:
         """Return the strings of a term for all callers, or else with its function's parameters."""
-        query = self._query(term, path, is_closed)
-        self._known(*query)
+        solution = self._solution(term, path, is_closed)
         while self._pending or self._empty_parts:
             if self._pending:
-                self._current = self._pending.popitem()[0]
-                self._add(self._current, list(self._find(*self._current)))
+                self._current = current = heappop(self._pending)[1]
+                current.is_pending = False
+                self._add(current, self._find(*current.query))
             elif not self._present(part := self._empty_parts.pop()):
                 # A part without any value, such as an unused parameter, must not hide the others.
-                self._add(self._query(*part), [_OWN])
+                self._add(self._solution(*part), [_OWN])
         self._current = None
-        return list(self._solutions[query])
+        return list(solution.texts)
 
     def sources(self, term: Term, path: Path = CONTENT) -> list[Source]:
         """Return the sources of a term, wherever they are in its strings."""
@@ -104,25 +116,38 @@ class TextFinder:
         return [piece for text in texts for piece in text if isinstance(piece, Source)]
 
     def _query(self, term: Term, path: Path, is_closed: bool) -> Query:
+        """Return the query that has the same strings, without the terms that only pass them on."""
         return Query(t.unmarked(term), path, is_closed)
+
+    def _solution(self, term: Term, path: Path, is_closed: bool) -> _Solution:
+        asked = Query(term, path, is_closed)
+        if asked not in self._solutions:
+            query = self._query(*asked)
+            if query not in self._solutions:
+                self._solutions[query] = _Solution(query, len(self._solutions))
+                self._repeat(self._solutions[query])
+            self._solutions[asked] = self._solutions[query]
+        return self._solutions[asked]
+
+    def _repeat(self, solution: _Solution) -> None:
+        if not solution.is_pending:
+            solution.is_pending = True
+            heappush(self._pending, (-solution.number, solution))
 
     def _known(self, term: Term, path: Path, is_closed: bool) -> list[Text]:
         """Return the strings that are known so far. The current query is repeated for others."""
-        query = self._query(term, path, is_closed)
-        if query not in self._solutions:
-            self._solutions[query], self._readers[query] = {}, {}
-            self._pending[query] = None
+        solution = self._solution(term, path, is_closed)
         if self._current is not None:
-            self._readers[query][self._current] = None
-        return list(self._solutions[query])
+            solution.readers[self._current] = None
+        return list(solution.texts)
 
-    def _add(self, query: Query, texts: list[Text]) -> None:
-        solution = self._solutions[query]
-        count = len(solution)
-        new = [text for text in texts if text not in solution]
-        solution.update(dict.fromkeys(self._limited(new, count)))
-        if len(solution) > count:
-            self._pending.update(self._readers[query])
+    def _add(self, solution: _Solution, texts: Iterable[Text]) -> None:
+        count = len(solution.texts)
+        new = [text for text in texts if text not in solution.texts]
+        solution.texts.update(dict.fromkeys(self._limited(new, count)))
+        if len(solution.texts) > count:
+            for reader in solution.readers:
+                self._repeat(reader)
 
     def _limited(self, texts: list[Text], known: int) -> list[Text]:
         return self._fewer(texts) if known + len(texts) > TEXTS_PER_VALUE else texts
@@ -148,7 +173,7 @@ class TextFinder:
             case t.Choice(options):
                 return self._any_of(options, path, is_closed)
             case t.Part(whole, selector):
-                return self._known(whole, _within(selector, path), is_closed)
+                return self._known(whole, within(selector, path), is_closed)
             case t.Entries():
                 return self._in_entries(term, path, is_closed)
             case t.Merged(first, second):
@@ -353,7 +378,8 @@ def _is_ordered(path: Path) -> bool:
     return path in ((), _SPELLING)
 
 
-def _within(selector: Selector, path: Path) -> Path:
+def within(selector: Selector, path: Path) -> Path:
+    """Return the path in a whole value, for a path in one of its parts."""
     if selector is Step.CONTENT:
         return CONTENT
     longer = (selector, *path)

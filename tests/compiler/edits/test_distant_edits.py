@@ -41,13 +41,14 @@ def test_the_call_of_a_parameter_does_not_depend_on_similar_handlers():
 SUMMARIZED = """
     BodyChecker._note_layout Code.replaced_fields sent_events KeyMethods.begin_handler
     ProgramEffects._by_slot ProgramPlans._used_bodies ProgramRights.__init__ ProgramTypes.__init__
-    ProtectedFlow ProtectedFlow._protected ProtectedFlow._starts Signatures._anonymous
+    protected_flow ProtectedFlow._protected Signatures._anonymous
     Signatures.is_called_indirectly StraightLineCode._predecessors WireOptions _FreshKeys
     _FreshKeys.__init__ _condition_roots _ends_call _own_plans _shared_cells _stored_field_names
-    _values batched_jobs client_handlers file_uses granted_statements has_links infer
+    batched_jobs client_handlers file_uses granted_statements has_links infer
     internal_handlers isolated_cells plans_of rights_of _served_bodies _responding_with_errors
-    _bodies_of_requesting_jobs roles_handler note_url_values ValueOrigins._parameter
+    _bodies_of_requesting_jobs roles_handler url_values encoded_urls
     _commit_checks _Write.may_change _routes_by_redraw
+    TermGraph.__init__ TermGraph._arguments _makers _role _waits term_graph written_values
 """
 """These have their results in `somac/codegen/reuse/summaries.py`."""
 
@@ -63,8 +64,8 @@ OF_USED_PARTS = """
 """What these say of some code depends only on the declarations, and on the parts that it needs."""
 
 NEVER_CACHED = """
-    _IdFlow.__init__ _renamed_handlers _sends_events _slots_named_by_jobs id_sources
-    reads_request_url restricting_offers secret_stores _Writes._frames
+    _renamed_handlers _sends_events _slots_named_by_jobs id_sources
+    reads_request_url restricting_offers secret_stores _Writes._chains _new_ids draws_ids
 """
 """Only `CellLowering.declarations` and the modules of the whole program use these."""
 
