@@ -51,7 +51,7 @@ def is_entity_id(mark: t.Marked) -> bool:
 
 
 class TermGraph:
-    """The terms of one program. The calls and writes of its tests do not count."""
+    """The terms of one program. Its tests count only as callers of generic handlers."""
 
     def __init__(self, program: Program) -> None:
         self.program = program

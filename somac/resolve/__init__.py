@@ -9,7 +9,7 @@ Reading order, from the lowest layer up:
 2. `code/`: names, calls and effects.
 3. `stored/`: types, names and digests in the form that the runtime stores.
 4. `web/`: what handlers do with requests, pages and streams.
-5. `data_flow/`: where ids, rows and secrets come from and go.
+5. `data_flow/`: what rules and loops read, and which keys are new.
 6. `access/`: row policies, the code that runs under them, and the ways around them.
 7. `batched_reads`: which reads share a round trip.
 """
