@@ -16,7 +16,7 @@ from . import terms as t
 from . import values as v
 from .evaluator import Evaluator, Frame, Operations
 from .terms import ABSENT, OWN, Term
-from .trace import Trace
+from .trace import Condition, Trace
 from .values import Value
 
 _NUMBERS = frozenset({"Int", "Nat", "Float", "Decimal"})
@@ -169,6 +169,25 @@ class TermEvaluator(Evaluator):
             result = self.term_at(node.call) if node.call else ABSENT
             return value_of(t.list_of(result) if node.is_fan_out else result)
         return value
+
+    def _match(self, node: n.Match, subject: Value, arms: Sequence[n.Arm]) -> Value:
+        """Evaluate the arms in a loop, as hundreds of nested branches would overflow the stack."""
+        entry, results, have_left = self._trace.path, [], []
+        for arm in arms:
+            test = v.junction("||", [self._matches(pattern, subject) for pattern in arm.patterns])
+            self._trace.path, self._has_left = (*entry, Condition(v.UNIT)), False
+            if arm.guard:
+                self.value(arm.guard)
+            results.append(self.term(arm.body))
+            have_left.append(self._has_left)
+            if test.digest == v.TRUE.digest and not arm.guard:
+                break
+        else:
+            if not self._types.must_match(node):
+                results.append(ABSENT)
+                have_left.append(False)
+        self._trace.path, self._has_left = entry, all(have_left)
+        return v.NEVER if self._has_left else value_of(t.Choice(results))
 
     def _items(self, iterable: n.Expr) -> Value:
         """A loop over a Map visits its entries. A value of an unknown type may be a List too."""

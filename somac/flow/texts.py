@@ -8,6 +8,8 @@ The strings of a function's result are found once, with its parameters in them, 
 its own arguments there. The work therefore grows with the program, and not with its paths of calls.
 """
 
+from __future__ import annotations
+
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field

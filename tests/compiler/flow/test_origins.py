@@ -104,3 +104,9 @@ def test_the_sources_at_any_depth(value, is_unchanged, is_derived):
 )
 def test_a_value_that_may_be_anything_else_has_no_only_origins(value, is_always):
     assert (OriginFinder(role_of).only_origins(printed(f"print({value})")) is not None) == is_always
+
+
+def test_a_match_may_have_hundreds_of_arms():
+    arms = " ".join(f'{at} -> "a"' for at in range(400))
+    term = printed(f"print(match id {{ {arms} _ -> uuid() }})")
+    assert places(OriginFinder(role_of).origins(term)) == ["uuid()"]

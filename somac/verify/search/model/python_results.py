@@ -27,8 +27,9 @@ def python_results(program: Program, body: Body) -> list[str]:
     if not any(graph.effects.summary(code) & Effect.PYTHON for code in (body, *jobs)):
         return []
     used = [graph.term(body, operand) for operand in _operands(body)]
-    # The callers of a handler decide whether its own result is used.
-    used += (graph.function(code).result for code in (jobs if body.handler else [body, *jobs]))
+    used += (graph.function(job).result for job in jobs)
+    if body.handler is None:  # the callers of a handler decide whether its own result is used
+        used.append(graph.function(body).result)
     pieces = OriginFinder(_role).texts(Choice(used), CONTENT, is_closed=False)
     calls = (piece.mark.node for (piece,) in pieces if isinstance(piece, Origin))
     return [call.target for call in calls if isinstance(call, n.PythonCall) and not call.pure]
