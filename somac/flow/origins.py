@@ -74,7 +74,8 @@ class OriginFinder(TextFinder):
     def _query(self, term: Term, path: Path, is_closed: bool) -> Query:
         while True:
             if isinstance(term, t.Part):
-                term, path = term.whole, within(term.selector, path)
+                path = within(term.selector, path)
+                term = term.whole
             elif isinstance(term, t.Scalar) or (
                 isinstance(term, t.Marked) and self._is_plain(term, path)
             ):

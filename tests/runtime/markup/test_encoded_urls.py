@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from tests.runtime.markup.marked_programs import app_of, codes
 from tests.compiler.flow.flow_ways import WAYS, codes_through
+from tests.runtime.markup.marked_programs import app_of, codes
 
 PROGRAM = """cell type Link { query: String }
 cell type Filter [camel_case] { part_name: String, page: Int? }

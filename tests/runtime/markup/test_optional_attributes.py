@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
+from somac.analyses.checked_constant import _escaped
 from somac.frontend import nodes as n
 from somac.resolve.web.html_contexts import read_template
-from somac.analyses.checked_constant import _escaped
 from tests.runtime.markup.marked_programs import app_of, codes
 from tests.runtime.markup.markup_samples import PIECES, Shape
 
