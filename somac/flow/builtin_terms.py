@@ -14,7 +14,7 @@ from ..frontend.catalogue import operators
 from ..frontend.catalogue.builtins import HIGHER_ORDER, Builtin, Items
 from ..frontend.program import Program
 from . import terms as t
-from .terms import ABSENT, Step, Term, item_of, list_of, unmarked
+from .terms import ABSENT, KEYS, Step, Term, item_of, list_of, unmarked
 
 Apply = Callable[[Term, Term], Term]
 """Returns the result of a lambda for an argument."""
@@ -37,10 +37,8 @@ def pure_result(builtin: Builtin, node: n.Call, args: Sequence[Term], apply: App
             apply(args[2], t.Entries({0: total, 1: item, "acc": total, "val": item}))
         )
         return total
-    takes_lambda = builtin.name in HIGHER_ORDER or builtin.items is not Items.NONE
     results = [
-        apply(arg, item_of(args[0])) if takes_lambda and _may_be_lambda(builtin, arg) else arg
-        for arg in args[1:]
+        apply(arg, item_of(args[0])) if _may_be_lambda(builtin, arg) else arg for arg in args[1:]
     ]
     term = _of_collections(builtin, args[0], results) or _of_strings(builtin.name, args)
     return term or t.Derived(builtin.name, [args[0], *results])
@@ -155,7 +153,7 @@ def member(target: Term, node: n.Field | n.Method, args: Sequence[Term]) -> Term
         case ((n.Field(_, "values") | n.Method(_, "values")), _):
             return list_of(item_of(target))
         case ((n.Field(_, "keys") | n.Method(_, "keys")), _):
-            return list_of(t.Part(target, Step.KEY))
+            return t.Choice([list_of(t.Part(target, Step.KEY)), t.Part(target, KEYS)])
         case n.Field(_, "first" | "last" as name), _:
             return t.Choice([t.Part(target, name), t.Part(target, -1)])
         case n.Field(_, name), _:

@@ -7,12 +7,14 @@ A client gives each place on the way a `Role`. Only explicit flows count: the re
 of a comparison contains nothing of what it has tested.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from enum import Flag, auto
+from functools import cache
 
+from ..frontend.catalogue.builtins import Items, has_trait, items_of
 from . import terms as t
 from .terms import ABSENT, Applied, Except, Origin, Path, Step, Term
-from .texts import CONTENT, Query, Reading, Text, TextFinder
+from .texts import CONTENT, Piece, Query, Reading, Text, TextFinder, within
 
 _COMPARISONS = frozenset({"==", "<", "<="})
 _COMPUTED: Text = (t.OWN.text,)
@@ -32,6 +34,7 @@ class OriginFinder(TextFinder):
 
     If it `follows_operations`, a computed value contains all of its operands, unless one of the
     builtins in `cleaners` has computed it. Otherwise it finds only values that arrive unchanged.
+    `further_operands` returns what else a passage may be, by rules that only the client has.
     """
 
     def __init__(
@@ -40,10 +43,12 @@ class OriginFinder(TextFinder):
         *,
         follows_operations: bool = False,
         cleaners: frozenset[str] = frozenset(),
+        further_operands: Callable[[Origin], Sequence[Term]] = lambda _: (),
     ) -> None:
         super().__init__(Reading(cleaners | _COMPARISONS, is_exact=not follows_operations))
         self._role_of = role_of
         self._follows_operations = follows_operations
+        self._further_operands = cache(further_operands)  # new terms would be new queries
         self._lambdas = TextFinder(Reading())
 
     def origins(self, term: Term, path: Path = ()) -> list[Origin]:
@@ -52,10 +57,12 @@ class OriginFinder(TextFinder):
 
     def only_origins(self, term: Term, path: Path = ()) -> list[Origin] | None:
         """Return the sources of which a part is always one, or None. It may also be `()`."""
-        pieces = [piece for (piece,) in self.texts(term, path) if piece != ABSENT]
-        # A path that is too long ends in `CONTENT`, and no longer selects this very part.
-        origins = [x for x in pieces if isinstance(x, Origin) and Step.CONTENT not in x.path]
-        return origins if len(origins) == len(pieces) else None
+        origins = [_exact(piece) for (piece,) in self.texts(term, path) if piece != ABSENT]
+        return None if None in origins else [origin for origin in origins if origin]
+
+    def alternatives(self, term: Term, path: Path = ()) -> list[Origin | None]:
+        """Return the sources that a part may be, and None if it may be another value or `()`."""
+        return list(dict.fromkeys(_exact(piece) for (piece,) in self.texts(term, path)))
 
     def _role(self, mark: t.Marked, path: Path) -> Role:
         if any(isinstance(selector, Applied) for selector in path):
@@ -65,11 +72,20 @@ class OriginFinder(TextFinder):
         return role & ~Role.PASSAGE if is_cleaned else role
 
     def _query(self, term: Term, path: Path, is_closed: bool) -> Query:
-        while isinstance(term, t.Scalar) or (
-            isinstance(term, t.Marked) and self._role(term, path) is Role.PASSAGE
-        ):
-            term = term.value
-        return Query(term, path, is_closed)
+        while True:
+            if isinstance(term, t.Part):
+                path = within(term.selector, path)
+                term = term.whole
+            elif isinstance(term, t.Scalar) or (
+                isinstance(term, t.Marked) and self._is_plain(term, path)
+            ):
+                term = term.value
+            else:
+                return Query(term, path, is_closed)
+
+    def _is_plain(self, mark: t.Marked, path: Path) -> bool:
+        is_passage = self._role(mark, path) is Role.PASSAGE
+        return is_passage and not self._further_operands(Origin(mark, path))
 
     def _limited(self, texts: list[Text], known: int) -> list[Text]:
         return texts  # there are no more of them than places
@@ -79,11 +95,12 @@ class OriginFinder(TextFinder):
         return (function,) in texts or _COMPUTED in texts
 
     def _find(self, term: Term, path: Path, is_closed: bool) -> Iterable[Text]:
+        is_exact = not self._follows_operations
         match term:
-            case t.Marked(value):
-                role = self._role(term, path)
-                own: list[Text] = [(Origin(term, path),)] if Role.SOURCE in role else []
-                return own + self._known(value, path, is_closed) if Role.PASSAGE in role else own
+            case t.Marked():
+                return self._at_mark(Origin(term, path), is_closed)
+            case t.Merged(first, second):
+                return self._merged(first, second, path, is_closed)
             case t.Shared(load):
                 return self._known(load(), path, True)
             case t.Literal():
@@ -92,6 +109,8 @@ class OriginFinder(TextFinder):
                 return self._computed(parts, CONTENT, is_closed)
             case t.Replaced(template, _, new):
                 return self._computed([template, new], CONTENT, is_closed)
+            case t.Derived(operation, operands) if path and is_exact and _keeps_parts(operation):
+                return [_COMPUTED, *self._any_of(operands, _moved(operation, path), is_closed)]
             case t.Derived(operation, operands):
                 is_clean = operation in self._reading.cleaners
                 return self._computed([] if is_clean else operands, CONTENT, is_closed)
@@ -102,7 +121,55 @@ class OriginFinder(TextFinder):
                 return texts + self._computed(options, _WITHOUT_HEADERS, is_closed)
         return super()._find(term, path, is_closed)
 
+    def _at_mark(self, origin: Origin, is_closed: bool) -> list[Text]:
+        role = self._role(*origin)
+        texts: list[Text] = [(origin,)] if Role.SOURCE in role else []
+        if Role.PASSAGE in role:
+            texts += self._known(origin.mark.value, origin.path, is_closed)
+            texts += self._any_of(self._further_operands(origin), origin.path, is_closed)
+        return texts
+
+    def _merged(self, first: Term, second: Term, path: Path, is_closed: bool) -> list[Text]:
+        texts, made = self._known(second, path, is_closed), t.unmarked(second)
+        known = made.known if isinstance(made, t.Entries) else {}
+        if path and isinstance(path[0], str) and known.get(path[0], ABSENT) is not ABSENT:
+            return texts
+        return [*(x for x in texts if x != (ABSENT,)), *self._known(first, path, is_closed)]
+
     def _computed(self, operands: Iterable[Term], path: Path, is_closed: bool) -> list[Text]:
         if not self._follows_operations:
             return [_COMPUTED]
         return [_COMPUTED, *self._any_of(operands, path, is_closed)]
+
+
+def computed_from(origin: Origin) -> Sequence[Term] | None:
+    """Return the operands of an expression that computes this part, or None if it passes it on."""
+    value = origin.mark.value
+    while isinstance(value, t.Scalar):
+        value = value.value
+    is_whole = origin.path in ((), CONTENT)
+    match value:
+        case t.Derived(operation, operands) if is_whole or not _keeps_parts(operation):
+            return operands
+        case t.Joined(parts) if is_whole:
+            return parts
+        case t.Literal() | t.Replaced() | t.Response():
+            return ()
+    return () if is_whole and isinstance(value, t.Entries | t.Merged) else None
+
+
+def _keeps_parts(operation: str) -> bool:
+    """Return whether a builtin's result has whole fields or items of its arguments."""
+    return has_trait(operation, "copies-fields") or items_of(operation, 1) is Items.SOME
+
+
+def _moved(operation: str, path: Path) -> Path:
+    """Return the path in the arguments. An item may have moved, and a slice is not the whole."""
+    if path == CONTENT and items_of(operation, 1) is Items.SOME:
+        return Step.ANY, Step.CONTENT
+    return (Step.ANY, *path[1:]) if isinstance(path[0], int) else path
+
+
+def _exact(piece: Piece) -> Origin | None:
+    """A path that is too long ends in `CONTENT`, and no longer selects the very part."""
+    return piece if isinstance(piece, Origin) and Step.CONTENT not in piece.path else None

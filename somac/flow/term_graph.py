@@ -10,16 +10,18 @@ from functools import cache, cached_property, partial
 from somart.core.model.http_options import STREAM_OPTIONS
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import children
 from ..frontend.catalogue.builtins import Builtin, Effect
 from ..frontend.declarations.settings import setting_read
-from ..frontend.program import Program, per_program
+from ..frontend.program import Program, per_program, sections
 from ..resolve.access.rights import client_handlers
 from ..resolve.annotations.routes import is_redraw_handler
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation, effects_of
 from ..resolve.code.jobs import JobCall, job_calls
+from ..resolve.code.scopes import Var
 from ..resolve.web.served_handlers import is_served
-from ..typecheck import infer
+from ..typecheck.program_types import ProgramTypes, infer, infer_workflows
 from . import terms as t
 from .builtin_terms import member, pure_result
 from .term_evaluator import TermEvaluator, value_of
@@ -43,8 +45,13 @@ def address_of(use: Operation) -> n.Expr | None:
     return use.args[position] if position < len(use.args) else None
 
 
+def is_entity_id(mark: t.Marked) -> bool:
+    """Return whether this is the `_id` of a guard, an effect or a state timeout."""
+    return mark.body.handler is None and mark.node == n.Name("_id")
+
+
 class TermGraph:
-    """The terms of one program. The calls and writes of its tests do not count."""
+    """The terms of one program. Its tests count only as callers of generic handlers."""
 
     def __init__(self, program: Program) -> None:
         self.program = program
@@ -57,6 +64,10 @@ class TermGraph:
         """Return the term of an expression in a body."""
         return self._evaluation(body)[0].term_at(node)
 
+    def variable(self, body: Body, var: Var) -> Term:
+        """Return all values that a variable of a body ever has."""
+        return self._evaluation(body)[0].variables[var]
+
     def function(self, body: Body) -> t.Function:
         """Return the parameters and the result of a body."""
         return self._evaluation(body)[1]
@@ -64,13 +75,19 @@ class TermGraph:
     def _evaluation(self, body: Body) -> tuple[TermEvaluator, t.Function]:
         if id(body.root) not in self._evaluations:
             operations = partial(_Operations, self)
-            code = TermEvaluator(self.program, operations, self.function, self._indirect_calls)
+            code = TermEvaluator(self.types, operations, self.function, self._indirect_calls)
             parameters = [
                 t.Parameter(t.Shared(cache(partial(self._arguments, body, at))), _default(body, at))
                 for at in range(len(body.params))
             ]
             self._evaluations[id(body.root)] = code, code.evaluate(body, parameters)
         return self._evaluations[id(body.root)]
+
+    @cached_property
+    def types(self) -> ProgramTypes:
+        """A sequential reading is evaluated while it loads, when only its workflows have types."""
+        is_sequential = any(sections(cell, n.Workflow) for cell in self.program.all_cells)
+        return infer_workflows(self.program) if is_sequential else infer(self.program)
 
     def _indirect_calls(self) -> list[tuple[Term, Term]]:
         callers = self._indirect_callers
@@ -95,7 +112,8 @@ class TermGraph:
             else:
                 calls.append((job.caller, job.node, job.node.args))
         for caller, node, args in calls:
-            if not _is_test(caller):
+            # A generic handler is also judged by the types that tests give it.
+            if body.handler.type_params or not _is_test(caller):
                 is_passed = position < len(args)
                 given = self.term(caller, args[position]) if is_passed else _default(body, position)
                 options.append(
@@ -120,7 +138,8 @@ class TermGraph:
         result = t.Invocation(partial(self.function, callee), args)
         if job.done and job.done.root is callback.root:
             return result
-        return t.Derived("an error", [*args, result, t.ERROR])
+        error = t.Derived(t.QUOTING, [*args, result, t.ERROR])
+        return t.Marked(error, callee, callee.handler or callee.root)
 
     @cached_property
     def _entries(self) -> set[int]:
@@ -144,11 +163,18 @@ class TermGraph:
             self._stores[key] = t.Shared(cache(load))
         return self._stores[key]
 
-    def rows(self, slot: n.Slot) -> Term:
-        """Return all that the program writes to a slot."""
+    def rows(self, slot: n.Slot, key_start: str) -> Term:
+        """Return all that the program writes to a slot, under keys that may start like this."""
         keys, rows = [], []
         for write in self.effects.on_slot(slot):
-            if write.name in ("set", "append") and write.args and not _is_test(write.body):
+            start = _key_start(write)
+            may_match = start.startswith(key_start) or key_start.startswith(start)
+            if (
+                write.name in ("set", "append")
+                and write.args
+                and not _is_test(write.body)
+                and may_match
+            ):
                 *key, row = (self.term(write.body, arg) for arg in write.args)
                 keys += key
                 rows.append(row)
@@ -165,6 +191,15 @@ class TermGraph:
 
 def _is_test(body: Body) -> bool:
     return body.is_test or body.cell.kind == "test"
+
+
+def _key_start(use: Operation) -> str:
+    """Return the constant start of an operation's key, followed by NUL if that is the whole key."""
+    key = use.args[0] if use.args and use.name != "append" else None
+    if not isinstance(key, n.Str):
+        return ""
+    start, brace, _ = key.value.partition("{")
+    return start if brace else f"{start}\0"
 
 
 def _default(body: Body, position: int) -> Term:
@@ -184,20 +219,22 @@ class _Operations:
     def _terms(self, nodes: Sequence[n.Node]) -> list[Term]:
         return [self._code.term(node) for node in nodes]
 
-    def _rows(self, node: n.Node, slot: n.Slot) -> Term:
-        rows = self._graph.stored(id(slot), partial(self._graph.rows, slot))
-        return t.Marked(rows, self._code.body, node, slot)
+    def _rows(self, use: Operation, slot: n.Slot) -> Term:
+        start = _key_start(use)
+        rows = self._graph.stored((id(slot), start), partial(self._graph.rows, slot, start))
+        return t.Marked(rows, use.body, use.node, slot)
 
     def name(self, node: n.Name) -> Value:
         use = self._graph.effects.at(self._code.body, node)
-        return value_of(self._rows(node, use.slot[1]) if use and use.slot else OWN)
+        return value_of(self._rows(use, use.slot[1]) if use and use.slot else OWN)
 
     def member(self, node: n.Field | n.Method) -> Value:
         use = self._graph.effects.at(self._code.body, node)
         if use is None or use.slot is None:
             target = self._code.term(node.target)
             return value_of(member(target, node, self._terms(getattr(node, "args", ()))))
-        args, rows = self._terms(use.args), self._rows(node, use.slot[1])
+        self._terms(use.args)
+        rows = self._rows(use, use.slot[1])
         match use.name:
             case "keys":
                 return value_of(t.list_of(t.Part(rows, Step.KEY)))
@@ -206,7 +243,7 @@ class _Operations:
             case "set" | "append":
                 return value_of(t.ABSENT)
             case "len" | "has" | "delete" | "backend":
-                return value_of(t.Scalar(t.Derived(use.name, args), use.name == "len"))
+                return value_of(t.Scalar(t.Derived(use.name, []), use.name == "len"))
         return value_of(t.Choice([t.item_of(rows), t.ABSENT]))
 
     def builtin(self, node: n.Call) -> Value:
@@ -219,7 +256,7 @@ class _Operations:
         builtin = graph.effects.resolution.builtin(body, node)
         if builtin is None:  # a variant, or an undefined name
             return value_of(t.Entries(dict(enumerate(args))))
-        if builtin.name == "slice" and infer(graph.program).of(node).kind == "List":
+        if builtin.name == "slice" and graph.types.of(node).kind == "List":
             return value_of(t.list_of(t.item_of(args[0])))
         use = graph.effects.at(body, node)
         result = self._with_effects(builtin, use, args) if use else None
@@ -287,4 +324,4 @@ class _Operations:
         self._terms(node.args)
 
     def later(self, node: n.Later) -> None:
-        self._terms([*node.args, *(option.value for option in node.options)])
+        self._terms(children(node))

@@ -35,20 +35,19 @@ EXCEPTIONS = {
         symbolic/builtin_calls._COUNTED""",
     "each has its own rule for types": """
         rules/orders.AGGREGATES
-        typecheck/units.SELECTORS typecheck/units._KEEP_UNIT
-        uses/result_sources._COMBINING""",
+        typecheck/units.SELECTORS typecheck/units._KEEP_UNIT""",
     "each has its own expansion, plan, generated code or part of the runtime": """
         data_flow/rule_aggregates._ROW_BY_ROW data_flow/rule_aggregates._TOTALS
         data_flow/rule_reads._SELECTIONS expansion/form_records.(NEW_FORM,BIND_FORM)
         expansion/time_formats.TAKE_TIME_FORMAT linking/name_expansion._READS_TYPE
         lowering/cell_operations.context_call node/doubles.CONNECTIONS plan/stages._JOINS
-        plan/amounts._builtin plan/substring_tests._TESTS uses/file_uses.partial_read""",
+        plan/amounts._builtin plan/substring_tests._TESTS analyses/file_uses.partial_read""",
     "one diagnostic is about these builtins, and knows their arguments": """
         contracts/password_paths.PASSWORD_BUILTINS contracts/user_names._NAMING
         data/exposed_fields._SENT_ARGUMENT plan/scan_advice._TEXT_TESTS
         rules/literal_parsers._ENCODERS storage/id_uses._FROM_THE_END storage/id_uses._NEW_ITEMS
         traps/calls._MISREAD traps/calls.check_calls
-        traps/misread_values._NEED_STRINGS typecheck/encoded_urls._RECODING
+        traps/misread_values._NEED_STRINGS analyses/encoded_urls._RECODING
         traps/addresses._NUMERIC_URL types/time_units._TAKE_COUNTS""",
 }
 """The constants and functions that may have a list, by the reason."""

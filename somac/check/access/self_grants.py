@@ -9,6 +9,7 @@ See design/access-control.md.
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from ...analyses.rule_checks import parts_reading
 from ...flow import terms as t
 from ...flow.calls import SETTING, Outcome, parts
 from ...flow.origins import OriginFinder, Role
@@ -23,7 +24,6 @@ from ...frontend.program import REQUEST, Program
 from ...resolve.access.policies import RowPolicy, policies_of, restricting
 from ...resolve.annotations.access_control import SIGNED, names_of
 from ...resolve.code.bodies import handler_body
-from ...resolve.data_flow.rule_checks import parts_reading
 from ...resolve.web.served_handlers import is_served
 from . import condition_shapes as s
 from .call_shapes import Step, call_shapes, is_ownership, writes_to

@@ -15,7 +15,7 @@ from somart.core.base.secret_text import is_secret_name
 from ...flow.builtin_terms import narrowed
 from ...flow.origins import OriginFinder, Role
 from ...flow.term_graph import term_graph
-from ...flow.terms import Choice, Origin, Path, Step, Term
+from ...flow.terms import QUOTING, Choice, Origin, Path, Step, Term
 from ...flow.texts import CONTENT
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import BUILTINS, Effect, builtins_marked
@@ -49,7 +49,7 @@ _CLEANERS = frozenset(
         *builtins_marked("picks"),
         *(name for name, builtin in BUILTINS.items() if builtin.effects & _OUTPUTS),
         # These might quote a secret, but nearly never do.
-        *("an error", "Python code"),
+        *(QUOTING, "Python code"),
     }
 )
 

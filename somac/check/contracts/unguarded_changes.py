@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ...analyses.rule_checks import UNCHECKED
 from ...frontend import nodes as n
 from ...frontend.ast_walk import conjuncts
 from ...frontend.diagnostics import Diagnostic
@@ -9,7 +10,6 @@ from ...frontend.program import Program, sections
 from ...resolve.annotations.scale_settings import consistency_of, is_replicated
 from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.code.bodies import Body, rule_body
-from ...resolve.data_flow.rule_checks import UNCHECKED
 from ...resolve.data_flow.rule_reads import Read, is_range, rule_parts
 from ..context import CheckContext, error
 lazy from ...flow import values as v

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from ...flow.origins import OriginFinder, Role
 from ...flow.term_graph import address_of, term_graph
-from ...flow.terms import Origin
+from ...flow.terms import QUOTING, Origin
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect, builtins_marked
 from ...frontend.diagnostics import Diagnostic
@@ -18,7 +18,7 @@ from ..context import CheckContext
 from .findings import trap
 
 _ADVICE = {"E652": "A343", "E653": "A466"}
-_CLEANERS = builtins_marked("one-way") | builtins_marked("pathless") | {"url_encode", "an error"}
+_CLEANERS = builtins_marked("one-way") | builtins_marked("pathless") | {"url_encode", QUOTING}
 
 
 def check_request_urls(context: CheckContext) -> Iterator[Diagnostic]:

@@ -10,6 +10,10 @@ therefore lists all that lowering reads of the whole program.
 
 from collections.abc import Iterator, Sequence
 
+from ...analyses.encoded_urls import encoded_urls
+from ...analyses.file_uses import file_uses
+from ...analyses.protected_flow import protected_flow
+from ...analyses.rule_checks import is_checked
 from ...check.storage.affinity import has_links
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
@@ -20,7 +24,6 @@ from ...plan.pipelines import pipelines_of
 from ...plan.program_plans import plans_of
 from ...plan.read_plans import roles_handler
 from ...resolve.access.policies import policies_of
-from ...resolve.access.protected_flow import protected_flow
 from ...resolve.access.rights import rights_of
 from ...resolve.annotations.access_control import enforced_access
 from ...resolve.annotations.rate_limits import rate_limits_of
@@ -32,13 +35,11 @@ from ...resolve.code.call_syntax import calls
 from ...resolve.code.jobs import batched_jobs
 from ...resolve.code.name_resolution import FoundSlot
 from ...resolve.data_flow.fresh_keys import inserting_handlers
-from ...resolve.data_flow.rule_checks import is_checked
 from ...resolve.stored.meaning import condition_digest
 from ...resolve.web.download_checks import granted_statements
 from ...resolve.web.error_statuses import rolls_back_on_error
 from ...resolve.web.request_tests import may_test_requests
 from ...resolve.web.served_handlers import is_served, only_fetches
-from ...typecheck.uses.file_uses import file_uses
 from ..analysis.effect_analysis import effect_of
 from ..cells.cell_classes import CellLowering
 from ..descriptions.policies import is_in_condition
@@ -71,6 +72,7 @@ class Summaries:
         tables += map(
             dict.fromkeys, (granted_statements(program), file_uses(program).waiting_reads)
         )
+        tables.append(dict.fromkeys(encoded_urls(program).encoded))
         for number, table in enumerate(tables):
             for node, decision in table.items():
                 self._decisions.setdefault(node, []).extend((number, decision))

@@ -17,7 +17,7 @@ cell A {
         %s
     }
     on _save(k: String, row: Row) { rows.set(k, row) }
-    on _name(k: String) -> String { k }
+    on _name(k: String) -> String [outside] { k }
     on _name_done(k: String, name: String) { rows.set(k, { name }) }
     on _made(name: String) -> Row { { name } }
     on _unused(k: String) { require !rows.has(k) else 409 "taken" }
