@@ -51,6 +51,7 @@ _GUARDS = (USER, ROLE, SIGNED)
 _CREATED = 201
 _ROW_IS_GONE = "This no longer exists."
 _BUTTON_IS_GONE = "This is no longer possible."
+_IS_REFUSED = "This is not possible."
 _HAS_CHANGED = "This has changed since the page was loaded. Check it, and try again."
 
 
@@ -123,6 +124,8 @@ class LoweredButton:
         if (obstacle := self._obstacle()) is not None:
             lines.append(s.let(name := f"_{self.name}_obstacle", obstacle))
             form = choice(s.is_absent(name), form, self._link(n.Name(name)))
+        if self._button.row and (is_anonymous := self._lacks_login()) is not None:
+            form = choice(is_anonymous, self._link(None), form)
         return lines, self._for_roles(items([form]))
 
     def notice(self) -> list[n.Expr]:
@@ -141,14 +144,34 @@ class LoweredButton:
         return self._pages.draw(kind, *args, *filter(None, [obstacle]))
 
     def _obstacle(self) -> n.Expr | None:
+        """Return the message with which the route would reject this caller, or `()`."""
         if (opening := self._target.opening()) is None:
             return None
         outcome = n.Name("opening_outcome")
         is_no_fault = s.binary(s.field(outcome, "status"), "<", n.Int(500))
         is_rejected = s.both(s.is_present(s.field(outcome, "error")), is_no_fault)
-        reason = choice(is_rejected, s.field(outcome, "message"), n.Unit())
-        arm = n.Arm((n.Binding(outcome.name),), None, reason)
-        return n.Match(n.Try(opening), (arm,))
+        is_secret = self._target.has_secret_messages
+        message = s.text(_IS_REFUSED) if is_secret else s.field(outcome, "message")
+        arm = n.Arm((n.Binding(outcome.name),), None, choice(is_rejected, message, n.Unit()))
+        obstacle = n.Match(n.Try(opening), (arm,))
+        is_anonymous = self._lacks_login()
+        return obstacle if is_anonymous is None else choice(is_anonymous, n.Unit(), obstacle)
+
+    def _lacks_login(self) -> n.Expr | None:
+        """Return the test for an anonymous caller, if only the page admits one."""
+        is_open = not annotations_of(self._scope.page, USER, ROLE)
+        if is_open and annotations_of(self._target.handler, USER):
+            return s.is_absent(s.field(self._scope.request, "user"))
+        return None
+
+    def _opening_checks(self) -> s.Lines:
+        """Return the code that keeps a form from a caller whom its route would reject."""
+        if (opening := self._target.opening()) is None:
+            return []
+        if not self._target.has_secret_messages:
+            return [s.do(opening)]
+        is_rejected = s.is_present(s.field(n.Try(opening), "error"))
+        return [s.when(is_rejected, [s.reject(403, s.text(_IS_REFUSED))])]
 
     def _for_roles(self, shown: n.Expr) -> n.Expr:
         roles = s.field(self._scope.request, "roles")
@@ -173,7 +196,7 @@ class LoweredButton:
         if self._digest:
             query[ARGUMENTS] = self._pages.ui("shown_digest", scope.request, self._digest)
         action = self._pages.ui("address", address, s.map_of(query)) if query else address
-        controls = Controls(scope, self.name, address, key)
+        controls = Controls(scope, self.name, address, key, self._target.written_slots)
         drawn = controls.of(self._target.inputs, s.field(variable, "fields"))
         question = (draw("text", text) for text in self._options.get("confirm", ()))
         form = draw(
@@ -206,7 +229,10 @@ class LoweredButton:
         lines.append(s.returning(self._pages.draw("page", title, parts)))
         if self._record:
             lines.insert(0, s.let("_filled", s.binary(_FORM, "??", self._new_form())))
-        body = self._with_way([scope.view()], lines)
+        checks = self._opening_checks()
+        if checks and self._record:  # A rejected form has what was typed, and no stored value.
+            checks = [s.when(s.is_absent(_FORM), checks)]
+        body = self._with_way([scope.view()], [*checks, *lines])
         redraw = scope.error_handler
         if self._record:
             keys = (n.Param(name, kind) for name, kind in self._keys.items())
@@ -236,7 +262,7 @@ class LoweredButton:
             titles = [x.value for x in before if isinstance(x, n.Heading) and x.is_title]
             names = (s.call("to_string", x) for x in titles[-1:] if names_in([x]))
             return [] if self._button.is_form else [self._pages.draw("text", x) for x in names]
-        cells = Cells(self._scope, self._rows.name, self._rows.type)
+        cells = Cells(self._scope, self._rows.name, self._rows.type, self._rows.holders)
         first = [x for x in walk(self._table().columns) if isinstance(x, n.Column)][:1]
         return [cells.shown([x]) for x in first if x.field not in self._target.inputs]
 
@@ -254,6 +280,8 @@ class LoweredButton:
             lines.append(s.when(has_changed, [s.reject(409, s.text(_HAS_CHANGED))]))
         if self._record:
             row = button.row and stored_part(scope, button.row)
+            if row and (opening := self._target.opening()):
+                lines.append(s.do(opening))  # a conflict would show the stored values
             bound = s.call("bind_form", _FORM, row) if row else n.Name(_FORM)
             lines.append(s.let(VALUE, n.Propagate(bound)))
         lines.append(s.let(_RESULT, self._target.call()))

@@ -8,7 +8,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtins import BUILTINS, Effect
 from ..frontend.declarations.cell_guards import FRAME
 from ..frontend.declarations.tenant_roles import tenant_declarations
-from ..frontend.program import Program, handlers_of, sections
+from ..frontend.program import Program, handlers_of
 from ..frontend.source import Span
 from ..resolve.code.bodies import handler_body
 from ..resolve.code.effects import effects_of
@@ -56,7 +56,6 @@ class CellPages:
         self.cell = cell
         self.types = DeclaredTypes(self.program, self.program.cells_by_name[cell.name])
         self._library = library
-        self.lookups = {lookup.field: lookup for lookup in sections(cell, n.Lookup)}
         self.tenant = ""
         """The name that the program's `tenant` declaration gives to the key of a tenant."""
         for owner, declaration in tenant_declarations(self.program):

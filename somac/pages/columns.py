@@ -11,9 +11,15 @@ from .syntax import displayed, items, placed
 
 
 class Cells:
-    """The cells of the record of type `declared` that is in the variable `row`."""
+    """The cells of the record of type `declared` that is in the variable `row`.
 
-    def __init__(self, scope: PageScope, row: n.Name, declared: n.TypeRef) -> None:
+    The `holders` are the slots that it may come from.
+    """
+
+    def __init__(
+        self, scope: PageScope, row: n.Name, declared: n.TypeRef, holders: Sequence[n.Slot]
+    ) -> None:
+        self._holders = holders
         self._scope = scope
         self._row = row
         self._fields = scope.pages.types.fields(declared)
@@ -28,7 +34,7 @@ class Cells:
         if column.value is not None:
             return displayed(column.value)
         stored = placed(s.field(replace(self._row), column.field), column.span)
-        lookup = self._scope.lookup(column.field)
+        lookup = self._scope.lookup(column.field, self._holders)
         if lookup is None:
             return displayed(stored)
         is_list = self._field(column).type.name == s.LIST.name

@@ -1,6 +1,6 @@
 """The controls of a form, which follow from the types and the names of its fields."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from ..frontend import nodes as n
 from ..frontend.base import limits
@@ -15,11 +15,20 @@ _LOOKUP = "_lookup"
 
 
 class Controls:
-    """The controls of one form. Its search boxes GET `address`, with `key` as their query."""
+    """The controls of one form. Its search boxes GET `address`, with `key` as their query.
+
+    The `holders` are the slots that may store its fields.
+    """
 
     def __init__(
-        self, scope: PageScope, name: str, address: n.Expr, key: Mapping[str, s.Operand]
+        self,
+        scope: PageScope,
+        name: str,
+        address: n.Expr,
+        key: Mapping[str, s.Operand],
+        holders: Sequence[n.Slot],
     ) -> None:
+        self._holders = holders
         self._scope = scope
         self._name = name
         self._address, self._key = address, key
@@ -58,7 +67,7 @@ class Controls:
     def single(self, name: str, member: n.Expr) -> n.Expr:
         """Return the control of a field that is no record."""
         pages = self._scope.pages
-        lookup = self._scope.lookup(name)
+        lookup = self._scope.lookup(name, self._holders)
         if lookup is None:
             return pages.draw("control", member)
         self._lookups[name] = lookup

@@ -13,7 +13,7 @@ from ..frontend.catalogue.builtins import BUILTINS, Items
 from ..frontend.expansion.derived_records import PATCH
 from ..frontend.expansion.type_forms import refined
 from ..frontend.expansion.wire_notes import WIRE, note_of, with_options
-from ..frontend.program import Program, handlers_of
+from ..frontend.program import Program, handlers_of, slots_of
 from ..workflows.syntax import ANY, LIST, MAP, item_of, list_of, text
 from .syntax import noted
 
@@ -40,6 +40,11 @@ class DeclaredTypes:
         own = self._program.slots_for(self._cell, f"{self._cell.name}.{node.name}")
         candidates = own or self._program.slots_for(self._cell, node.name)
         return candidates[0][1] if candidates else None
+
+    def slots_with(self, row: n.TypeRef) -> list[n.Slot]:
+        """Return the slots whose rows have some type."""
+        slots = (*slots_of(cell).values() for cell in self._program.all_cells)
+        return [slot for slot in slots if item_of(slot.type).name == row.name != ANY.name]
 
     def fields(self, declared: n.TypeRef, depth: int = 0) -> dict[str, n.Param]:
         """Return the fields of a record type, with those that it shares. Other types have none."""

@@ -11,13 +11,15 @@ becomes, for a page that has the tenant `org`:
     on _supplier_label(org, _wanted: Int?) { … suppliers[_wanted] … }
 """
 
+from collections.abc import Collection
 from typing import NamedTuple
 
 from ..frontend import nodes as n
-from ..frontend.program import REQUEST
+from ..frontend.program import REQUEST, sections
 from ..workflows import syntax as s
 from .cell_pages import CellPages
 from .declared_types import Variables
+from .lookup_choice import lookup_for
 from .rows import RowSource
 from .syntax import InvalidPage, keyword_span, names_in, pipe
 
@@ -29,7 +31,6 @@ _KEY, _WORDS, _TEXT = "_wanted", "_words", "_text"
 class LookupUse(NamedTuple):
     """The handlers of a lookup, and the variables of a page that they take."""
 
-    field: str
     choices_handler: str
     label_handler: str
     scope: tuple[str, ...]
@@ -61,11 +62,13 @@ class Lookups:
 
     def __init__(self, pages: CellPages) -> None:
         self._pages = pages
-        self._uses: dict[tuple[str, ...], LookupUse] = {}
+        self._uses: dict[tuple[int, *tuple[str, ...]], LookupUse] = {}
 
-    def of(self, field: str, params: Variables, variables: Variables) -> LookupUse | None:
+    def of(
+        self, field: str, holders: Collection[n.Slot], params: Variables, variables: Variables
+    ) -> LookupUse | None:
         """Return the lookup of a field on a page with these `params`. Raises InvalidPage."""
-        lookup = self._pages.lookups.get(field)
+        lookup = lookup_for(self._pages, field, holders)
         if lookup is None:
             return None
         for param in lookup.params:
@@ -78,13 +81,14 @@ class Lookups:
         if (tenant := self._pages.tenant) in variables:
             scope[tenant] = s.plain(variables[tenant])
         scope |= {param.name: param.type for param in lookup.params}
-        if (field, *scope) not in self._uses:
-            self._uses[field, *scope] = self._lower(lookup, scope)
-        return self._uses[field, *scope]
+        key = (id(lookup), *scope)
+        if key not in self._uses:
+            self._uses[key] = self._lower(lookup, scope)
+        return self._uses[key]
 
     def unused(self) -> list[n.Lookup]:
-        used = {use.field for use in self._uses.values()}
-        return [lookup for field, lookup in self._pages.lookups.items() if field not in used]
+        used = {key[0] for key in self._uses}
+        return [x for x in sections(self._pages.cell, n.Lookup) if id(x) not in used]
 
     def _lower(self, lookup: n.Lookup, scope: Variables) -> LookupUse:
         rows = RowSource(
@@ -118,7 +122,7 @@ class Lookups:
             ),
         )
         choices, labels = (self._pages.add(handler, keyword_span(lookup)) for handler in handlers)
-        return LookupUse(lookup.field, choices, labels, tuple(scope), key)
+        return LookupUse(choices, labels, tuple(scope), key)
 
 
 def _choices(rows: RowSource, label: n.Expr) -> n.Expr:

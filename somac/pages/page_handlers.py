@@ -137,7 +137,8 @@ class LoweredPage:
         name = show.subject.name if isinstance(show.subject, n.Name) else "_subject"
         if not isinstance(show.subject, n.Name):
             lines.append(s.let(name, show.subject))
-        cells = Cells(self._scope, n.Name(name, span=show.subject.span), declared)
+        holders = self._pages.types.slots_with(declared)
+        cells = Cells(self._scope, n.Name(name, span=show.subject.span), declared, holders)
         return [*lines, _adding(items([cells.shown(written)]))]
 
     def _button(self, button: n.Button, rows: RowSource | None) -> LoweredButton:

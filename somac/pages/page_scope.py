@@ -1,5 +1,6 @@
 """One page: its parameters, its variables and its address."""
 
+from collections.abc import Collection
 from dataclasses import replace
 
 from ..frontend import nodes as n
@@ -85,8 +86,9 @@ class PageScope:
                 return True
         return any(map(self.is_volatile, children(value)))
 
-    def lookup(self, field: str) -> LookupUse | None:
-        return self._lookups.of(field, self._param_types, self.variables)
+    def lookup(self, field: str, holders: Collection[n.Slot]) -> LookupUse | None:
+        """Return the lookup of a field that one of the `holders` stores."""
+        return self._lookups.of(field, holders, self._param_types, self.variables)
 
     def view(self) -> n.Let:
         return s.let(VIEW, self.pages.ui("view", self.request, self.frame))

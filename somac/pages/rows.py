@@ -36,6 +36,8 @@ class RowSource:
         self._all: n.Expr = s.field(rows.source, "values") if self._slot else rows.source
         self.type = s.item_of(pages.types.of(self._all, variables))
         self.fields = pages.types.fields(self.type)
+        self.holders = [self._slot] if self._slot else pages.types.slots_with(self.type)
+        """The slots that the rows may come from."""
         self.prefix = ""
         """What precedes the names in the query that belong to this table."""
         self.keys = self.named("key") or [_ID]

@@ -108,7 +108,7 @@ class LoweredTable:
             return [], []
         scope, prefix = self._scope, self.rows.prefix
         carried = {param.name: param.name for param in scope.queried}
-        controls = Controls(scope, f"{prefix}filter", scope.address(), carried)
+        controls = Controls(scope, f"{prefix}filter", scope.address(), carried, self.rows.holders)
         members = s.field(FILTERS, "fields")
         drawn = items(
             controls.single(field.name.removeprefix(prefix), s.field(members, field.name))
@@ -151,7 +151,8 @@ class LoweredTable:
         return pipe(rest, "take", n.Int(_PAGE_SIZE + 1))  # one more tells if there is a next page
 
     def _markup(self, button: Callable[[n.Button], n.Expr], filters: list[n.Param]) -> n.Expr:
-        rows, cells = self.rows, Cells(self._scope, self.rows.name, self.rows.type)
+        rows = self.rows
+        cells = Cells(self._scope, rows.name, rows.type, rows.holders)
         written: Sequence[Any] = self._table.columns.statements
         columns = [item for item in written if isinstance(item, n.Column)]
         headings = items(

@@ -1,6 +1,7 @@
 """The route that a button calls: which arguments it is given, and which its form asks for."""
 
 from dataclasses import replace
+from functools import cached_property
 
 from somart.core.model.stored_types import MAX_SUBFORM_DEPTH
 
@@ -12,6 +13,7 @@ from ..frontend.catalogue.builtins import Effect
 from ..frontend.expansion.constant_defaults import as_argument
 from ..frontend.expansion.wire_notes import SOURCES, WIRE
 from ..frontend.syntax.printer import params_text
+from ..resolve.access.policies import BYPASS
 from ..resolve.annotations.rate_limits import rate_limit_notes
 from ..resolve.annotations.routes import COMMIT_ON_ERROR
 from ..resolve.code.bodies import handler_body
@@ -142,6 +144,12 @@ class Target:
                 return param
         return None
 
+    @property
+    def written_slots(self) -> list[n.Slot]:
+        body = handler_body(self.cell, self.handler)
+        writes = effects_of(self._pages.program).reached(body, Effect.WRITE_SLOT)
+        return [write.slot[1] for write, _ in writes if write.slot and write.name != "delete"]
+
     def call(self) -> n.Call:
         """Return the call of the route, with the inputs from `VALUE`."""
         args = map(self._argument, self.handler.params)
@@ -157,24 +165,35 @@ class Target:
 
     # --- obstacles ---
 
+    @property
+    def has_secret_messages(self) -> bool:
+        """Whether the route's messages may show hidden rows, or tell whether a guess is right."""
+        return BYPASS in self.handler.annotations or bool(rate_limit_notes(self.handler))
+
     def opening(self) -> n.Call | None:
         """Return a call that fails as the route's first statements would, before any input.
 
-        Evaluating these for a page must not show what policies hide, or avoid a limit on guesses.
+        With secret messages, it is only worth trying for a form that shows a stored row.
         """
-        if "bypass_policies" in self.handler.annotations or rate_limit_notes(self.handler):
+        if self.has_secret_messages and self._button.row is None:
             return None
+        if (handler := self._opening_handler) is None:
+            return None
+        args = (self.given[param.name] for param in handler.params)
+        return s.call(f"{self.cell.name}.{handler.name}", *args)
+
+    @cached_property
+    def _opening_handler(self) -> n.Handler | None:
         lines = self._opening_lines()
         if not lines:
             return None
         used = [param for param in self.handler.params if param.name in names_in(lines)]
-        params = [replace(x, type=s.plain(x.type), default=None) for x in used]
-        name = f"_{self.handler.name}_opening"
-        handler = n.Handler(
-            name, tuple(params), (), s.block([*with_discards(lines), s.returning()])
-        )
+        params = tuple(replace(x, type=s.plain(x.type), default=None) for x in used)
+        rights = (BYPASS,) if BYPASS in self.handler.annotations else ()
+        body = s.block([*with_discards(lines), s.returning()])
+        handler = n.Handler(f"_{self.handler.name}_opening", params, rights, body)
         name = self._pages.output.add_handler(self.cell, handler, keyword_span(self.handler))
-        return s.call(f"{self.cell.name}.{name}", *(self.given[param.name] for param in params))
+        return replace(handler, name=name)
 
     def _opening_lines(self) -> s.Lines:
         effects = effects_of(self._pages.program)

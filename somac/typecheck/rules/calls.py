@@ -141,7 +141,8 @@ def _check_arguments(
     handler, fits = callee.handler, True
     if handler is None or not handler.takes(len(args)):
         return
-    accepted = context.declarations.accepted(handler)
+    accepted, caller = context.declarations.accepted(handler), context.body.handler
+    is_button = bool(handler.routes and caller and caller.page_role == n.BUTTON_POST)
     for argument, param, wanted in zip(args, handler.params, accepted, strict=False):
         if context.declarations.has_variables and variables(context.declarations, wanted):
             continue  # these are the callee's, and the pass without variables checks the rest
@@ -149,6 +150,25 @@ def _check_arguments(
         is_generic = bool(handler.type_params) and id(callee.root) not in context.signatures.sending
         keeps_type = is_generic or param.type.name == REQUEST
         fits = fits and context.expect(argument, wanted, label, converts, keeps_type)
+        if fits and is_button and _has_constrained_fields(context, param.type):
+            # The route may rely on them, and `{ ...row, qty: 0 }` has the right type all the same.
+            context.facts.conversions[id(argument)] = Conversion(Action.CHECK, wanted, label)
+
+
+def _has_constrained_fields(
+    context: BodyContext, declared: n.TypeRef, outer: tuple[str, ...] = ()
+) -> bool:
+    program = context.resolution.program
+    if declared.name in outer:
+        return False
+    record = program.records.get(declared.name)
+    parts = (
+        [*declared.args, *(field.type for field in record.fields)] if record else [*declared.args]
+    )
+    for variant in program.sums.get(declared.name, {}).values():
+        parts += (*variant.types, *dict(variant.fields).values())
+    inside = (*outer, declared.name) if not declared.args else outer
+    return any(x.constraints or _has_constrained_fields(context, x, inside) for x in parts)
 
 
 def record(context: BodyContext, node: n.Record) -> Type:

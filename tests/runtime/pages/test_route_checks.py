@@ -1,0 +1,166 @@
+"""A button shows and stores nothing that its route would refuse, and a lookup follows its key."""
+
+import pytest
+
+from tests.runtime.auth.served_programs import Served
+from tests.runtime.pages.visitor import Visitor, fields_of
+from tests.runtime.validation.wire_programs import diagnostics
+
+pytestmark = pytest.mark.slow
+
+STAFF = """
+cell type Draft { name: String, salary: Int }
+cell type Person { id: Int, ...Draft }
+cell Staff {
+    memory { people: Map<Int, Person>  hr: Map<String, Bool> }
+    on login(name: String) [POST "/login/{name}", public] { sign_in(name, []) }
+    on seed() [POST "/seed", public] {
+        hr.set("ann", true)
+        people.set(1, { id: 1, name: "Bob", salary: 91357 })
+    }
+    on hire(name: String) [PUT "/hr/{name}", user] { hr.set(name, true) }
+    on dismiss(name: String) [DELETE "/hr/{name}", user] { hr.delete(name) }
+    on edit(req: Request, id: Int, draft: Draft) [PUT "/api/people/{id}", user%s] {
+        require hr.has(req.user) else 403 "Ask carla@example.com."
+        people.set(id, { id, ...draft })
+    }
+    page directory() [GET "/", public] {
+        table for p in people { name  button "Edit" edit(p.id) from p }
+    }
+    page first_person() [GET "/first", public] {
+        let p = people[1] ?? fail(404, "Nobody works here.")
+        form "Save" edit(p.id) from p
+    }
+}"""
+OPTIONS = {"plain": "", "limited": ', rate_limit(99, "1h", user)', "exempt": ", bypass_policies"}
+FORM = "/-/edit?row_id=1"
+
+
+def visitor_of(served, name=None):
+    visitor = Visitor(served)
+    if name:
+        visitor.api("POST", f"/login/{name}")
+    return visitor
+
+
+@pytest.fixture(scope="module", params=OPTIONS)
+def staff(request):
+    served = Served(STAFF % OPTIONS[request.param])
+    visitor_of(served).api("POST", "/seed")
+    return request.param, served
+
+
+@pytest.mark.parametrize("address", [FORM, "/first"])
+def test_a_filled_form_is_only_for_those_who_pass_the_opening_checks(staff, address):
+    _, served = staff
+    assert "91357" in visitor_of(served, "ann").get(address).source
+    for name in ("eve", None):
+        assert "91357" not in visitor_of(served, name).get(address).source
+
+
+def test_a_conflict_shows_a_refused_caller_no_stored_value(staff):
+    _, served = staff
+    ann, joe = visitor_of(served, "ann"), visitor_of(served, "joe")
+    ann.api("PUT", "/hr/joe")
+    fields = fields_of(joe.get(FORM).document.select_one("main form"))
+    ann.api("DELETE", "/hr/joe")
+    ann.api("PUT", "/api/people/1", {"name": "Robert", "salary": 91357})
+    shown = joe.post(FORM, fields | {"name": ["Rob"]})
+    ann.api("POST", "/seed")
+    assert shown.status == 403
+    assert "Robert" not in shown.source
+
+
+@pytest.mark.parametrize("address", ["/", "/first", FORM])
+def test_a_message_is_only_for_those_whom_the_route_admits(staff, address):
+    kind, served = staff
+    assert "carla@" not in visitor_of(served).get(address).source
+    assert ("carla@" in visitor_of(served, "eve").get(address).source) == (kind == "plain")
+
+
+CART = """
+cell type Line { id: Int, qty: Int [ge(1)] }
+cell type Order { lines: List<Line> }
+cell Shop [public] {
+    memory { cart: Map<Int, Line>  ordered: Map<Int, Int> }
+    on add(line: Line) [POST "/api/cart"] { cart.set(line.id, line) }
+    on one(line: Line) [POST "/api/one"] { ordered.set(line.id, line.qty) }
+    on many(lines: List<Line>) [POST "/api/many"] { for line in lines { one(line) } }
+    on whole(order: Order) [POST "/api/whole"] { many(order.lines) }
+    on total() [GET "/api/total"] { sum(ordered.values) }
+    on _fewer(line: Line) -> Line { { ...line, qty: line.qty - 2 } }
+    page list() [GET "/"] { table for l in cart { id  button "Order" %s } }
+}"""
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        "one({ ...l, qty: l.qty - 2 })",
+        "one(_fewer(l))",
+        "many([l] |> map(x => _fewer(x)))",
+        "whole({ lines: [_fewer(l)] })",
+    ],
+)
+def test_computed_arguments_are_validated_as_the_route_does(call):
+    visitor = Visitor(Served(CART % call))
+    visitor.api("POST", "/api/cart", {"id": 1, "qty": 1})
+    visitor.api("POST", "/api/cart", {"id": 2, "qty": 5})
+    statuses = [visitor.get("/").press("Order", row).status for row in ("1", "2")]
+    assert statuses == [422, 200]
+    assert visitor.api("GET", "/api/total").json == {"result": 3}
+
+
+GARAGE = """
+cell type Person { id: Int, name: String }
+cell type Profile { id: Int, nickname: String }
+cell type Car { id: Int, owner: Int }
+cell type TaskDraft { owner: Int }
+cell type Task { id: Int, ...TaskDraft }
+cell Garage [public] {
+    memory {
+        customers: Map<Int, Person>  mechanics: Map<Int, Person>
+        profiles: Map<Int, Profile> [references(_key -> mechanics)]
+        cars: Map<Int, Car> [references(owner -> customers)]
+        tasks: Map<Int, Task> [references(owner -> mechanics)]
+    }
+    on seed() [POST "/seed"] {
+        customers.set(1, { id: 1, name: "Carla" })
+        mechanics.set(1, { id: 1, name: "Max" })
+        profiles.set(1, { id: 1, nickname: "Max" })
+        cars.set(1, { id: 1, owner: 1 })
+        tasks.set(1, { id: 1, owner: 1 })
+    }
+    on add(draft: TaskDraft) [POST "/api/tasks"] { tasks.set(2, { id: 2, ...draft }) }
+    lookup owner [search(name)] for c in customers { c.name }
+    %s
+    page car_list() [GET "/cars"] { table for c in cars { owner } }
+    page task_list() [GET "/tasks"] { %s }
+}"""
+USES = [
+    "table for t in tasks { owner }",
+    "table [filter(owner)] for t in tasks { id }",
+    'show tasks[1] ?? fail(404, "No task.") { owner }',
+    'form "Add" add()',
+]
+
+
+@pytest.mark.parametrize("use", USES)
+def test_a_lookup_that_contradicts_the_foreign_key_is_an_error(use):
+    (error,) = diagnostics(GARAGE % ("", use))
+    assert "'owner' also refers to 'mechanics'" in error.message
+
+
+@pytest.mark.parametrize(
+    ("use", "rows"),
+    [
+        *((use, "for m in mechanics { m.name }") for use in USES),
+        (USES[0], "for p in profiles { p.nickname }"),
+    ],
+)
+def test_the_foreign_key_chooses_among_the_lookups_of_a_name(use, rows):
+    visitor = Visitor(Served(GARAGE % (f"lookup owner [scan] {rows}", use)))
+    visitor.api("POST", "/seed")
+    cars, tasks = visitor.get("/cars").source, visitor.get("/tasks").source
+    assert ("Carla" in cars, "Max" in cars) == (True, False)
+    assert ("Carla" in tasks, "Max" in tasks) == (False, True)
