@@ -3,6 +3,7 @@
 import pytest
 
 from somac.check import check
+from somac.frontend.diagnostics import Severity
 from somac.manifest import Manifest
 from tests.support.programs import load_program
 
@@ -28,7 +29,7 @@ cell A {
 
 def errors_of(statements):
     program = load_program(PROGRAM % statements.replace("; ", "\n"))
-    return [d for d in check(program, Manifest(), warns=False) if d.code[0] != "N"]
+    return [d for d in check(program, Manifest(), warns=False) if d.severity is Severity.ERROR]
 
 
 @pytest.mark.parametrize(
