@@ -1,7 +1,7 @@
 """The entry point of code generation: turns a program into Python modules with line tables."""
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
 from somart.core.base.lazy_dataclass import Frozen
@@ -23,6 +23,7 @@ from ..properties.data_rules import state_rules
 from ..resolve.annotations.access_control import credential_source
 from ..resolve.annotations.claims import claims_record
 from ..resolve.code.effects import has_external_calls
+from ..resolve.data_flow.rule_checks import impossibilities, rules_kept_by_proof
 from ..resolve.stored.type_facts import declared_types
 from ..resolve.web.event_offers import restricting_offers, socket_events
 from ..resolve.web.request_uses import reads_request_url
@@ -155,6 +156,7 @@ def _program_module(
         file_links=links_of(program),
         main_cell=next((cell.name for cell in program.live if MAIN in cell.annotations), ""),
         state_rules=_state_rules(program, manifest),
+        proved_rules=tuple(_proved_rules(program)),
         manifest=manifest,
         auth=_settings(manifest.auth),
         webhooks={name: _settings(section) for name, section in manifest.webhooks.items()},
@@ -172,6 +174,13 @@ def _state_rules(program: Program, manifest: Manifest) -> tuple[tuple[object, ..
     if manifest.verify.keys().isdisjoint(DATA_KEYS):
         return ()
     return tuple(map(tuple, state_rules(program, manifest)))
+
+
+def _proved_rules(program: Program) -> Iterator[tuple[str, str, str]]:
+    """Yield the fields of each `ProvedRule`."""
+    for cell, rule in rules_kept_by_proof(program):
+        obstacle = next(impossibilities(program, cell, rule), None)
+        yield cell.name, rule.name, obstacle.reason if obstacle else ""
 
 
 def _bearer_tokens(program: Program, manifest: Manifest) -> dict[str, dict[str, object]]:

@@ -20,6 +20,7 @@ from ...resolve.code.scenario_helpers import without_helpers
 from ..base.terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
 from ..pipeline.compile_pipeline import CompilationUnit, read, static_folder
 from ..pipeline.module_cache import Memo, module_cache
+from ..pipeline.proof_store import store_proofs
 from ..pipeline.result_cache import load_bytes, store_bytes
 lazy from ...check import check
 lazy from ...codegen import GeneratedProgram, generate
@@ -64,6 +65,7 @@ def build_package(
             return 1
         with progress("building: verifying"), gc_paused():
             verified = verification_of(unit, verify)
+        store_proofs(unit.program, unit.manifest, verified)
         if report_verification(verified):
             return 1
         name, files = _files(unit, findings, verified, package, shared, with_compiler, backend)

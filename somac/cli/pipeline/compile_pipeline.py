@@ -18,6 +18,7 @@ from ...input_files import Digests
 from ...resolve.code.python_modules import python_inputs
 from ..base.terminal import progress, report_diagnostics
 from .module_cache import load_incrementally
+from .proof_store import sources_digest
 from .result_cache import TemplateCache
 lazy from ...check import check
 lazy from ...codegen import generate, modules_of
@@ -160,7 +161,8 @@ def _compilation(unit: CompilationUnit, earlier: list[Compilation]) -> Compilati
     with progress("compiling"):
         modules = modules_of(generate(unit.program, unit.manifest, runtime="somart", cache=cache))
         promises = {cell.name: promise_texts(cell) for cell in unit.program.live}
-    return Compilation(CompiledProgram(modules, promises, str(static_folder(unit))), cache.used)
+    static, digest = str(static_folder(unit)), sources_digest(unit.program, unit.manifest)
+    return Compilation(CompiledProgram(modules, promises, static, digest), cache.used)
 
 
 def _with_check(compilation: Compilation, origin: Origin) -> Compilation:

@@ -16,20 +16,27 @@ lazy from somart.core.txn.program import ProgramSpec
 
 from ...compiled_program import CompiledModules
 from ...input_files import Digests
+from .proof_store import stored_proofs
 from .result_cache import load_bytes, store_bytes
 lazy from ...codegen.reuse.cell_cache import StoredCell
 
 
 class CompiledProgram(NamedTuple):
-    """A compiled program, its check results for the dashboard, and its `/static/` folder."""
+    """A compiled program, its check results for the dashboard, and its `/static/` folder.
+
+    `digest` is the `sources_digest`, under which its proofs may be stored later.
+    """
 
     modules: CompiledModules
     promises: dict[str, list[str]]
     static: str
+    digest: str
 
     def spec(self) -> ProgramSpec:
         """Import the modules and return the program's spec."""
-        return replace(self.modules.load(), promises=self.promises)
+        spec = self.modules.load()
+        proofs = stored_proofs(self.digest) if spec.proved_rules else frozenset[str]()
+        return replace(spec, promises=self.promises, proofs=proofs)
 
 
 class Compilation(NamedTuple):
@@ -59,9 +66,9 @@ class ProgramStore:
     def latest(self) -> Compilation | None:
         if (data := load_bytes(self.path, self._form)) is None:
             return None
-        (texts, lines, sources, stages), promises, static, *others = json.loads(data)
+        (texts, lines, sources, stages), promises, static, digest, *others = json.loads(data)
         modules = CompiledModules(texts, _rows(lines), sources, _rows(stages))
-        return Compilation(CompiledProgram(modules, promises, static), *others)
+        return Compilation(CompiledProgram(modules, promises, static, digest), *others)
 
     def complete(self) -> Compilation | None:
         """Return the latest compilation if it was checked, and had the same test files."""
@@ -77,8 +84,8 @@ class ProgramStore:
     def save(self, compilation: Compilation) -> None:
         """Replace the latest compilation. If the cache is unwritable, this object still has it."""
         self.latest = compilation
-        (modules, promises, static), *others = compilation
-        data = (modules.texts, modules.lines, modules.sources, modules.stages), promises, static
+        (modules, *facts), *others = compilation
+        data = (modules.texts, modules.lines, modules.sources, modules.stages), *facts
         text = json.dumps([*data, *others], check_circular=False, separators=(",", ":"))
         store_bytes(self.path, self._form, text.encode())
 

@@ -101,6 +101,24 @@ def store_bytes(path: str, form: str, data: bytes) -> None:
         _write_checked(_entry_file(path, form, "bin"), data)
 
 
+def load_lasting(key: str) -> Any:
+    """Return what `store_lasting` has saved, or None if it is missing or damaged."""
+    with suppress(OSError, ValueError):
+        return json.loads(_read_checked(_lasting_file(key)))
+    return None
+
+
+def store_lasting(key: str, data: Any) -> None:
+    """Save a little JSON data that is never evicted, since a node may need it to start."""
+    with suppress(OSError, ValueError):
+        _write_checked(_lasting_file(key), json.dumps(data).encode())
+
+
+def _lasting_file(key: str) -> Path:
+    digest = hashlib.sha256(f"{_full_fingerprint()} {key}".encode()).hexdigest()
+    return cache_folder() / f"lasting-{digest[:40]}.bin"
+
+
 @contextmanager
 def model_cache(path: str) -> Iterator[ModelCache]:
     """Yield the cache of a program's model checking results, and save new results on exit."""

@@ -21,7 +21,7 @@ from ...resolve.code.each_loops import has_each
 from ...resolve.code.jobs import internal_handlers
 from ...resolve.code.name_resolution import FoundSlot, Target, resolve
 from ...resolve.code.scopes import Scopes
-from ...resolve.data_flow.rule_checks import checked_rules
+from ...resolve.data_flow.rule_checks import checked_rules, rules_kept_by_proof
 from ...resolve.stored.backfills import backfills_of
 from ...typecheck import infer
 from .names import ProgramNames
@@ -145,8 +145,8 @@ class Routines:
 
     @cached_property
     def enforces_rules(self) -> bool:
-        """Whether the program has a rule that each commit checks."""
-        return bool(checked_rules(self.program))
+        """Whether the program has a rule that each commit checks, at least without a proof."""
+        return bool(checked_rules(self.program) or rules_kept_by_proof(self.program))
 
     @cached_property
     def passes_failures(self) -> bool:

@@ -28,7 +28,7 @@ class CommitCheck(Enum):
     SCAN = auto()
     """The check may read a whole slot, or all children of a parent."""
     BY_PROOF = auto()
-    """The check would be costly or impossible, and `[proved]` skips it."""
+    """The check would be costly or impossible, and a stored proof of the `[proved]` rule skips it."""
     NONE = auto()
     """The rule is `[unchecked]`, or `soma check` rejects it because no check is possible."""
 
@@ -56,6 +56,12 @@ def checked_rules(program: Program) -> list[tuple[n.Cell, n.DataRule]]:
     """Return the rules and foreign keys that each commit checks, with their cells."""
     rules = ((cell, rule) for cell in program.all_cells for rule in sections(cell, n.DataRule))
     return [(cell, rule) for cell, rule in rules if is_checked(program, rule)]
+
+
+def rules_kept_by_proof(program: Program) -> list[tuple[n.Cell, n.DataRule]]:
+    """Return the rules whose check a proof replaces, with their cells."""
+    rules = ((cell, rule) for cell in program.all_cells for rule in sections(cell, n.DataRule))
+    return [pair for pair in rules if commit_check(program, pair[1]) is CommitCheck.BY_PROOF]
 
 
 @per_program

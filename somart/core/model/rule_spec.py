@@ -111,6 +111,14 @@ class RuleSpec(NamedTuple):
         return f"{self.kind} {quote}{self.name}{quote}"
 
 
+class ProvedRule(NamedTuple):
+    """A rule whose check a proof replaces. With an `obstacle`, no commit can check it instead."""
+
+    cell: str
+    name: str
+    obstacle: str
+
+
 def qualified_title(cell: str, title: str) -> str:
     """Return the name that a rule has in a certificate if another cell uses the same title."""
     return f"{cell}: {title}"

@@ -22,6 +22,7 @@ from ..schema.start_hook import StartHook
 from .startup import BackgroundWork, check_certificate, create_app
 from .store_choice import StoreChoice, choose_store
 lazy from ..txn.program import ProgramSpec
+lazy from ..rules.proofs import check_proofs
 lazy from .backend_interface import DatabaseStorage
 lazy from .options import limits_of
 
@@ -78,6 +79,8 @@ async def app_lifespan(
 
     Raises SomaError if the data cannot be used.
     """
+    if spec.proved_rules:
+        check_proofs(spec, log_line)
     policy = None if isinstance(storage, StandaloneEngine) else storage.policy
     async with loaded_app(spec, storage, timers, may_call_hook=True) as (app, work):
         if timers:

@@ -57,6 +57,7 @@ from .single_node import in_cluster, require_scale
 from .startup import BackgroundWork, check_certificate, create_app
 from .startup_banner import banner, display_host
 lazy from ..http.servers.websocket import SocketServer
+lazy from ..rules.proofs import check_proofs
 lazy from ..txn.cell import Cell
 lazy from ..txn.program import ProgramSpec
 
@@ -131,6 +132,8 @@ def serve_program(
         return 1
     try:
         spec = configured(spec)
+        if spec.proved_rules and worker is None:
+            check_proofs(spec, log.line)
     except SomaError as error:
         log.error(str(error))
         log.close()

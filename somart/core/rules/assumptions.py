@@ -10,7 +10,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from ..base import limits
-from ..base.build_certificate import CERTIFICATE
 from ..storage.interface import KeyRange
 from ..storage.rows import Key, TableEntry
 from ..txn.host import Host
@@ -32,16 +31,12 @@ from .formulas import (
     type_name,
     values_at,
 )
+from .proofs import certified_rules
 
 
 def certified_assumptions(spec: ProgramSpec) -> dict[str, Any]:
     """Return the assumptions of the proofs in a package's certificate, by the rule's name."""
-    if spec.folder is None or not (spec.folder / CERTIFICATE).exists():
-        return {}
-    try:
-        rules = json.loads((spec.folder / CERTIFICATE).read_bytes())["verify"].get("rules", ())
-    except OSError, ValueError, KeyError:
-        return {}  # no rule is then shown as proved
+    rules = certified_rules(spec)
     return {one["demand"]: json.loads(one["facts"]) for one in rules if "facts" in one}
 
 

@@ -31,6 +31,7 @@ from ..values.slot_keys import unescaped
 from .condition import Condition
 from .constraint import Check, Constraint, Source
 from .incremental import Changes, IncrementalCheck, Violation
+from .proofs import unproved_rules
 from .references import Cascades
 from .state_rules import StateCheck
 from .status import Status, summaries
@@ -61,6 +62,8 @@ class Rules(LoopExtension):
         self.status: dict[Constraint, Status] = {}
         self.at_commit: list[tuple[Constraint, Condition]] = []
         self._unenforced: list[tuple[Constraint, Condition]] = []
+        self._unproved: set[Constraint] = set()
+        """The rules that this node checks only because it lacks their proofs."""
         self.declared: dict[Constraint, RuleSpec] = {}
         self._named: dict[str, list[Constraint]] = {}
         """The rules and foreign keys, by each name that they can have in a certificate."""
@@ -101,11 +104,17 @@ class Rules(LoopExtension):
         return self.constraints[-1]
 
     def _add_rule(self, cell: Cell, rule: RuleSpec) -> None:
+        is_always_checked = rule.checked
+        if (cell.soma_name, rule.name, "") in unproved_rules(self._app.spec):
+            rule = rule._replace(checked=True)
         parts = [Condition(cell, rule, part, self.sources) for part in rule.parts]
         read = (source for part in parts for own in part.tables for source in own)
         # A status names rows by the positions of their checks and sources.
         layout = [[source.table.name for source in part.sources] for part in parts]
-        constraint = self._add(rule.title, (rule.digest, rule.checked, layout), parts, read)
+        # Nodes with and without a proof must take each other for the same version.
+        constraint = self._add(rule.title, (rule.digest, is_always_checked, layout), parts, read)
+        if rule.checked and not is_always_checked:
+            self._unproved.add(constraint)
         constraint.enforced, self.declared[constraint] = rule.checked, rule
         if rule.kind != INVARIANT:
             for name in (rule.name, qualified_title(cell.soma_name, rule.name)):
@@ -242,8 +251,10 @@ class Rules(LoopExtension):
                 # An operator may be repairing what this node does not know to be broken yet.
                 status = self.status.get(constraint) if is_whole else None
                 is_validated = status is not None and status.is_valid
-                check = IncrementalCheck(condition, changes, constraint.is_suspect, is_validated)
-                await check.run()
+                is_suspect = constraint.is_suspect
+                if constraint in self._unproved:  # unchecked writes may have followed a validation
+                    is_suspect, is_validated = True, False
+                await IncrementalCheck(condition, changes, is_suspect, is_validated).run()
 
     def check_only_enforced(self) -> None:
         """Let commits violate the rules that are not `[enforced]`, as the verifier needs."""

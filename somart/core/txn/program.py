@@ -76,6 +76,10 @@ class ProgramSpec:
     """Whether it has anything that a test double can replace."""
     state_rules: tuple[tuple[str, str, tuple[str, ...]], ...] = ()
     """The fields of each `StateRule`."""
+    proved_rules: tuple[tuple[str, str, str], ...] = ()
+    """The fields of each `ProvedRule`."""
+    proofs: frozenset[str] = frozenset()
+    """The rules that are proved for the sources of a program that was compiled in memory."""
     settings: tuple[SettingSpec, ...] = ()
     setting_values: Mapping[str, Any] | None = field(default=None, repr=False)
     env_file: Mapping[str, str] = field(default_factory=dict, repr=False)
