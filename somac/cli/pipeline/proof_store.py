@@ -1,4 +1,4 @@
-"""The names of the rules that `soma verify` or `soma build` has proved, by the digest of the sources.
+"""The rules that `soma verify` or `soma build` has proved, by the digest of the sources.
 
 A node that serves the same sources relies on them. This module does not import the compiler.
 """

@@ -28,7 +28,7 @@ class CommitCheck(Enum):
     SCAN = auto()
     """The check may read a whole slot, or all children of a parent."""
     BY_PROOF = auto()
-    """The check would be costly or impossible, and a stored proof of the `[proved]` rule skips it."""
+    """The check would be costly or impossible, and a stored proof replaces it."""
     NONE = auto()
     """The rule is `[unchecked]`, or `soma check` rejects it because no check is possible."""
 

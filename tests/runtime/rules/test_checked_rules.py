@@ -1,5 +1,7 @@
 """A commit checks every rule: its cost, its reports, and the old violations that it accepts."""
 
+from dataclasses import replace
+
 import pytest
 import trio
 
@@ -180,9 +182,10 @@ def test_a_violation_is_a_bug_unless_the_rule_is_enforced(annotation, kind):
     assert app.call_metrics.handlers["Shop", "sell"].failed == (kind == "bug")
 
 
-@pytest.mark.parametrize("annotation", ["[unchecked]", "[proved]"])
-def test_a_costly_check_can_be_skipped(annotation):
-    app = local(f'rule "r" {annotation} for q in quotas {{ ({SUM}) <= 1 }}')
+@pytest.mark.parametrize(("annotation", "proofs"), [("[unchecked]", ()), ("[proved]", ["r"])])
+def test_a_costly_check_can_be_skipped(annotation, proofs):
+    spec = local(f'rule "r" {annotation} for q in quotas {{ ({SUM}) <= 1 }}').spec
+    app = App(replace(spec, proofs=frozenset(proofs)))
     app.call("Shop", "sell", [1, 2, 2])
     assert not app.rules.at_commit
 
