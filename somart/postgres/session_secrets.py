@@ -13,8 +13,9 @@ from contextlib import suppress
 import msgspec
 
 from ..core.base.dashboard_token import user_secret
+from ..core.base.short_secrets import SHORTEST
 from ..core.http.auth.retired_secrets import seal, unseal
-from ..core.http.auth.secrets import SHORTEST, MissingSecret
+from ..core.http.auth.secrets import MissingSecret
 from ..core.node.database_url import DatabaseUrl
 from ..core.node.store_choice import SESSION_VARIABLE
 from ..core.protocols.wire.messages import SessionKey

@@ -17,7 +17,7 @@ import jwt
 from ..core.base import limits
 from ..core.context.call_context import DASHBOARD_ROLES
 from ..core.http.auth.credential_cache import CredentialCache, digest
-from ..core.http.auth.secrets import MissingSecret, setting_of, signing_secret_of
+from ..core.http.auth.secrets import MissingSecret, setting_of, shared_secret_of, signing_secret_of
 from ..core.http.messages.message import TokenIdentity
 from ..core.model.program_spec import ManifestSpec
 from ..core.model.user_prefixes import reserved_prefixes
@@ -282,7 +282,8 @@ def _load_providers(
         if not is_secure_url(url):
             raise MissingSecret(f"[auth.oidc] jwks_uri in soma.toml: '{url}' is not an https URL")
     if "secret" in section:
-        resolved["secret"] = signing_secret_of(section["secret"], "[auth.oidc] secret", environment)
+        secret = shared_secret_of(section["secret"], "[auth.oidc] secret", environment)
+        resolved["secret"] = secret.encode()
     urls = list(filter(is_secure_url, resolved["issuer"]))
     for issuer in resolved["issuer"]:
         if not any(issuer in (url, url.partition("://")[2]) for url in urls):

@@ -7,6 +7,7 @@ from somart.core.storage.default_codec import encode_default
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.program import Program
+from ...resolve.code.signing_keys import signing_settings
 from ...resolve.stored.constant_values import param_default
 from ...resolve.stored.runtime_types import runtime_type
 
@@ -30,4 +31,5 @@ def setting_facts(setting: n.Setting, program: Program) -> dict[str, object]:
         "default": None if default is None else encode_default(default),
         "secret": setting.secret,
         "is_duration": any(isinstance(node, n.Duration) for node in walk(field)),
+        "signs": setting.secret and field.name in signing_settings(program),
     }

@@ -10,6 +10,7 @@ from urllib.parse import quote, quote_plus
 
 from ..base.limits import SHORTEST_SECRET
 from ..base.secret_text import SECRETS
+from ..base.short_secrets import ACCEPTED, shortness
 from ..errors import SomaError
 from ..model.program_spec import SettingSpec
 from ..storage.default_codec import decode_default
@@ -96,11 +97,22 @@ def load_settings(
             problems.append(f"setting {name}{origin} is invalid: {reason}")
         except SomaError as error:
             problems.append(f"setting {name}: {error}")
+        if one.signs and not testing and (problem := _short_key(spec, name, values.get(name))):
+            problems.append(f"setting {name} is the key of an `hmac`, and {problem}")
         if one.secret and not testing:  # longest first, as one secret may contain another
             SECRETS[:] = sorted({*SECRETS, *_spellings(values.get(name))}, key=len, reverse=True)
     if problems:
         raise SomaError("\n".join(problems))
     return values
+
+
+def _short_key(spec: ProgramSpec, name: str, value: Value) -> str:
+    """Return why a setting cannot sign, or "". The later keys of a List may be retired ones."""
+    key = value[0] if type(value) is list and value else value
+    if type(key) not in (str, bytes):
+        return ""
+    secret = key if type(key) is bytes else key.encode(errors="replace")
+    return shortness(name, secret, secret_variable(spec, ACCEPTED))
 
 
 def secret_variable(spec: ProgramSpec, name: str) -> str:

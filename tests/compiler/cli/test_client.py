@@ -62,7 +62,7 @@ def package(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[ModuleTy
     command = ["build", str(folder / "shop.cell"), "-o", str(folder / "dist"), "--package", name]
     assert run_command(command) == 0
     (folder / "dist" / "api.keys").touch()
-    (folder / "dist" / "github.secret").write_text("octo")
+    (folder / "dist" / "github.secret").write_text("the secret of the webhook")
     server = Server(python_module(name), folder / "dist", folder / "data")
     try:
         with imported_package(folder / "dist", f"{name}.client") as client:

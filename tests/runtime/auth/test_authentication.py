@@ -41,6 +41,7 @@ cell Shop {
 }
 """
 ENVIRONMENT = {"SESSIONS": "s" * 32, "STRIPE": "whsec_test", "GITHUB": "octo"}
+ENVIRONMENT["SOMA_ALLOW_SHORT_SECRETS"] = "STRIPE,GITHUB"
 MANIFEST = Manifest(
     auth=AuthSection(secret="env:SESSIONS", keys="env:KEYS"),
     webhooks={

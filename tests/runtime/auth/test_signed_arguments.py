@@ -19,16 +19,17 @@ cell Other {
 }
 """
 MANIFEST = Manifest(webhooks={"github": WebhookSection(secret="env:HOOK")})
+SECRET = "the secret of the webhook"
 EVENT = b'{"order": "o1"}'
 FORGED = "%7B%22order%22:%22o2%22%7D"
 ROUTES = ["/paid", "/noted", "/signal/paid", "/signal/noted", "/Pay/paid", "/Other/paid"]
 
 
 def sender(program):
-    served = Served(program, MANIFEST, {"HOOK": "secret"})
+    served = Served(program, MANIFEST, {"HOOK": SECRET})
 
     def send(method, target, body=EVENT, **headers):
-        signature = "sha256=" + hmac.new(b"secret", body, "sha256").hexdigest()
+        signature = "sha256=" + hmac.new(SECRET.encode(), body, "sha256").hexdigest()
         return served.ask(method, target, body, {"X-Hub-Signature-256": signature, **headers})
 
     return send

@@ -36,7 +36,7 @@ FITS, DOES_NOT = '{"id": "a", "amount": 5}', '{"id": "a", "amount": "five"}'
 
 @pytest.fixture(scope="module")
 def shop() -> Served:
-    return Served(SHOP, MANIFEST, {"KEYS": KEYS, "GITHUB": "octo"})
+    return Served(SHOP, MANIFEST, {"KEYS": KEYS, "GITHUB": "the secret of the webhook"})
 
 
 @pytest.mark.parametrize(

@@ -14,12 +14,20 @@ from typing import Any
 
 from ... import parts
 from ...base.atomic_files import make_folder, write_atomic
+from ...base.short_secrets import SHORTEST
 from ...model.program_spec import ManifestSpec
 from ...txn.program import ProgramSpec
 from ...txn.sessions import lifetimes_of
 from .api_keys import ApiKeyStore, keys_in_file, parse_keys
 from .retired_secrets import RetiredKeyRing, ended_sessions_warning, mark_in_use
-from .secrets import SHORTEST, MissingSecret, environment_of, file_of, secret_of, signing_secret_of
+from .secrets import (
+    MissingSecret,
+    environment_of,
+    file_of,
+    secret_of,
+    shared_secret_of,
+    signing_secret_of,
+)
 from .session_keys import SESSION_KEY
 from .sessions import SessionSigner
 from .webhook_signatures import WINDOW, WebhookVerifier
@@ -204,7 +212,7 @@ def _webhook(
     name: str, section: Mapping[str, Any], environment: Mapping[str, str] | None
 ) -> WebhookVerifier:
     setting = f"[webhooks.{name}] secret"
-    secret = secret_of(section.get("secret", ""), setting, environment)
+    secret = shared_secret_of(section.get("secret", ""), setting, environment)
     window = float(section.get("window", WINDOW))
     try:
         return WebhookVerifier(

@@ -15,9 +15,9 @@ lazy from cryptography.hazmat.primitives.hashes import SHA256
 lazy from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from ...base.atomic_files import write_atomic
+from ...base.short_secrets import SHORTEST
 from ...protocols.wire.messages import SESSION_KEYS_MAX, SessionKey
 from .old_data import secret_of_0_7
-from .secrets import SHORTEST
 from .session_keys import SESSION_KEY, learned_keys
 from .sessions import SessionSigner
 

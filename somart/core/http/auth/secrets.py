@@ -4,6 +4,7 @@ import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
+from ...base.short_secrets import ACCEPTED, GENERATE, SHORTEST, shortness
 from ...base.text_decoding import TextDecodingError, decode_text
 from ...errors import SomaError
 lazy from ...txn.program import ProgramSpec
@@ -11,8 +12,6 @@ lazy from ...validation.settings import secret_variable
 
 ENVIRONMENT = "env:"
 FILE = "file:"
-SHORTEST = 16
-"""The least number of bytes in a secret that signs sessions or tokens."""
 
 
 class MissingSecret(Exception):
@@ -24,7 +23,7 @@ def environment_of(spec: ProgramSpec) -> Mapping[str, str]:
     manifest, found = spec.manifest, dict(os.environ)
     sections = (manifest.auth, *manifest.webhooks.values(), *manifest.bearer_tokens.values())
     sections += tuple(manifest.login_providers.values())
-    for name in (name for name in variables_in(sections) if not found.get(name)):
+    for name in (name for name in (*variables_in(sections), ACCEPTED) if not found.get(name)):
         try:
             found[name] = secret_variable(spec, name)
         except SomaError as error:
@@ -58,8 +57,17 @@ def signing_secret_of(reference: str, setting: str, environment: Mapping[str, st
     if len(found) < SHORTEST:
         raise MissingSecret(
             f"{setting} in soma.toml: {reference} has {len(found)} bytes, a secret needs at "
-            f"least {SHORTEST} (try: head -c 32 /dev/urandom | base64)"
+            f"least {SHORTEST} ({GENERATE})"
         )
+    return found
+
+
+def shared_secret_of(reference: str, setting: str, environment: Mapping[str, str] | None) -> str:
+    """Resolve a reference to a secret with which another party signs. Raises MissingSecret."""
+    found = secret_of(reference, setting, environment)
+    accepted = (os.environ if environment is None else environment).get(ACCEPTED, "")
+    if problem := shortness(reference.partition(":")[2], found.encode(), accepted):
+        raise MissingSecret(f"{setting} in soma.toml: {reference} {problem}")
     return found
 
 
