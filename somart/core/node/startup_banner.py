@@ -4,6 +4,7 @@ import re
 from functools import partial
 
 from ..base.dashboard_token import dashboard_token
+from ..base.short_secrets import SHORTEST
 from ..base.version import VERSION
 from ..executor.job_switch import ALL, WEB
 from ..model.workflow_spec import is_generated
@@ -14,7 +15,6 @@ lazy from ..operations.access_log import ServerLog
 lazy from ..txn.cell import Cell
 lazy from .options import ServeOptions
 
-SHORTEST_SECRET = 16
 _GENERATED_HANDLER = re.compile(r"_(policy|migrate)_[0-9]+_")
 
 
@@ -41,12 +41,14 @@ def banner(
         _describe_cell(log, one)
     dispatcher = Dispatcher(app.spec)
     handlers = dispatcher.for_clients.values()
-    if not any(info.route for info in handlers):
+    if not handlers:
+        _warn_of_nothing_served(log, dispatcher)
+    elif not any(info.route for info in handlers):
         names = (
             name if owner == dispatcher.served else f"{owner}/{name}"
             for owner, name in dispatcher.for_clients
         )
-        line(f"serving: {', '.join(names) or 'no handler'} ({HOW_TO_SERVE})")
+        line(f"serving: {', '.join(names)} ({HOW_TO_SERVE})")
     line(f"database: {database}")
     line(f"listening on http://{host}:{port}")
     line(f"dashboard: http://{host}:{port}{dashboard_path(app)}")
@@ -64,11 +66,29 @@ def banner(
 def _describe_cell(log: ServerLog, cell: type[Cell]) -> None:
     line = partial(log.record, INFO)
     line(f"cell: {cell.soma_name}")
-    written = (name for name in cell.soma_handlers if not _GENERATED_HANDLER.match(name))
-    line(f"handlers: [{', '.join(name for name in written if not is_generated(name))}]")
+    line(f"handlers: [{', '.join(filter(_is_written, cell.soma_handlers))}]")
     if (scale := cell.soma_scale) is not None:
         shard = ",".join(scale.shards) or "none"
         line(f"scale: replicas={scale.replicas} shard={shard} consistency={scale.consistency}")
+
+
+def _warn_of_nothing_served(log: ServerLog, dispatcher: Dispatcher) -> None:
+    """Show both ways to serve a handler, on the first that the program has written."""
+    written = (pair for pair in dispatcher.handlers.items() if _is_written(pair[1].name))
+    if (first := next(written, None)) is None:
+        log.record(WARNING, f"this program serves no handler: {HOW_TO_SERVE}")
+        return
+    (cell, name), info = first
+    given = zip(info.given.params, info.given.types, strict=False)
+    params = ", ".join(f"{param}: {declared}" for param, declared in given)
+    method = "POST" if info.changes else "GET"
+    log.record(WARNING, "this program serves no handler, so every call gets 404. Add one of these:")
+    log.record(WARNING, f'  a route:  on {name}(…) [{method} "/{name}"] {{ … }}')
+    log.record(WARNING, f"  a face:   cell {cell} {{ face {{ signal {name}({params}) }} … }}")
+
+
+def _is_written(handler: str) -> bool:
+    return not (_GENERATED_HANDLER.match(handler) or is_generated(handler))
 
 
 def _warn_about_short_secrets(log: ServerLog, app: App) -> None:
@@ -76,8 +96,8 @@ def _warn_about_short_secrets(log: ServerLog, app: App) -> None:
     for name in (one.name for one in app.spec.settings if one.secret):
         value = (app.spec.setting_values or {}).get(name)
         parts = value if type(value) is list else [value]
-        if any(type(part) is str and len(part) < SHORTEST_SECRET for part in parts):
-            remedy = f"use at least {SHORTEST_SECRET} random characters"
+        if any(type(part) is str and len(part) < SHORTEST for part in parts):
+            remedy = f"use at least {SHORTEST} random characters"
             log.record(WARNING, f"the secret {name} is short enough to be guessed: {remedy}")
 
 

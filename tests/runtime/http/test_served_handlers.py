@@ -1,5 +1,7 @@
 """A program without routes serves only its signals and `on request`, and a GET never writes."""
 
+import re
+
 import pytest
 
 from tests.runtime.auth.served_programs import Served
@@ -113,3 +115,17 @@ def test_a_generated_client_has_only_the_signals(tmp_path):
     assert "def pay(" in client
     assert "grant" not in client
     assert "hidden" not in client
+
+
+@pytest.mark.slow
+def test_a_node_that_serves_nothing_shows_what_to_add(tmp_path):
+    source = "cell Sums { on add(a: Int, b: Int) { a + b } } // no face"
+    (tmp_path / "app.cell").write_text(source)
+    with ServedNode(tmp_path, "a", "", program=tmp_path / "app.cell") as node:
+        assert node.line("a route:").endswith('on add(…) [GET "/add"] { … }')
+        face = re.search(r"face \{.*?\}", node.line("a face:"))[0]
+        assert "warning: this program serves no handler" in node.log
+    (tmp_path / "app.cell").write_text(source.replace("on add", f"{face} on add"))
+    with ServedNode(tmp_path, "b", "", program=tmp_path / "app.cell") as node:
+        assert node.wait_ready().call("add", a=1, b=2) == 3
+        assert "serves no handler" not in node.log
