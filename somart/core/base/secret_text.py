@@ -14,22 +14,26 @@ MASK = "••••••"
 SECRETS: list[str] = []
 """The values of the secret settings in this process."""
 
-_SECRET_FIELD = lazy_pattern(
+SECRET_NAME_FORMS = (
     r"(?!secretar|tokeni[sz])(?:passw|secret|token|api_?key)|passphrase|passcode"
     r"|(?<![a-z])(?:pass|pwd|pin|otp|cvc|cvv)(?![a-z])",
-    re.IGNORECASE,
-)
-_CREDENTIAL_NAME = lazy_pattern(
     r"(?:^|pw|key|reset|code|link)_?(?:hash(?:es)?$|hashed)|^pw$|totp"
     r"|(?:private|signing|access|encryption)_?key|(?:recovery|backup|reset)_?code"
-    r"|(?<![a-z])jwt|credential|session_?key|(?-i:[a-z](?:Pin|Pwd|Otp|Cvc|Cvv))$"
+    r"|(?<![a-z])jwt|credential|session_?key"
     r"|api-key|^(?:proxy-)?authorization$|^(?:set-)?cookies?$",
-    re.IGNORECASE,
 )
-PASSWORD_HASH = lazy_pattern(
+"""The names of a form's secret fields, and of other credentials, in any case.
+
+PostgreSQL evaluates these forms too, in the SQL views.
+"""
+CAMEL_CASE_SECRET = r"[a-z](?:Pin|Pwd|Otp|Cvc|Cvv)$"
+PASSWORD_HASH_FORM = (
     r"(?:\$(?:2[abxy]|[156y]|argon2(?:id|i|d)|scrypt|pbkdf2(?:-\w{1,10})?|bcrypt-sha256)\$"
     r"|scrypt[$:][0-9]|pbkdf2[_:]sha[0-9])[^\s\"]{16,}"
 )
+_SECRET_FIELD = lazy_pattern(SECRET_NAME_FORMS[0], re.IGNORECASE)
+_CREDENTIAL_NAME = lazy_pattern(f"{SECRET_NAME_FORMS[1]}|(?-i:{CAMEL_CASE_SECRET})", re.IGNORECASE)
+PASSWORD_HASH = lazy_pattern(PASSWORD_HASH_FORM)
 """Matches the result of `hash_password`, and the hashes that `check_password` accepts."""
 _NAMED_STRING = lazy_pattern(
     r'(?<![\w-])([\w-]++)("?: ?(?:String\(|List\()?\[?|\()'

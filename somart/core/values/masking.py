@@ -13,10 +13,9 @@ from .file_references import described, reference_of
 from .json_codec import looks_like_json, to_json
 from .value_types import Value, Variant
 
-_SECRET_NUMBER = lazy_pattern(
-    r"(?:^|_)(?:pin|otp|cvc|cvv|passcode|password|secret|token)$", re.IGNORECASE
-)
+SECRET_NUMBER_FORM = r"(?:^|_)(?:pin|otp|cvc|cvv|passcode|password|secret|token)$"
 """Other numbers with a secret's name, such as `max_tokens`, are counts."""
+_SECRET_NUMBER = lazy_pattern(SECRET_NUMBER_FORM, re.IGNORECASE)
 _PINS = range(1_000, 10**18)
 """A shorter number in a message is more likely a status."""
 

@@ -1,6 +1,7 @@
 """The read-only SQL views of slots and state machines."""
 
 import math
+import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from decimal import Decimal
@@ -10,12 +11,14 @@ import psycopg
 import pytest
 import trio
 
+from somart.core.base.secret_text import MASK
 from somart.core.executor.app import App
 from somart.core.node.database_url import DatabaseUrl
 from somart.core.storage.rows import TableEntry
 from somart.core.storage.value_codec import encode
 from somart.core.txn.transaction import CURRENT
 from somart.core.values import Variant
+from somart.core.values.masking import mask
 from somart.core.values.scalars import SCALARS
 from somart.core.values.slot_keys import ESCAPE
 from somart.postgres.store.sql_views import view_definitions, views
@@ -492,3 +495,84 @@ def test_the_records_of_a_log_have_distinct_index_entries(start, sql):
     start()
     entries = "select count(distinct _key(int8send(n))) from generate_series(32601, 33100) n"
     assert sql(entries) == [(500,)]
+
+
+HASH = "$2b$12$" + "a" * 53
+ACCOUNTS = """cell type Login { secret: String [was hint] }
+cell type User {
+    name: String, pw: String, token: String = "none", max_tokens: Int = 9, pin: Int?,
+    token_price: Decimal?, pin_code: String? [not_secret], login: Login?, more: Map?
+}
+cell Shop {
+    memory {
+        users: Map<String, User>
+        passwords: Map<String, String>
+        anything: Map<String, Any>
+    }
+}"""
+
+
+def test_secrets_are_null_at_any_depth(start, sql):
+    user = {"name": "Ann", "pw": "x1", "token": "x2", "pin": 1234, "pin_code": "8001"}
+    user |= {"token_price": Decimal(2), "login": {"hint": "x3"}}
+    user["more"] = {"a": [{"apiKey": "x4", "b": f"is {HASH}", "c": '{"otp": "x5"}', "d": "kept"}]}
+    start(
+        ("store", "u", user, ["users"]),
+        ("store", "u", "x6", ["passwords"]),
+        *(("store", str(at), x, ["anything"]) for at, x in enumerate([HASH, HASH.encode(), "ok"])),
+        source=ACCOUNTS,
+    )
+    columns = "name, pw, token, max_tokens, pin, token_price, pin_code, login, more"
+    more = {"a": [{"apiKey": None, "b": None, "c": None, "d": "kept"}]}
+    expected = ("Ann", None, None, 9, None, 2, "8001", {"hint": None}, more)
+    assert sql(f"select {columns} from shop_users") == [expected]
+    assert not re.search(r"x\d|1234|\$2b", str(sql("select json from shop_users")))
+    assert sql("select key, value, json from shop_passwords") == [("u", None, None)]
+    assert sql("select value from shop_anything order by key") == [(None,), (None,), ("ok",)]
+
+
+def test_views_hide_the_names_that_operators_do_not_see(start, sql):
+    names = [
+        "password",
+        "new_passwd",
+        "secretary",
+        "tokenizer",
+        "reset_token",
+        "apiKey",
+        "api-key",
+        "pass",
+        "compass",
+        "pin",
+        "shipping",
+        "userPin",
+        "spin",
+        "otp_sent",
+        "hash",
+        "hashes",
+        "hashtag",
+        "pw_hash",
+        "file_hash",
+        "link_hashed",
+        "pw",
+        "pwx",
+        "totp",
+        "private_key",
+        "key",
+        "recovery_codes",
+        "code",
+        "jwt",
+        "credentials",
+        "session_key",
+        "Authorization",
+        "authorizations",
+        "set-cookie",
+        "cookies",
+        "cookie_policy",
+        "cvv",
+        "max_tokens",
+        "name",
+    ]
+    rows = [{name: value} for name in names for value in ("text", 1234, True)]
+    start(*(("store", f"{at:03}", row, ["anything"]) for at, row in enumerate(rows)))
+    expected = [{k: None if x == MASK else x for k, x in mask(row).items()} for row in rows]
+    assert [row for (row,) in sql("select value from shop_anything order by key")] == expected

@@ -1,7 +1,7 @@
 """The SQL of the read-only views of slots and state machines.
 
 No stored value may make a view fail. What PostgreSQL cannot represent is replaced, and a value that
-does not fit its column is null there.
+does not fit its column is null there. So is a secret (`secret_values.py`).
 """
 
 from collections.abc import Container, Iterator, Mapping, Sequence
@@ -11,13 +11,16 @@ from typing import NamedTuple
 from psycopg.sql import Identifier, Literal
 
 from ....core.backends.history.history_rows import HISTORY
-from ....core.model.stored_types import StoredTypes, TypeName
+from ....core.model.stored_types import StoredField, StoredTypes, TypeName
 from ....core.storage.value_codec import decode
 from ....core.values.json_codec import to_json
+from ....core.values.masking import mask
 from ....core.values.scalars import SCALARS
 from ..layout.schema import VISIBLE
 from .ordinary_values import cast_string, parsed_value
+from .secret_values import SECRET_FUNCTIONS, is_secret, masked_value
 from .view_keys import KEY, KEY_FUNCTIONS, SCHEMA, component, is_tuple
+lazy from ....core.txn.owner import SlotSpec
 lazy from ....core.txn.program import ProgramSpec
 lazy from ..layout.table import PostgresTable
 
@@ -149,7 +152,8 @@ _PARSED = {
 }
 """The strings that PostgreSQL may cast. It would also accept words such as `now`."""
 
-FUNCTIONS += KEY_FUNCTIONS + "".join(
+FUNCTIONS += KEY_FUNCTIONS + SECRET_FUNCTIONS
+FUNCTIONS += "".join(
     f"""
 create or replace function {SCHEMA}._{name.lower()}(item jsonb) returns {SCALARS[name].sql_type}
 language plpgsql immutable as $$
@@ -197,8 +201,8 @@ def views_of(spec: ProgramSpec, tables: Mapping[str, PostgresTable]) -> list[Vie
             name, base = f"{prefix}_{slot.name}".lower(), slot.table
             if (table := tables.get(base)) is not None:
                 log = tables[f"{base}#log"]
-                main.append(View(base, name, _slot_query(table, slot.declared, spec.types)))
-                query = _slot_query(log, slot.declared, spec.types)
+                main.append(View(base, name, _slot_query(table, slot, spec.types)))
+                query = _slot_query(log, slot, spec.types)
                 derived.append(View(log.name, f"{name}_log", query))
         for machine in cell.soma_machines.values():
             name, base = f"{prefix}_{machine.name}".lower(), machine.table
@@ -226,7 +230,8 @@ def _select(
     return ViewSelect(columns, f"from soma.rows, lateral {lateral} where {condition}")
 
 
-def _slot_query(table: PostgresTable, declared: TypeName, types: StoredTypes) -> ViewSelect:
+def _slot_query(table: PostgresTable, slot: SlotSpec, types: StoredTypes) -> ViewSelect:
+    declared = slot.declared
     row, where = declared.row, VISIBLE
     columns = {"position": _POSITION} if table.log else {"key": KEY}
     if table.rules.timed:
@@ -242,7 +247,8 @@ def _slot_query(table: PostgresTable, declared: TypeName, types: StoredTypes) ->
         for number, part in enumerate(declared.key.args, 1):
             name = f"key_{number}"
             columns[free_name(name, name, columns)] = _key_component(number, part, types)
-    return _select(table, columns, parsed_value(row, types), where)
+    value = masked_value(parsed_value(row, types), slot.name, row, types)
+    return _select(table, columns, value, where)
 
 
 def _key_component(number: int, declared: TypeName, types: StoredTypes) -> str:
@@ -262,11 +268,17 @@ def _value_columns(row: TypeName, types: StoredTypes) -> Iterator[tuple[str, str
     yield "json", "item"
     for field in types.records[row.name].fields:
         item = f"item -> {Literal(field.stored).as_string()}"
-        if field.default is not None:
+        if field.default is not None and _shows_default(field, row, types):
             default = Literal(to_json(decode(*field.default))).as_string()
             stored = item if field.declared.optional else f"nullif({item}, 'null')"
             item = f"coalesce({stored}, {default}::jsonb)"
         yield field.name, _typed(item, field.declared, types) or f"nullif({item}, 'null')"
+
+
+def _shows_default(field: StoredField, row: TypeName, types: StoredTypes) -> bool:
+    """Return whether a field's null can stand for its default, and not for a secret."""
+    default = field.default and decode(*field.default)
+    return not is_secret(field, row, types) or bool(mask(default, field.name) == default)
 
 
 def _typed(item: str, declared: TypeName, types: StoredTypes) -> str | None:
