@@ -69,7 +69,8 @@ class Rules(LoopExtension):
         """The rules and foreign keys, by each name that they can have in a certificate."""
         self.invariants: dict[TableHandle, list[tuple[Constraint, Condition]]] = {}
         """The parts of the invariants that apply to each slot."""
-        self._unique: list[Constraint] = []
+        self.unique: dict[Constraint, Sequence[str]] = {}
+        """Each `unique`, with its fields."""
         self._shard_fields: dict[str, dict[str, Constraint]] = {}
         self.types: dict[Constraint, SlotSpec] = {}
         """The slots whose row types have constraints."""
@@ -161,7 +162,7 @@ class Rules(LoopExtension):
             for fields, unique in zip(decl.unique, sources[0].slot.unique, strict=True):
                 title = f"unique({', '.join(fields)}) of '{decl.name}'"
                 checks = [UniqueCheck(sources, unique)]
-                self._unique.append(self._add(title, fields, checks, sources))
+                self.unique[self._add(title, fields, checks, sources)] = fields
             if meaning := _constraints_in(self._app.spec, decl.declared.row):
                 self.types[self.add_type(decl.table, decl.declared.row, meaning)] = decl
 
@@ -215,7 +216,7 @@ class Rules(LoopExtension):
                 found.needs = [one for x in found.tables for one, _ in self.invariants.get(x, ())]
                 found.needs += self.types
                 if assumed.get("unique"):
-                    found.needs += [one for one in self._unique if one.tables[0] in found.tables]
+                    found.needs += [one for one in self.unique if one.tables[0] in found.tables]
 
     # --- transactions -----------------------------------------------------------------------------
 

@@ -29,6 +29,7 @@ lazy from ..executor.app import App
 lazy from ..migrations.runner import run_offline
 lazy from .judge import Judge, Verdict
 lazy from .migrated import PendingMigrations
+lazy from .new_defaults import check_new_defaults
 lazy from .old_data import UncheckedData
 lazy from .other_versions import OtherVersions
 lazy from .rehearsal import rehearse
@@ -310,6 +311,8 @@ class SchemaCheck:
                 raise
             return False  # the rows may be those of a node that has started meanwhile
         before = verdicts[0][0]
+        if before.schemas and self._digest not in before.accepted:  # a rollback must not fail
+            await check_new_defaults(self._app, before.schemas[0])
         if not stored.deploy.is_open:
             deploy = deploy._replace(accepted=before.accepted)
 

@@ -48,14 +48,19 @@ async def rehearse(app: App, log: Callable[[str], None]) -> None:
         raise failure
 
 
-async def try_on_migrated_copy(app: App, trial: Trial, way_out: str) -> None:
-    """Run a `trial` on a copy of all that handlers can read, after its offline migrations.
+async def try_on_migrated_copy(
+    app: App, trial: Trial, problem: str, way_out: str, read: Sequence[TableHandle] = ()
+) -> None:
+    """Run a `trial` on a copy, after its offline migrations. Raises their errors.
 
-    Raises their errors. `way_out` says how to do without the copy.
+    The copy has the tables `read`, or by default all that handlers can read. Should it fail, the
+    `problem` is the consequence, and `way_out` says how to do without it.
     """
-    fences, tables = await read_fences(app), list(dict.fromkeys(_program_tables(app)))
+    fences = await read_fences(app)
+    needed = [*read, *_tables_read(app, fences)] if read else _program_tables(app)
+    tables = list(dict.fromkeys(needed))
     is_large = await hinted(app.engine, partial(_is_large, tables))
-    with _scratch_app(app, is_large, "`init` cannot be tried", way_out) as copy:
+    with _scratch_app(app, is_large, problem, way_out) as copy:
         await _fill(copy, app, tables, fences)
         for path, table in app.counters.items():
             cell = app.cells.get(path)

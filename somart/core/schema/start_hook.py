@@ -117,7 +117,8 @@ class StartHook:
         if os.environ.get(_SKIP_TRIAL) != "1":
             self._log(f"init: trying {self._name} on a migrated copy of the data")
             with self._busy():
-                await try_on_migrated_copy(self._app, call, f"set {_SKIP_TRIAL}=1")
+                problem = "`init` cannot be tried"
+                await try_on_migrated_copy(self._app, call, problem, f"set {_SKIP_TRIAL}=1")
         self._may_migrate = True
 
     # --- the real call ----------------------------------------------------------------------------
