@@ -1,7 +1,6 @@
 """Applies the options of an import to each column, and reports what happens to its values."""
 
 from collections.abc import Callable, Sequence
-from datetime import UTC
 from zoneinfo import ZoneInfo
 
 from somart.core.errors import SomaError
@@ -54,7 +53,7 @@ class ColumnReaders:
         return CellReader(
             table.separator,
             formats,
-            self._zone or (UTC if column and column.type in ("Date", "DateTime") else None),
+            self._zone,
             position=table.titles.index(name) if name in table.titles else 0,
             column=column,
             trims=options.trim or table.is_padded,

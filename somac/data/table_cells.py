@@ -91,8 +91,7 @@ class CellReader:
     """Reads the cells of one column. Only CSV has a `separator`, and only a table a `column`.
 
     `formats` knows the column by its `position`. `lose` is told what a conversion drops, and `warn`
-    how an ambiguous cell is read. A `zone` of `datetime.UTC` is assumed, whereas any other was
-    named by the user.
+    how an ambiguous cell is read. Without a `zone`, a time needs an offset.
     """
 
     separator: str = ""
@@ -292,9 +291,7 @@ class CellReader:
         if self.zone is None:
             raise mismatch("a time with an offset (or pass --timezone)", cell)
         moment = local.replace(tzinfo=self.zone)
-        if self.zone is UTC:
-            self.warn("times without an offset are read as UTC (see --timezone)")
-        elif moment.astimezone(UTC).astimezone(self.zone).replace(tzinfo=None) != local:
+        if moment.astimezone(UTC).astimezone(self.zone).replace(tzinfo=None) != local:
             self.lose(f"a time that the clocks of {self.zone} skip")
         elif moment.utcoffset() != moment.replace(fold=1).utcoffset():
             self.warn(f"a time that occurs twice in {self.zone} is read as the first")

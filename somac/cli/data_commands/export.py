@@ -170,9 +170,9 @@ def _write(
         _warn(f"without --file-dir, streamed files have only their size and SHA-256: {names}")
 
 
-def _zone(name: str) -> tzinfo:
+def _zone(name: str) -> tzinfo | None:
     try:
-        return zone_of(name or "UTC")
+        return zone_of(name) if name else None
     except UnknownZone:
         raise SomaError("--timezone is a name such as UTC or Europe/Paris") from None
 

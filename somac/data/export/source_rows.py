@@ -52,7 +52,7 @@ class SourceRows:
         record: SourceRecord,
         backup: BackupRows,
         batches: Iterable[Batch],
-        zone: tzinfo,
+        zone: tzinfo | None,
         warn: Callable[[str], None],
     ) -> None:
         self._record, self._backup, self._batches = record, backup, batches
@@ -138,7 +138,11 @@ class SourceRows:
             self.unwritten.add(batch.table)
 
     def local_time(self, time: str) -> str:
-        """Return a DateTime for a column without offsets."""
+        """Return a DateTime for a column without offsets. Raises SomaError without a zone."""
+        if self._zone is None:
+            raise SomaError(
+                "a column has times without an offset: pass --timezone, as to the import"
+            )
         return (
             datetime.fromisoformat(time).astimezone(self._zone).replace(tzinfo=None).isoformat(" ")
         )

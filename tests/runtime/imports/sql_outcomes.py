@@ -177,7 +177,7 @@ class Comparison:
         with redirect_stdout(said := StringIO()), redirect_stderr(said):
             assert run_command(["new", str(folder), "--from", self.source]) == 0, said.getvalue()
             self.listed = said.getvalue().splitlines()
-            if run_command(["import", str(folder), self.source]):
+            if run_command(["import", str(folder), self.source, "--timezone", "UTC"]):
                 lines = said.getvalue().splitlines()[len(self.listed) :]
                 self.differences += [f"import: {x}" for x in lines if "matches" not in x][:2]
         self.program = (folder / "main.cell").read_text().rstrip()

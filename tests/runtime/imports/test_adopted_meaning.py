@@ -73,7 +73,9 @@ def test_a_catalog_is_translated_or_listed(database_url, tmp_path, capsys):
     for name in ("digits", "amount"):
         assert f"the unique index on ((({name})::" in program
     execute(database_url, "select setval('invoice_number', 80000, false)")
-    assert run_command(["import", str(folder), database_url]) == 0, capsys.readouterr()
+    assert run_command(["import", str(folder), database_url, "--timezone", "UTC"]) == 0, (
+        capsys.readouterr()
+    )
     (post,) = exported(folder)["posts"]
     assert [post[name] for name in ("tag", "code", "body", "other")] == ["tea", "US", "dGV4dA==", 1]
     (folder / "main.cell").write_text(program.replace("memory {", ADD))

@@ -71,7 +71,8 @@ def test_a_postgresql_database_moves_into_another(shard_urls, tmp_path, capsys):
     ):
         assert expected in program
     for more in (["--database", target], ["--database", target], ["--dry-run"], []):
-        assert run_command(["import", str(folder), source, *more]) == 0, capsys.readouterr().err
+        command = ["import", str(folder), source, "--timezone", "UTC", *more]
+        assert run_command(command) == 0, capsys.readouterr().err
         assert capsys.readouterr().out.count("matches") == 7
     (film,) = exported(folder)["film_list"]
     values = [film[name] for name in ("code", "words", "grid", "fee", "host", "ratings", "twice")]
@@ -100,13 +101,15 @@ def test_sqlite_may_break_its_own_declarations(tmp_path, capsys):
     assert "references(good -> a_b)" in program
     assert "b.bad: the foreign key to A B, which does not hold" in program
     assert "rate: Float? [ge(0.0)] = 0.0" in program
-    assert run_command(["import", str(folder), source]) == 0
+    assert run_command(["import", str(folder), source]) == 1
+    assert "expected a time with an offset (or pass --timezone)" in capsys.readouterr().err
+    assert run_command(["import", str(folder), source, "--timezone", "UTC"]) == 0
     first = exported(folder)["a_b"][0]
     assert [*first.values()] == [1, "", "2020-01-01T10:00:00.000Z", "xy", "abcd", 1.0]
     execute(source, "update b set bad = 8")
     with ServedNode(tmp_path, "app", "", program=folder / "main.cell") as node:
         bus = node.wait_ready().bus
-        assert run_command(["import", bus, source]) == 1
+        assert run_command(["import", bus, source, "--timezone", "UTC"]) == 1
     assert "b: 1 in the source, 1 in Main.b, 1 missing or different" in capsys.readouterr().out
 
 

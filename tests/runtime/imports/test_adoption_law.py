@@ -31,7 +31,8 @@ def test_every_value_arrives(seed, system, request, tmp_path, capsys, monkeypatc
     if misses_values := seed % 4 == 3:
         monkeypatch.setattr(field_types, "SAMPLE_ROWS", 1)
     create_project(source, folder, capsys)
-    code, (out, err) = run_command(["import", str(folder), source]), capsys.readouterr()
+    code = run_command(["import", str(folder), source, "--timezone", "UTC"])
+    out, err = capsys.readouterr()
     if code:
         columns = [
             x for own, _ in tables.values() for x in own if own[x].misfit or "bytea" in own[x]

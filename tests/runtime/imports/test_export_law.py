@@ -92,7 +92,7 @@ def require_refilled(source, backup, project):
     before = contents()
     emptying = "truncate {} cascade" if source.startswith("postgres") else "delete from {}"
     execute(source, ";".join(emptying.format(quoted(name)) for name in before))
-    options = ExportOptions(source_tables=project / "source-tables.toml")
+    options = ExportOptions(source_tables=project / "source-tables.toml", timezone="UTC")
     assert export_data(backup, output_of(source), "", None, None, options) == 0
     assert contents() == before
 
@@ -123,7 +123,9 @@ def test_an_export_gives_the_source_back(seed, system, request, tmp_path, capsys
             create_table(rng, connection, name, keys, is_postgres)
     execute(source, FIXED.format(flags=", ".join(f"flag_{n} int" for n in range(101))))
     program = create_project(source, folder, capsys)
-    assert run_command(["import", str(folder), source]) == 0, capsys.readouterr()
+    assert run_command(["import", str(folder), source, "--timezone", "UTC"]) == 0, (
+        capsys.readouterr()
+    )
     service = Service(program, data=folder / ".soma_data")
     with service.app:
         importable = service.export(tmp_path / "all.db", "sqlite")
