@@ -381,6 +381,9 @@ EVAL_CODE_CHARS = 64 * 1024
 EVAL_RESULT_CHARS = 1024 * 1024
 """The maximum size of that code, and of its result together with the variables of a REPL."""
 
+PURGE_NAMES_SHOWN = 10
+"""How many cells or slots a purge names, of those whose data it cannot erase."""
+
 PURGE_SECONDS = 600.0
 """How long a purge waits for the other members, beyond the minimum age of a tombstone."""
 
@@ -589,6 +592,12 @@ WATCHES_PER_RUN = 100
 
 WAIT_POLL_MS = 30_000
 """The interval at which a wait is evaluated while a change could pass its watches."""
+
+STATE_SWEEP_SECONDS = 60, 3600
+"""The bounds of the interval between two scans for the states of expired rows. It is the `ttl`."""
+
+FAILED_ITEMS_SHOWN = 10
+"""How many failed items of a timer's `each` the log names by their numbers."""
 
 RUN_FAILURES = 10
 """Failures that a run keeps for its timeline. An endless run must not grow."""

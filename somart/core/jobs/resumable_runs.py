@@ -5,7 +5,7 @@ the variables that this code reads, and the items. Each step checks and advances
 in its own transaction, so no step is applied twice or skipped, whichever nodes attempt it.
 
 A run has a small row `run ID`, which each step rewrites, and immutable rows `state ID N`, which
-hold the encoded continuation in parts.
+hold the encoded continuation in parts. Once an item has failed, `failed ID` counts such items.
 """
 
 from collections import defaultdict
@@ -29,11 +29,12 @@ from ..storage.interface import TRANSIENT, KeyRange, Reader, TableHandle
 from ..storage.rows import TableEntry
 from ..storage.value_codec import decode, encode
 from ..txn.outcomes.caught_failures import result_of
-from ..txn.transaction import CURRENT, fetched
+from ..txn.transaction import CURRENT, Transaction, fetched
 from ..validation.violations import contains_violation
 from ..values import Value, Variant
 from ..values.each_steps import Continuation, Steps, continuations_of, loops_of
 from ..values.response_marker import as_data
+from .failed_items import FailedItems
 from .transactions import transact, waiting_like
 lazy from ..executor.app import App
 lazy from ..executor.transaction_loop import Body
@@ -84,6 +85,11 @@ class RunRecord:
         """Return the key of a part of the continuation."""
         return f"state {self.id} {number}"
 
+    @property
+    def failures_key(self) -> str:
+        """The key of the number of failed items. Release 0.9.0 rejects a longer record."""
+        return f"failed {self.id}"
+
 
 class _Run(NamedTuple):
     """A plan to execute. It has no `record` if it is not stored."""
@@ -92,6 +98,7 @@ class _Run(NamedTuple):
     record: RunRecord | None = None
     unstored: tuple[str, ...] = ()
     """The parts that did not fit into the transaction that began the run."""
+    failures: int = 0
 
 
 class ResumableRuns:
@@ -190,7 +197,7 @@ class ResumableRuns:
             raise await self._abandon(record, "its items had not all been stored")
         plan = rebuilt_plan(continuation, "".join(parts))
         plan.start = record.done
-        return _Run(plan, record)
+        return _Run(plan, record, failures=await self._transact(self._read_failures, record))
 
     async def _abandon(self, record: RunRecord, reason: str) -> SomaError:
         await self._delete(record)
@@ -211,8 +218,7 @@ class ResumableRuns:
             try:
                 for number, part in enumerate(run.unstored, 1):
                     await self._transact(self._write_part, record, number, part)
-                tracked = self._tracked(block, run)
-                run = await run_batches(self._app, self._cell, tracked, has_effects)
+                run = await self._run_loop(block, run, has_effects)
             except SomaError as error:
                 if record is not None and error.kind not in UNFINISHED:
                     await self._delete(record)
@@ -221,18 +227,39 @@ class ResumableRuns:
                 await self._delete(record)
             has_effects = True
 
-    def _tracked(self, block: Block, run: _Run) -> Steps:
-        """Return a plan over item positions, whose transactions also advance the record."""
+    async def _run_loop(self, block: Block, run: _Run, has_effects: bool) -> _Run | None:
+        """Run all items and, unless one has failed, the code after the loop. Raises SomaError.
+
+        The plan is over item positions, and its transactions also advance the record.
+        """
         plan, record = run.plan, run.record
         tolerate_old_values(self._app, self._cell, plan)
+        failures = FailedItems(plan, run.failures)
+        latest: Transaction | None = None
 
         async def step(positions: list[int]) -> None:
-            first, end = positions[0], positions[-1] + 1
-            if record is not None:
-                self._write(replace(self._expect(record, first), done=end, node=self._app.node))
-            await result_of(plan.step(list(plan.items[first:end])))
+            nonlocal latest
+            latest = CURRENT.get()
+            self._advance(record, positions)
+            await result_of(plan.step(list(plan.items[positions[0] : positions[-1] + 1])))
+
+        async def recover(positions: list[int], error: SomaError) -> None:
+            if error.kind in UNFINISHED:
+                raise error
+            # A second run of the batch would repeat its requests to other services.
+            if len(positions) == 1 or (latest is not None and latest.final):
+                await self._transact(self._skip, record, positions)
+                failures.add(positions, error)
+                return
+            for position in positions:
+                try:
+                    await self._app.run(self._cell, True, tracked.step, ([position],))
+                except SomaError as own:
+                    await recover([position], own)
 
         async def rest() -> _Run | None:
+            if failures.count:
+                raise failures.error()
             if record is not None:
                 self._expect(record, record.total)
                 self._delete_some(record)
@@ -244,7 +271,12 @@ class ResumableRuns:
             plan.size, plan.name, range(len(plan.items)), waiting_like(step, plan.step), last
         )
         tracked.start = plan.start
-        return tracked
+        following: _Run | None = await run_batches(
+            self._app, self._cell, tracked, has_effects, recover
+        )
+        if failures.count:  # it has no `rest`
+            raise failures.error()
+        return following
 
     async def _delete(self, record: RunRecord) -> None:
         while await self._transact(self._delete_some, record):
@@ -272,6 +304,22 @@ class ResumableRuns:
         self._write(record)
         CURRENT.get().write(self._table, record.part_key(0), TableEntry(parts[0]))
         return _Run(plan, record, tuple(parts[1:]))
+
+    def _advance(self, record: RunRecord | None, positions: list[int]) -> None:
+        if record is not None:
+            current = self._expect(record, positions[0])
+            self._write(replace(current, done=positions[-1] + 1, node=self._app.node))
+
+    def _skip(self, record: RunRecord | None, positions: list[int]) -> None:
+        """Pass over failed items, and count them for a node that continues the run."""
+        if record is not None:
+            count = self._read_failures(record) + len(positions)
+            self._advance(record, positions)
+            CURRENT.get().write(self._table, record.failures_key, TableEntry(count))
+
+    def _read_failures(self, record: RunRecord) -> int:
+        entry = CURRENT.get().get(self._table, record.failures_key)
+        return 0 if entry is None else int(entry.value)
 
     def _expect(self, record: RunRecord, done: int) -> RunRecord:
         """Return the current record. Raises SomaError if another node has advanced the run."""
@@ -301,6 +349,8 @@ class ResumableRuns:
         current = self._read(record)
         if current is None:
             return False
+        if self._read_failures(record):
+            CURRENT.get().write(self._table, record.failures_key, None)
         remaining = max(0, current.parts - limits.RUN_PARTS_DELETED)
         for number in range(remaining, current.parts):
             CURRENT.get().write(self._table, record.part_key(number), None)

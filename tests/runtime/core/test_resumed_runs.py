@@ -116,13 +116,41 @@ def test_a_run_whose_block_was_removed_is_reported(tmp_path):
     assert not node.stored
 
 
-def test_a_failed_batch_ends_the_run_permanently(tmp_path):
-    node = CrashingTimers(
-        tmp_path, 'every 1h { each 1 i in range(0, 5) { require i != 2 else "Two" note(i) } }'
-    )
+FAILING = 'every 1h { each SIZE i in range(0, 6) { require i % 3 != 1 else "Odd" note(i) } REST }'
+
+
+@pytest.mark.parametrize("size", ["1", "4"])
+@pytest.mark.parametrize("rest", ["", 'note("end")'])
+def test_a_failed_item_ends_neither_its_batch_nor_the_loop(tmp_path, size, rest):
+    node = CrashingTimers(tmp_path, FAILING.replace("SIZE", size).replace("REST", rest))
     node.run_until(lambda: node.said)
-    assert "2 of 5 items are stored, item 3 failed" in node.said[0]
-    assert node.finish() == ["0", "1"]
+    assert "each i: 2 of 6 items failed (number 2, 5): " in node.said[0]
+    assert "Odd" in node.said[0]
+    assert node.finish() == ["0", "2", "3", "5"]
+
+
+def test_a_resumed_run_remembers_that_an_item_has_failed(tmp_path):
+    timers = (
+        'every 1h { each 2 i in range(0, 9) { require i != 1 else "One" note(i) } note("end") }'
+    )
+    node = CrashingTimers(tmp_path, timers)
+    node.crash_after(3)
+    assert not node.said
+    assert node.finish() == ["0", *map(str, range(2, 9))]
+    node.run_until(lambda: True)
+    assert not node.stored
+
+
+def test_a_batch_with_an_external_effect_is_not_repeated(tmp_path):
+    body = f'write_file("{tmp_path}/sent", "{{read_file("{tmp_path}/sent")}}{{i}}")'
+    timers = (
+        f'every 1h {{ each 2 i in range(0, 4) {{ {body} require i != 1 else "One" note(i) }} }}'
+    )
+    (tmp_path / "sent").write_text("")
+    node = CrashingTimers(tmp_path / "data", timers)
+    node.run_until(lambda: node.said)
+    assert "2 of 4 items failed (number 1, 2)" in node.said[0]
+    assert (node.finish(), (tmp_path / "sent").read_text()) == (["2", "3"], "0123")
 
 
 def test_a_run_that_cannot_be_persisted_continues_and_is_logged(tmp_path):

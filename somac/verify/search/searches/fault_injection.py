@@ -139,9 +139,11 @@ class FaultInjector(ActionGenerator):
         def do(inspect: Inspector | None) -> ActionResult:
             world.interrupt = first_part
             try:
-                return action.do(inspect)
+                result = action.do(inspect)
             finally:
                 world.interrupt = None
+            # After a failure, the saved rest would run the code that follows the loop.
+            return result if result.error is None else ActionResult(world.state, result.error)
 
         return Action(event, do)
 

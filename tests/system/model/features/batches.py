@@ -4,6 +4,9 @@ from dataclasses import dataclass
 
 from tests.system.model.features.base import OVERDUE_MS, Feature, expect, operation
 
+REJECTED = 100
+"""The count of the rows for which a timer's item fails."""
+
 
 @dataclass
 class Run:
@@ -11,6 +14,8 @@ class Run:
     scheduled: bool
     remaining: set
     """The keys that it must still visit: those that have existed ever since it began."""
+    failing: set
+    """The keys whose item may have failed. A timer's run goes on after them, but has no end."""
     last: str = ""
 
 
@@ -28,6 +33,7 @@ class Backfill(Feature):
         return f"""{event("begin", n="n", v=int(scheduled), own_operations=False)}
             each {self.size} row in $.values {{
             {f"sleep({self.sleep}ms)" if self.sleep else ""}
+            {f'require row.count != {REJECTED} else "rejected"' if scheduled else ""}
             $.set(row.id, {{ ...row, count: row.count + 1 }})
             {event("item", n="n", k="row.id", v="row.count", operations=False)}
             }}
@@ -45,6 +51,7 @@ class Backfill(Feature):
     @operation("$.set(k, { id: k, count: 100 * v })", writes=True)
     def put(self, call):
         self.rows[call.k] = 100 * call.v
+        self.note_failing()
 
     @operation("if v > 3 { return false }\n$.delete(k)", writes=True)
     def delete(self, call):
@@ -59,7 +66,12 @@ class Backfill(Feature):
         return [[key, count] for key, count in sorted(self.rows.items())]
 
     def on_begin(self, call):
-        self.runs[call.n] = Run(call.now, bool(call.v), set(self.rows))
+        self.runs[call.n] = Run(call.now, bool(call.v), set(self.rows), set())
+        self.note_failing()
+
+    def note_failing(self):
+        for run in self.runs.values():
+            run.failing |= {key for key, count in self.rows.items() if count == REJECTED}
 
     def on_item(self, call):
         expect(call.n in self.runs, f"each: run {call.n} continues after its end")
@@ -69,6 +81,7 @@ class Backfill(Feature):
         run.last = call.k
         run.remaining.discard(call.k)
         self.rows[call.k] += 1
+        self.note_failing()
 
     def on_end(self, call):
         expect(call.n in self.runs, f"each: run {call.n} ends twice")
@@ -78,5 +91,6 @@ class Backfill(Feature):
     def check_end(self, now, tables):
         # A handler's run ends with its node, and the client is told. A timer's run must resume.
         for number, run in self.runs.items():
-            abandoned = run.scheduled and run.began + OVERDUE_MS < now
+            has_failed = run.failing and run.remaining <= run.failing
+            abandoned = run.scheduled and run.began + OVERDUE_MS < now and not has_failed
             expect(not abandoned, f"each: the timer's run {number} never finished")
