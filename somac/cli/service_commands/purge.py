@@ -9,7 +9,13 @@ from somart.core.errors import SomaError
 from somart.operator_commands.bus_client import NodeEndpoint
 from somart.operator_commands.cluster import query_node, report_no_response
 lazy from somart.core.node.store_choice import choose_store
-lazy from somart.core.protocols.wire.messages import PURGE_STEPS, Command, Done, Status
+lazy from somart.core.protocols.wire.messages import (
+    PURGE_REMAINS,
+    PURGE_STEPS,
+    Command,
+    Done,
+    Status,
+)
 lazy from somart.postgres.sharded.identity import require_all_shards
 lazy from somart.postgres.store.administration.purge import purge_database
 
@@ -28,17 +34,21 @@ def purge_cluster(endpoint: NodeEndpoint, vacuum: bool) -> int:
     status = json.loads(found[0].json)
     try:
         nodes = _nodes(endpoint, status)
-        for step in PURGE_STEPS:
-            for name, node in nodes.items():
-                with progress(f"{step} on {name}"):
-                    sizes = [int(size) for size in _run_step(name, node, step).split()]
-                if any(sizes):
-                    _print_sizes(name, *sizes)
+        of_rows, of_files = PURGE_STEPS
+        remains: list[str] = []
+        for name, node in nodes.items():
+            remains += _run_step(name, node, Command(of_rows, PURGE_REMAINS)).splitlines()
+        for name, node in nodes.items():
+            sizes = [int(size) for size in _run_step(name, node, Command(of_files)).split()]
+            if any(sizes):
+                _print_sizes(name, *sizes)
         if "database" in status:
             _purge_databases(endpoint, vacuum)
     except SomaError as error:
         print_error(f"the purge is incomplete; run it again: {error}")
         return 1
+    for line in dict.fromkeys(remains):
+        print_stdout(f"not erased: {line}")
     print_stdout("a `versioned` row keeps its previous values until you delete it and purge again")
     print_stdout("purged; earlier backups and log files are unchanged")
     return 0
@@ -58,9 +68,11 @@ def _nodes(endpoint: NodeEndpoint, status: dict[str, Any]) -> dict[str, NodeEndp
     return nodes
 
 
-def _run_step(name: str, node: NodeEndpoint, step: str) -> str:
+def _run_step(name: str, node: NodeEndpoint, step: Command) -> str:
     results: list[Done] = []
-    if query_node(node, Command(step), Done, results, _SECONDS) or not results:
+    with progress(f"{step.name} on {name}"):
+        code = query_node(node, step, Done, results, _SECONDS)
+    if code or not results:
         raise SomaError(f"no result from node '{name}'")
     if results[0].refused:
         raise SomaError(f"node '{name}': {results[0].text}")

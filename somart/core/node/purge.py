@@ -14,7 +14,7 @@ from ..executor.transaction_loop import memory_only
 from ..http.access.idempotency import IdempotencyStore, purged_record
 from ..jobs.file_collector import FileCollector
 from ..jobs.history_upkeep import upkeeps_of
-from ..protocols.wire.messages import PURGE_STEPS, Command, Done
+from ..protocols.wire.messages import PURGE_REMAINS, PURGE_STEPS, Command, Done
 from ..storage.interface import KeyRange, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.outbox.job_status import purged_status
@@ -54,7 +54,10 @@ async def run_purge(
     replication: Replication | None = None,
     databases: Databases | None = None,
 ) -> Done:
-    """Run one of `PURGE_STEPS`. The last returns the size of the files, before and after."""
+    """Run one of `PURGE_STEPS`. The last returns the size of the files, before and after.
+
+    The first returns the `_remains`, if the command asks for them.
+    """
     try:
         if step.name == PURGE_STEPS[0]:
             for upkeep in upkeeps_of(app):
@@ -67,7 +70,7 @@ async def run_purge(
             await _delete_unused_files(app)
             if replication is not None:
                 await replication.await_replication()
-            return Done("")
+            return Done("\n".join(await _remains(app)) if step.member == PURGE_REMAINS else "")
         before = size_on_disk(local)
         if replication is not None:
             await replication.purge_logs()
@@ -76,6 +79,31 @@ async def run_purge(
         return Done(f"{before} {size_on_disk(local)}")
     except (SomaError, OSError) as error:
         return Done(str(error)[: limits.STORED_ERROR], True)
+
+
+async def _remains(app: App) -> list[str]:
+    """Return a line for each kind of data that may be a copy, but that the program still holds."""
+    cells = [cell.soma_path for cell, jobs in app.outboxes.items() if await _has_rows(app, jobs)]
+    views = app.edit_log.views.values()
+    slots = [view.name for view in views if await _has_rows(app, view.slot.log)]
+    lines = []
+    if cells:
+        lines.append(
+            f"the arguments of the pending and dead-lettered jobs of {_listed(cells)}"
+            " (`cancel` them, or use `soma calls drop`)"
+        )
+    if slots:
+        lines.append(f"the records appended to {_listed(slots)} (give the slot a `ttl`)")
+    return lines
+
+
+async def _has_rows(app: App, table: TableHandle) -> bool:
+    return bool(await fetched(app.engine.hints().keys, table, KeyRange(limit=1)))
+
+
+def _listed(names: list[str]) -> str:
+    more = ", …" if names[limits.PURGE_NAMES_SHOWN :] else ""
+    return ", ".join(names[: limits.PURGE_NAMES_SHOWN]) + more
 
 
 async def _erase_orphans(app: App, local: StandaloneEngine, databases: Databases | None) -> None:

@@ -17,7 +17,7 @@ from somac.cli import run_command
 from somac.eval_compiler import Rejected, compile_code
 from somart.core.base import limits
 from tests.support.commands import SOMA, python_module, run_soma
-from tests.support.nodes import Server
+from tests.support.nodes import ServedNode, Server
 
 pytestmark = pytest.mark.slow
 
@@ -224,3 +224,18 @@ def test_only_operators_browse_slots(shop):
     second = browse(shop, f"slot=Shop.visits&after={first['next']}")
     assert [int(value) for _, value in first["rows"] + second["rows"]] == list(range(60))
     assert second["next"] is None
+
+
+def test_a_purge_names_the_jobs_and_records_that_it_cannot_erase(soma, tmp_path):
+    (tmp_path / "app.cell").write_text("""cell Mail {
+        memory { sent: List<String>, unused: List<String> }
+        on send(to: String) { sent.append(to)  later deliver(to) [in 1d] }
+        on deliver(to: String) { print(to) }
+    }""")
+    with ServedNode(tmp_path, "a", "", program=tmp_path / "app.cell") as node:
+        node.wait_ready()
+        assert "not erased" not in soma("purge", node.bus).out
+        node.call("send", to="ann@example.com")
+        report = soma("purge", node.bus).out
+    assert "not erased: the arguments of the pending and dead-lettered jobs of Mail (" in report
+    assert "not erased: the records appended to Mail.sent (" in report

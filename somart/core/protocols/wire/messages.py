@@ -533,6 +533,8 @@ BULK = "bulk"
 """The `member` of an `IMPORT` command that belongs to a bulk load."""
 DATA_COMMANDS = (EVAL, IMPORT, COMPLETE)
 
+PURGE_REMAINS = "remains"
+"""As `member`, it asks what a purge leaves. The command of release 0.9.0 expects only numbers."""
 PURGE_STEPS = ("purge rows", "purge files")
 """The commands of a purge. Every node must finish the first before any begins the second."""
 
