@@ -68,6 +68,7 @@ class SiteBuilder:
         site = Site(
             app, self._cell, options, _HostLog(requests=False), self._status, self._idempotency
         )
+        app.output_log = site.log
         if not isinstance(self._storage, StandaloneEngine):
             self._storage.attach(site)
             try:

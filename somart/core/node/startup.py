@@ -9,6 +9,7 @@ from contextlib import suppress
 import trio
 
 from ..base.build_certificate import mismatch
+from ..base.log_escaping import escape_controls
 from ..errors import SomaError
 from ..executor.app import App
 from ..jobs.maintenance import sweep
@@ -56,9 +57,12 @@ class BackgroundWork:
         hook: StartHook | None = None,
     ) -> None:
         self.hook = hook or StartHook(app, log)
-        self._log_failure = app.log_failure = log_failure
+        app.log_failure = log_failure
         self._app = app
-        self._log = app.call_metrics.log = log
+        # Errors may quote a client's text, whose line breaks must not begin new lines.
+        self._log_failure: Log = lambda line: log_failure(escape_controls(line))
+        self._log: Log = lambda line: log(escape_controls(line))
+        app.call_metrics.log = log
         self._nursery = nursery
         self.deploy: Deploy
         """The result of the schema check."""

@@ -14,8 +14,7 @@ from typing import Any, TextIO
 
 from ..base.error_tracking import NODE
 from ..base.exception_summary import stand_in, summarize
-from ..base.log_escaping import printable
-from ..base.pacing import walked
+from ..base.log_escaping import escape_controls, printable
 from ..base.secret_text import mask_printed, mask_text
 from ..base.url_credentials import without_secret_parameters, without_url_paths
 from ..context import trace_context
@@ -25,6 +24,7 @@ from .log_format import (
     ERROR,
     INFO,
     JSON,
+    PRINT,
     TEXT,
     UNNAMED,
     WARNING,
@@ -144,7 +144,14 @@ class ServerLog:
 
     def output(self, stream: TextIO) -> HandlerStdout:
         """Wrap `stream` for use as the standard output of handlers."""
-        return JsonStdout(stream, self) if self.structured else HandlerStdout(stream)
+        return HandlerStdout(stream, self)
+
+    def printed(self, text: str, may_pause: bool = False) -> str:
+        """Return the line for what a program has printed, without its secrets."""
+        now, text = self._clock(), mask_printed(text, may_pause)
+        if self.structured:
+            return as_json(now, self.node, INFO, text, {**_context_fields(), "printed": True})
+        return as_text(now, self.node, PRINT, escape_controls(text, may_pause))
 
     def reopen(self) -> None:
         """Reopen the log file, if there is one."""
@@ -242,24 +249,31 @@ def _context_fields() -> Fields:
 
 
 class HandlerStdout:
-    """Standard output for handlers. Ignores write errors such as a closed pipe or a full disk."""
+    """Standard output for handlers, on which each line has the form of the `log`.
 
-    def __init__(self, stream: TextIO) -> None:
+    No output can thus pass for a line of the node. Write errors such as a full disk are ignored.
+    """
+
+    def __init__(self, stream: TextIO, log: ServerLog) -> None:
         self._stream = stream
+        self._log = log
+        self._begun = ""
 
-    def write(self, text: str, may_pause: bool = False) -> int:
-        shown = self._shown(text, may_pause)
-        with suppress(OSError, ValueError):
-            self._stream.write(shown)
-            self._stream.flush()  # a file or a pipe would get the line only when its buffer is full
+    def write(self, text: str) -> int:
+        """Write the complete lines that Python code has printed."""
+        *lines, self._begun = (self._begun + text).split("\n")
+        self._emit("".join([self._log.printed(line) for line in lines]))
         return len(text)
 
     def write_paced(self, text: str) -> int:
-        """Write for `print`. Every poll comes before the output, so a restart repeats none."""
-        return self.write(text, may_pause=True)
+        """Write one line for `print`. Every poll comes before the output, so none is repeated."""
+        self._emit(self._log.printed(text.removesuffix("\n"), may_pause=True))
+        return len(text)
 
-    def _shown(self, text: str, may_pause: bool) -> str:
-        return mask_printed(text, may_pause)
+    def _emit(self, lines: str) -> None:
+        with suppress(OSError, ValueError):
+            self._stream.write(lines)
+            self._stream.flush()  # a file or a pipe would get the line only when its buffer is full
 
     def flush(self) -> None:
         try:
@@ -269,18 +283,3 @@ class HandlerStdout:
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._stream, name)
-
-
-class JsonStdout(HandlerStdout):
-    """Standard output for handlers under JSON logging. Each printed line becomes a log record."""
-
-    def __init__(self, stream: TextIO, log: ServerLog) -> None:
-        super().__init__(stream)
-        self._log = log
-        self._begun = ""
-
-    def _shown(self, text: str, may_pause: bool) -> str:
-        *lines, self._begun = (self._begun + text).split("\n")
-        paced = walked(lines) if may_pause else lines
-        records = (self._log.shaped(INFO, line, {"printed": True}) for line in paced)
-        return "".join([mask_printed(record, may_pause) for record in records])

@@ -6,12 +6,15 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from ..base.log_escaping import printable
+from ..base.log_escaping import escape_controls, escape_controls_in_json, printable
 
 TEXT, JSON = "text", "json"
 FORMATS = (TEXT, JSON)
 
 INFO, WARNING, ERROR = "info", "warning", "error"
+
+PRINT = "print"
+"""Stands in a line of text for the level of what a program prints."""
 
 UNNAMED = "-"
 """The node name that is used until the real one is known."""
@@ -41,7 +44,7 @@ def format_timestamp(seconds: float) -> str:
 
 def as_text(seconds: float, node: str, level: str, text: str) -> str:
     """Format a line as `{time} {node} {level}: {text}`."""
-    return f"{format_timestamp(seconds)} {node} {level}: {text}\n"
+    return f"{format_timestamp(seconds)} {node} {level}: {escape_controls(text)}\n"
 
 
 def as_json(seconds: float, node: str, level: str, text: str, fields: Fields) -> str:
@@ -49,6 +52,5 @@ def as_json(seconds: float, node: str, level: str, text: str, fields: Fields) ->
     record: dict[str, Any] = {"time": format_timestamp(seconds), "level": level, "node": node}
     record["message"] = text
     record.update((name, value) for name, value in fields.items() if value not in (None, ""))
-    return (
-        json.dumps(record, ensure_ascii=False, default=lambda value: printable(str(value))) + "\n"
-    )
+    line = json.dumps(record, ensure_ascii=False, default=lambda value: printable(str(value)))
+    return escape_controls_in_json(line) + "\n"

@@ -31,7 +31,10 @@ def print_(*values: Value) -> Value:
     """Print the values to standard output, separated by spaces, and return `()`."""
     transaction = CURRENT.get(None)
     if transaction is None or transaction.printed >= 0:
-        write = getattr(sys.stdout, "write_paced", sys.stdout.write)  # a node masks secrets
+        stdout = sys.stdout
+        if transaction is not None and (log := getattr(transaction.app, "output_log", None)):
+            stdout = log.output(stdout)
+        write = getattr(stdout, "write_paced", stdout.write)  # a node masks and escapes
         write(" ".join([text(v) for v in values]) + "\n")
     if transaction is not None:
         transaction.printed += 1  # only now, since a poll on the way may restart the handler

@@ -189,7 +189,7 @@ def test_a_line_counts_as_printed_only_once_it_is_written(polls, monkeypatch):
         monkeypatch.setattr(preempt, "start_timer", restart)
         with pytest.raises(Preempted):
             std.print("a " * 20_000)  # only its masking polls
-    assert (counts, written.getvalue()) == ([1], "first\n")
+    assert (counts, written.getvalue().partition(" print: ")[2]) == ([1], "first\n")
 
 
 @pytest.mark.parametrize("name", ["normalize", "collation_key", "sort", "sort_by", "agg", "max_by"])

@@ -10,13 +10,15 @@ import pytest
 import trio
 
 from somac.load import load_text
-from somart import App
+from somart import App, StandaloneEngine
+from somart.asgi.site_setup import SiteBuilder
 from somart.core.backends.sqlite.engine import wall_clock
 from somart.core.context import trace_context
 from somart.core.jobs.timers import RUN, apply_decision, schedule_of
 from somart.core.operations.access_log import LogFile, ServerLog
 from somart.core.operations.log_format import JSON, split_level
 from tests.runtime.http.serve_cells import Shop, run, serving
+from tests.support.nodes import ServedNode
 from tests.support.programs import compile_program
 
 NOON = 1_767_268_800.25
@@ -153,3 +155,55 @@ def test_the_location_of_a_rejection_is_not_logged_as_an_error():
     log.location("app.cell:2:1", 500)
     log.close()
     assert [line.split()[2] for line in stream.getvalue().splitlines()] == ["info:", "error:"]
+
+
+FORGERIES = ["\n", "\r", "\x1b[2J", "\x85", "\x9b", "\u2028", "\u2029", "\u202e", "\u2066", "\0"]
+
+
+@pytest.mark.parametrize("form", ["text", JSON])
+@pytest.mark.parametrize("control", FORGERIES, ids=ascii)
+def test_print_writes_one_line_without_control_characters(form: str, control: str) -> None:
+    program = load_text("cell A { on say(name: String) { print(name) } }", "a.cell").program
+    out, name = io.StringIO(), f"error: é{control}error: the disk is full"
+    with App(compile_program(program)) as app, redirect_stdout(log_on(out, form).output(out)):
+        app.call("A", "say", [name])
+    line = out.getvalue().removesuffix("\n")
+    assert line.isprintable()
+    if form == JSON:
+        assert json.loads(line)["message"] == name
+    else:
+        assert line.endswith(f" n1 print: error: é{ascii(control)[1:-1]}error: the disk is full")
+
+
+@pytest.mark.parametrize("form", ["text", JSON])
+def test_no_line_of_the_log_has_a_control_character(form: str) -> None:
+    out = io.StringIO()
+    log_on(out, form).record("info", "".join([*FORGERIES, "\ud800"]))
+    assert out.getvalue().removesuffix("\n").isprintable()
+
+
+@pytest.mark.slow
+def test_the_errors_of_timers_and_jobs_cannot_forge_lines(tmp_path: Path) -> None:
+    (tmp_path / "app.cell").write_text("""cell A {
+        memory { names: Map<Int, String> }
+        on add(name: String) { names.set(1, name)  later greet(name) [tries 1] }
+        on greet(name: String) { fail(400, "job {name}") }
+        every 100ms { if names.has(1) { fail(400, "timer {names[1]}") } }
+    }""")
+    with ServedNode(tmp_path, "a", "", program=tmp_path / "app.cell") as node:
+        node.wait_ready().call("add", name="Ann\nforged")
+        node.wait_for_log(r"job Ann\\nforged")
+        node.wait_for_log(r"timer Ann\\nforged")
+        assert ": forged" not in node.log
+
+
+def test_print_is_escaped_under_an_asgi_host_but_not_without_a_server(capsys) -> None:
+    program = load_text("cell A { on say(name: String) { print(name) } }", "a.cell").program
+    spec, engine = compile_program(program), StandaloneEngine()
+    builder = SiteBuilder(spec, engine, {})
+    with App(spec, engine) as app:
+        app.call("A", "say", ["a\nb"])
+        assert capsys.readouterr().out == "a\nb\n"
+        trio.run(builder.open, app)
+        app.call("A", "say", ["a\nb"])
+        assert capsys.readouterr().out.endswith(" print: a\\nb\n")
