@@ -8,7 +8,9 @@ from somart.core.base.limits import QUERY_PROBE_KEYS
 from somart.core.model import query as q
 from somart.core.model import read_plan as r
 
-from ..resolve.access.policies import restricting, slots_at
+from ..frontend import nodes as n
+from ..frontend.program import sections
+from ..resolve.access.policies import restricting, slot_of_ids, slots_at
 from ..resolve.annotations.scale_settings import is_shared_slot
 from ..resolve.annotations.slot_annotations import slot_annotations
 from ..resolve.code.bodies import Body
@@ -99,6 +101,10 @@ class SlotReads:
         for slot in slots_at(self._program, operation):
             if self._hides_rows((cell, slot)) != build.false:
                 self.row((cell, slot), args[0])
+        for declared in sections(cell, n.Machine):  # a state ends when its row expires
+            rows = slot_of_ids(cell, declared)
+            if rows and slot_annotations(self._program, rows).expires:
+                self.row((cell, rows), args[0], r.HAS)
         machine = build.terms[build.term(args[1])].detail if args[1:] else ""
         name = stored_names(self._program).path(cell), machine
         state = build.read(r.STATE, name, build.operand(args[0]))

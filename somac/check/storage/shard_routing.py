@@ -16,7 +16,7 @@ from ...frontend.catalogue.slot_operations import OPERATIONS
 from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.program import Program, sections
 from ...frontend.source import Span
-from ...resolve.access.policies import followed_slot, policies_at, policies_of
+from ...resolve.access.policies import policies_at, slot_of_ids
 from ...resolve.access.tenants import tenant_code
 from ...resolve.annotations.scale_settings import (
     is_shared,
@@ -292,12 +292,12 @@ class _Analysis:
 
     def _ended_states(self, write: Operation, terms: BodyTerms) -> Shards:
         """Yield the states that end with a row. They are sharded even if the row is not."""
-        is_keyed = write.name in ("set", "delete") and write.args and policies_of(self.program)
+        is_keyed = write.name in ("set", "delete") and write.args
         if is_keyed:
             for change in (write, *self.effects.cascades(write)):
                 assert change.slot is not None
                 cell, slot = change.slot
-                is_followed = any(followed_slot(cell, m) is slot for m in sections(cell, n.Machine))
+                is_followed = any(slot_of_ids(cell, m) is slot for m in sections(cell, n.Machine))
                 if is_followed and shards_of(cell) and self._storage(change.slot) != "sharded":
                     yield (
                         (terms.term(change.args[0]) if change.args else VARYING),

@@ -20,7 +20,7 @@ BYPASS = "bypass_policies"
 PER_USER = "per_user"
 """The annotation of a handler whose checks and loops are meant to see only the caller's rows."""
 ROWS = "rows"
-"""The property of a state machine that names the slot whose policies its entities follow."""
+"""The property of a state machine that names the slot to whose rows its entities belong."""
 _OWNED = Effect.READ_JOBS | Effect.WRITE_JOBS | Effect.STREAM | Effect.EMIT | Effect.PUBLISH
 """The effects that depend on who the caller is, whichever slots are protected."""
 
@@ -82,7 +82,7 @@ def is_per_user(body: Body) -> bool:
 
 def followed_slot(cell: n.Cell, machine: n.Machine) -> n.Slot | None:
     """Return the slot whose policies a state machine follows."""
-    slot = _slot_of_ids(cell, machine)
+    slot = slot_of_ids(cell, machine)
     return slot if slot and is_protected(cell, slot.name) else None
 
 
@@ -93,13 +93,13 @@ def is_protected(cell: n.Cell, slot: str) -> bool:
 
 def has_public_rows(cell: n.Cell, machine: n.Machine, has_policies: bool) -> bool:
     """Return whether a machine has `rows(slot)` and is unprotected, so the slot needs no policy."""
-    slot = _slot_of_ids(cell, machine)
+    slot = slot_of_ids(cell, machine)
     has_plain_keys = slot is not None and slot.type.name != "List" and not tuple_key(slot)
     is_public = not has_policies or any(prop.name == PUBLIC for prop in machine.properties)
     return has_plain_keys and is_public
 
 
-def _slot_of_ids(cell: n.Cell, machine: n.Machine) -> n.Slot | None:
+def slot_of_ids(cell: n.Cell, machine: n.Machine) -> n.Slot | None:
     """Return the slot that a state machine's `rows(…)` names."""
     for prop in machine.properties:
         match prop:

@@ -80,6 +80,7 @@ from .transaction_loop import Body, Ended, RunControl, TransactionLoop
 lazy from ..base.worker_threads import Work, in_thread
 lazy from ..policies.registry import Policies
 lazy from ..rules.registry import Rules
+lazy from ..txn.machines.row_states import RowEnds, tie_states
 lazy from ..validation.codecs import Codecs
 lazy from ..validation.settings import Settings, load_settings
 lazy from ..workflows.registry import Workflows
@@ -131,6 +132,10 @@ class App:
 
     serves_backups = False
     """Whether `soma backup` reads from this node, and not from a database."""
+    output_log: Any = None
+    """The `ServerLog` that formats what `print` writes, if standard output is a host's."""
+    row_ends: RowEnds | None = None
+    """Is set if a machine has `rows(slot)`."""
     _may_slice = False
     """Whether time slicing is enabled, even if no handler has needed the `slicer` yet."""
 
@@ -299,6 +304,10 @@ class App:
             cell.soma_bind()
         if self.policies is not None:
             self.policies.bind()
+        machines = (*cell.soma_machines.values() for cell in self.spec.all_cells)
+        if any(machine.followed_slot for machine in machines):
+            slots = [*tie_states(cell) for cell in self._every_cell(cells)]
+            self.row_ends = self.loop.attach(RowEnds(slots))
 
     def _has_constraints(self, cell: Cell) -> bool:
         return bool(cell.soma_rules) or any(

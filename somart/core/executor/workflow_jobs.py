@@ -13,7 +13,7 @@ from ..model.workflow_spec import StepSpec, WorkflowSpec, is_generated
 from ..storage.hints import hinted
 from ..storage.interface import TRANSIENT
 from ..txn.outbox.job_outbox import CALL, Job, decode_job, failed_jobs
-from ..txn.transaction import CURRENT
+from ..txn.transaction import CURRENT, repeatable
 from ..values import Value, text
 from .job_binding import find_handler, is_outside
 lazy from ..storage.rows import Key
@@ -60,13 +60,34 @@ def admission_of(app: App, job: Job) -> Callable[[], Job] | None:
     flow = owner and app.workflows and app.workflows.by_name.get((owner.cell, owner.workflow.name))
     if not (owner and flow and flow.has_users):
         return None
-    handler = find_handler(app, job, job.handler)
-    is_wake = handler is not None and handler[0].name == flow.spec.handlers["wake"]
+    is_wake = _is_wake(app, job, flow.spec)
     return partial(flow.admit_job, job, is_wake) if owner.step or is_wake else None
 
 
+def _is_wake(app: App, job: Job, workflow: WorkflowSpec) -> bool:
+    handler = find_handler(app, job, job.handler)
+    return handler is not None and handler[0].name == workflow.handlers["wake"]
+
+
+def expiry_check(app: App, job: Job) -> Callable[[], bool] | None:
+    """Return `Workflow.cancel_without_row` for a job of a run whose row can expire, or None."""
+    owner = run_of(app, job) if is_generated(job.handler) else None
+    flow = owner and app.workflows and app.workflows.by_name.get((owner.cell, owner.workflow.name))
+    if not (owner and flow and flow.fleeting_rows):
+        return None
+    if not (owner.step or _is_wake(app, job, flow.spec)):
+        return None
+    run = typed_id(owner.cell, owner.workflow, owner.run)
+    return partial(repeatable, flow.cancel_without_row, run)
+
+
 def resume_run(app: App, job: Job) -> None:
-    """Give the transaction of a run's job the present user of that run. Raises AccessLost."""
+    """Give the transaction of a run's job the present user of that run. Raises AccessLost.
+
+    A run whose row has expired is cancelled first, so that the job makes it compensate.
+    """
+    if cancel := expiry_check(app, job):
+        cancel()
     admit, cause = admission_of(app, job), CURRENT.get().cause
     if admit is not None and cause is not None and (admitted := admit()) is not job:
         cause.caller = cause.origin = admitted.identity(app.spec.callers)

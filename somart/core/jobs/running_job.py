@@ -15,13 +15,13 @@ from ..base.log_escaping import printable
 from ..base.secret_text import mask_text
 from ..base.url_credentials import without_url_paths
 from ..context import trace_context
-from ..context.call_context import LATER, JobAudience, call_scope
+from ..context.call_context import LATER, SYSTEM, JobAudience, call_scope
 from ..context.job_context import ERROR_OBSERVER, Attempt
 from ..errors import SomaError
 from ..executor.concealment import shown_error, without_values
 from ..executor.file_transfer import FileScope
 from ..executor.job_binding import arguments_for, cell_of, find_handler, named_arguments
-from ..executor.workflow_jobs import admission_of, failure_of, resume_run, run_of
+from ..executor.workflow_jobs import admission_of, expiry_check, failure_of, resume_run, run_of
 from ..migrations.converter import RowFailure
 from ..model.error_location import trace_lines
 from ..model.retry_policy import DEFAULT, FAILED
@@ -140,6 +140,8 @@ class RunningJob:
             # Failed attempts would end in its `_failed` handler, although it has never run.
             _report(self._app, self.outbox, job, parked := job.parked(problem))
             return await self._store(parked)
+        elif job.stage == CALL and job.callbacks and await self._cancel_expired_run(job):
+            return None  # the job is withdrawn now, and is claimed again as such
         elif self.record.outside and found is not None:
             try:
                 if admit := admission_of(self._app, job):
@@ -165,6 +167,13 @@ class RunningJob:
         await self._store(
             self._after_failure(job, why, retry_after, self._transaction.was_redirected)
         )
+
+    async def _cancel_expired_run(self, job: Job) -> bool:
+        """Cancel the run of a step if its row has expired, and return whether it has."""
+        if (cancel := expiry_check(self._app, job)) is None:
+            return False
+        with call_scope(self.outbox.owner.soma_path, "expiry", LATER, SYSTEM):
+            return bool(await commit(self._app, self.outbox.owner, partial(fetched, cancel)))
 
     async def _conversion_problem(self, job: Job) -> str:
         """Return why a migration cannot convert the arguments of a job, or ""."""

@@ -21,8 +21,8 @@ from ..schema.start import check_schema_once
 from ..schema.start_hook import StartHook
 from .startup import BackgroundWork, check_certificate, create_app
 from .store_choice import StoreChoice, choose_store
-lazy from ..txn.program import ProgramSpec
 lazy from ..rules.proofs import check_proofs
+lazy from ..txn.program import ProgramSpec
 lazy from .backend_interface import DatabaseStorage
 lazy from .options import limits_of
 

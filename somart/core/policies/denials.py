@@ -7,8 +7,7 @@ from collections.abc import Callable, Hashable
 
 from ..base import limits
 from ..base.log_escaping import printable
-from ..txn.transaction import CURRENT
-from .rights import notes_of
+from ..txn.transaction import CURRENT, notes_of
 
 FAULT, REJECTED, HIDDEN = range(3)
 """The levels of explanations, from the rarest to the most frequent."""

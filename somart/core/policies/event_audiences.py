@@ -26,12 +26,11 @@ from ..storage.rows import Key, TableEntry
 from ..storage.value_codec import decode, encode, storable
 from ..txn.event_hub import EVERYONE, NOBODY, Event
 from ..txn.slots.slot import Slot
-from ..txn.transaction import CURRENT, Transaction
+from ..txn.transaction import CURRENT, Transaction, notes_of
 from ..values import Value
 from .carried_rows import CarriedRows
 from .denials import FAULT, DenialLog
 from .job_owners import JobOwners
-from .rights import notes_of
 from .slot_policy import SlotPolicy, digest_of
 
 _OWNER, _DELETED = "#owner", "#deleted"

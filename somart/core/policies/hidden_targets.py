@@ -5,9 +5,9 @@ from collections.abc import Iterable
 from ..model.rule_spec import RuleSpec
 from ..storage.rows import Key, TableEntry
 from ..txn.slots.slot import Slot
-from ..txn.transaction import CURRENT
+from ..txn.transaction import CURRENT, notes_of
 from ..values import Value
-from .rights import current_caller, is_restricted, notes_of
+from .rights import current_caller, is_restricted
 from .slot_policy import SlotPolicy
 
 

@@ -19,13 +19,13 @@ from ..storage.fetching import gather
 from ..storage.rows import Item, Key
 from ..storage.value_codec import encode
 from ..txn.slots.slot import Slot
-from ..txn.transaction import CURRENT, Transaction, drive
+from ..txn.transaction import CURRENT, Transaction, drive, notes_of
 from ..validation.request_type import request_value
 from ..values import Value
 from ..values.file_references import described
 from ..values.string_format import excerpt
 from .cycles import EVALUATION, Evaluation
-from .rights import CHECKER, call_as, notes_of
+from .rights import CHECKER, call_as
 
 FAULTS = TYPE, REQUIRE_FAILED, STACK_OVERFLOW, UNDEFINED_FUNCTION
 """The kinds of errors that make a policy false. `any` of a missing claim gives the last."""

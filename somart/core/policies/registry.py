@@ -25,7 +25,7 @@ from ..txn.cell import Cell, CellHost
 from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.outbox.job_outbox import Job
 from ..txn.slots.slot import Slot
-from ..txn.transaction import CURRENT, Transaction, fetched
+from ..txn.transaction import CURRENT, Transaction, fetched, notes_of
 from ..values import Value
 from .claim_digests import ClaimDigests
 from .cycles import EVALUATION, count_step, without_cycles
@@ -34,7 +34,7 @@ from .event_audiences import EventAudiences
 from .hidden_targets import HiddenTargets
 from .job_owners import JobOwners
 from .owned_keys import OwnedKeys
-from .rights import CHECKER, call_as, current_caller, is_restricted, notes_of, running_as
+from .rights import CHECKER, call_as, current_caller, is_restricted, running_as
 from .slot_policy import TRACKED, Denial, SlotPolicy
 
 
@@ -89,7 +89,6 @@ class Policies(LoopExtension):
                 followed = machine.decl.followed_slot
                 if followed and (policy := self.slots.get(cell.soma_table(followed))):
                     machine.policy = policy
-                    policy.lifetime.machines.append(machine)
         for spec in (*policy.read_specs for policy in self.slots.values()):
             for table in self._all_slots.keys() & spec.tables:
                 self._all_slots[table].has_deleted_rows_read = True

@@ -7,7 +7,7 @@ from types import coroutine
 from typing import Any
 
 from ..context.call_context import SYSTEM, CallContext, CallerIdentity, Identity
-from ..txn.transaction import CURRENT, Transaction
+from ..txn.transaction import CURRENT
 
 ANONYMOUS = Identity()
 CHECKER = Identity()
@@ -18,13 +18,6 @@ def current_caller() -> CallerIdentity:
     """Return for whom the running code acts. The runtime's own work belongs to no call."""
     cause = CURRENT.get().cause
     return SYSTEM if cause is None else cause.caller or ANONYMOUS
-
-
-def notes_of(transaction: Transaction, owner: object) -> dict[Any, Any]:
-    """Return what a policy remembers until the end of a transaction."""
-    if transaction.policy_notes is None:
-        transaction.policy_notes = {}
-    return transaction.policy_notes.setdefault(owner, {})
 
 
 def is_restricted(caller: CallerIdentity) -> bool:

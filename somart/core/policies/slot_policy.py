@@ -1,6 +1,6 @@
 """Enforces the policies of one slot, and of the state machines that follow it."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import compress
 from operator import not_
@@ -17,12 +17,12 @@ from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import encode
 from ..txn.cell import Cell
 from ..txn.slots.slot import Slot
-from ..txn.transaction import CURRENT, Transaction
+from ..txn.transaction import CURRENT, Transaction, notes_of
 from ..values import Value
 from ..values.string_format import excerpt
 from .denials import FAULT, HIDDEN, REJECTED, DenialLog
 from .predicate import Predicate
-from .rights import CHECKER, current_caller, is_restricted, notes_of
+from .rights import CHECKER, current_caller, is_restricted
 from .row_lifetime import RowLifetime
 from .tenant_predicate import WithinTenant
 from .visible_rows import NO_VALUE, RowsWithoutValues, VisibleCursor, VisibleRows, without_values
@@ -321,9 +321,6 @@ class SlotPolicy:
         if row is not None:
             self._check(DELETE, key, row, None)
         return row is not None
-
-    def note_deletions(self, keys: Iterable[Key]) -> None:
-        self.lifetime.end(keys)
 
     def _check(
         self, operation: str, key: Key, old: TableEntry | None, new: TableEntry | None

@@ -18,14 +18,15 @@ class Stage(IntEnum):
     SCHEDULE = 0
     LAYOUT = 1
     """Before the checks, which keep streamed files from versions that cannot read them."""
-    CHECK = 2
-    WAKE = 3
-    """After the policies, which may delete states that runs wait for."""
-    ENCODE = 4
+    STATES = 2
+    """Before the checks and the waits, which must not see the states of deleted rows."""
+    CHECK = 3
+    WAKE = 4
+    ENCODE = 5
     """After the checks, which must see rows as the program declares them."""
-    FILES = 5
+    FILES = 6
     """After the migrations, which decide what is stored."""
-    SEQUENCE = 6
+    SEQUENCE = 7
     """Last, so that nothing waits between the numbering of jobs and their commit."""
 
 

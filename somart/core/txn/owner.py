@@ -1,7 +1,7 @@
 """What slots, state machines and job tables know of the cell and the app that own them."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, ClassVar, Protocol
+from typing import Any, ClassVar, Literal, Protocol
 
 from ..model.program_spec import InvariantInfo, ManifestSpec, Prop, ScaleSpec, TimerInfo
 from ..model.query import Columns
@@ -12,6 +12,8 @@ from ..storage.interface import Store, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..values import Value
 from .stored_callers import StoredCallers
+
+Removal = Literal["deleted", "evicted"]
 
 
 class SlotSpec:
@@ -119,14 +121,33 @@ class RowGuard(Protocol):
     def may_delete(self, key: Key) -> bool:
         """Check a deletion. A hidden row gives False."""
 
-    def note_deletions(self, keys: Iterable[Key]) -> None:
-        """Have the states of a deleted or evicted row end at commit."""
-
     def hides_entity(self, entity: str) -> bool: ...
 
     def check_transition(self, entity: str) -> None: ...
 
     def may_forget(self, entity: str) -> bool: ...
+
+
+class TiedStates(Protocol):
+    """What a slot and its machines need of `machines/row_states.py`, which explains the members."""
+
+    table: TableHandle
+    expires: bool
+    machines: Sequence[Any]
+
+    def stored_key(self, entity: str) -> str: ...
+
+    def row(self, entity: str) -> TableEntry | None: ...
+
+    def has_expired(self, machine: Any, entity: str) -> bool: ...
+
+    def removal(self, entity: str) -> Removal | None: ...
+
+    def begin(self, key: str) -> None: ...
+
+    def end(self, keys: Iterable[Key], removal: Removal) -> None: ...
+
+    def stored_states(self, key: str) -> dict[str, str]: ...
 
 
 class ReferenceGuard(Protocol):

@@ -614,6 +614,13 @@ class ReadOnlyTransaction(Transaction):
         raise type_error(_NO_WRITES)
 
 
+def notes_of(transaction: Transaction, owner: object) -> dict[Any, Any]:
+    """Return what a policy, a slot or a workflow remembers until the end of a transaction."""
+    if transaction.policy_notes is None:
+        transaction.policy_notes = {}
+    return transaction.policy_notes.setdefault(owner, {})
+
+
 def prefetch(rows: Iterable[tuple[TableHandle, Key]]) -> None:
     """Read rows in the current transaction, so that remote ones take one round trip together."""
     gather(partial(CURRENT.get().get, *row) for row in rows)

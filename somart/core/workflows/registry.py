@@ -6,13 +6,12 @@ from functools import partial
 from ..base.key_digest import key_digest
 from ..context.call_context import LATER
 from ..context.job_context import ATTEMPT
-from ..policies.rights import notes_of
 from ..storage.fetching import gather
 from ..storage.interface import TableHandle
 from ..txn.cell import Cell
 from ..txn.loop_extension import LoopExtension, Stage
 from ..txn.outbox.job_outbox import Job
-from ..txn.transaction import CURRENT, Transaction, fetched, repeatable
+from ..txn.transaction import CURRENT, Transaction, fetched, notes_of, repeatable
 from ..values import Value
 from ..values.file_references import described_text
 from .workflow import Workflow, WorkflowHost

@@ -83,7 +83,10 @@ class RunJobs:
 
     def delete(self, rows: Iterable[Item]) -> None:
         for key, _ in rows:
-            CURRENT.get().write(self._outbox, key, None)
+            self.delete_key(key)
+
+    def delete_key(self, key: Key) -> None:
+        CURRENT.get().write(self._outbox, key, None)
 
     def update(self, rows: Iterable[Item], **fields: Value) -> None:
         for key, entry in rows:

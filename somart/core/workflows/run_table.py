@@ -1,7 +1,7 @@
 """What the runtime stores about the runs of one workflow, beside their variables."""
 
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from ..base import limits
 from ..base.key_digest import key_digest
@@ -25,6 +25,8 @@ class RunRecord(NamedTuple):
     * `rounds`: how often it has entered each step.
     * `watches`: the rows whose change wakes it. `timer` is the key of a delayed wake-up.
     * `failures`: the step, the round and the reason of its latest failures.
+    * `row`: whether it has had a row that can expire or be evicted. `row_timer` is the key of the
+      wake-up at its expiry.
     """
 
     generation: str
@@ -37,6 +39,8 @@ class RunRecord(NamedTuple):
     watches: Sequence[str] = ()
     timer: str = ""
     failures: Sequence[Sequence[Value]] = ()
+    row: Literal["", "present", "lost"] = ""
+    row_timer: str = ""
 
     @property
     def owner(self) -> JobAudience:

@@ -15,8 +15,7 @@ from ..model.error_location import trace_lines
 from ..model.policy_spec import IDENTITY
 from ..model.slot_properties import SlotRules
 from ..ops import rejected
-from ..policies.rights import call_as, current_caller, is_restricted, notes_of
-from ..policies.row_lifetime import is_written
+from ..policies.rights import call_as, current_caller, is_restricted
 from ..policies.run_owners import RunOwner, RunOwners
 from ..policies.slot_policy import Forbidden
 from ..storage.fetching import gather
@@ -25,18 +24,20 @@ from ..storage.rows import Item, Key
 from ..storage.value_codec import storable
 from ..txn.cell import Cell
 from ..txn.host import Host
+from ..txn.machines.row_states import is_written
 from ..txn.outbox.job_failures import CANCELLED_ERROR, AccessLost, check_step_result
 from ..txn.outbox.job_outbox import Job, public_error
 from ..txn.outcomes.caught_failures import error_of
 from ..txn.outcomes.failure_reports import report_failure
 from ..txn.slots.slot import Slot
-from ..txn.transaction import CURRENT, drive
+from ..txn.transaction import CURRENT, drive, notes_of
 from ..values import Value, text
 from ..values.slot_keys import unescaped
 from ..values.string_format import excerpt
 from .condition_reads import ConditionReads
 from .fan_out import FanOut, NewParts
 from .run_jobs import RunJobs
+from .run_rows import RunRows
 from .run_table import RunRecord, RunTable, key_beside, uncounted
 from .run_transfer import RunTransfer
 from .watches import Watches
@@ -72,6 +73,7 @@ class RunNotes:
 
     needs_admission: RunRecord | None = None
     needs_watches: bool = False
+    has_lost_row: bool = False
     parts: NewParts | None = None
     assigned: dict[str, Value] = field(default_factory=dict)
     blameless: set[str] = field(default_factory=set)
@@ -97,8 +99,12 @@ class Workflow:
         self.take, self.put = transfer.take, transfer.put
         self._owners = RunOwners(app.policies.owners, self.machine) if app.policies else None
         self._steps = {step.stored: step for step in spec.steps}
-        followed = self.machine.decl.followed_slot
-        self._rows = self._bound(followed).table if followed else None
+        rows = self.machine.rows
+        self._rows = rows.table if rows else None
+        self.fleeting_rows: RunRows | None = None
+        """Is set if its rows can expire or be evicted."""
+        if rows and (rows.expires or rows.table.rules.evict):
+            self.fleeting_rows = RunRows(rows, self.table, self.jobs, spec.handlers["wake"])
 
     def _slot(self, role: str) -> Slot:
         return self._bound(w.generated_name(self.spec.name, role))
@@ -148,6 +154,7 @@ class Workflow:
 
     def start(self, run: Value, may_precede_row: bool) -> None:
         """Give a new run its generation and its owner. Raises SomaError with status 403."""
+        self.machine.discard_expired(text(run))
         if "forget" in self.spec.handlers:  # `keep` was meant for an earlier run
             reads = partial(self.jobs.of, run), partial(self.jobs.with_role, run, "forget")
             self.jobs.delete(*rows for rows in gather(reads))
@@ -182,6 +189,8 @@ class Workflow:
     def resume(self, run: Value) -> None:
         """Give the rights of a run to a job that something else has enqueued for it."""
         self._prefetch(run)
+        if self.fleeting_rows:
+            self._notes(run)  # so that `settle` replaces the wake-up that this may be
         record, cause = self._record(run), CURRENT.get().cause
         if self._owners and cause is not None:
             cause.caller = SYSTEM if self.spec.bypasses else record.identity
@@ -206,17 +215,21 @@ class Workflow:
 
     def check_deletion(self, run: str) -> None:
         """Raise SomaError with status 409 if a run would go on without its row."""
-        key = self.runs.stored_key(run)
-        row = uncounted().get(self.runs.table, key)
-        if row is None or row.value.get(w.ABORTING):
+        assert self.machine.rows is not None
+        if not self._goes_forward(run) or self.machine.rows.removal(run) == "evicted":
             return
-        step = self._steps.get(w.step_at(str(row.value[w.POSITION])))
-        if step and (step.in_undo or step.name in self.spec.cleanups):
-            return
-        if uncounted().base.get(self.runs.table, key) is None:  # the run's first code deletes it
-            return
+        if uncounted().base.get(self.runs.table, self.runs.stored_key(run)) is None:
+            return  # the run's first code deletes it
         problem = f"this row has an unfinished run of '{self.spec.name}'"
         raise rejected(409, f"{problem}: cancel that before deleting the row")
+
+    def _goes_forward(self, run: Value) -> bool:
+        """Return whether a run has neither ended nor begun to compensate."""
+        row = uncounted().get(self.runs.table, self.runs.stored_key(text(run)))
+        if row is None or row.value.get(w.ABORTING):
+            return False
+        step = self._steps.get(w.step_at(str(row.value[w.POSITION])))
+        return not (step and (step.in_undo or step.name in self.spec.cleanups))
 
     def _owner(self, run: Value, record: RunRecord) -> RunOwner:
         return RunOwner(record.owner, record.user_claims, bool(self._state(run)))
@@ -272,6 +285,48 @@ class Workflow:
             self.jobs.schedule(self.spec.handlers["wake"], run)
         return True
 
+    # --- rows that expire or are evicted ----------------------------------------------------------
+
+    def _id_of(self, entity: str) -> Value:
+        return self.runs.visible_key(self.runs.stored_key(entity))
+
+    def needs_state(self, entity: str) -> bool:
+        """Return whether a run has yet to get a row, or has its step only in its state."""
+        if self.step_of(entity) is None:
+            return False
+        return self.spec.adopts or not self._record(entity).row
+
+    def note_new_row(self, entity: str) -> None:
+        """Note a row under the id of a run. If that has had one, the new row is not its own."""
+        if self.fleeting_rows and self.machine.rows and self.is_running(entity):
+            if self._record(entity).row and self.machine.rows.removal(entity) != "deleted":
+                self.table.save(entity, self._record(entity)._replace(row="lost"))
+            self.watch_row(entity)
+
+    def note_removal(self, entity: str, is_evicted: bool) -> None:
+        """Have the run of an evicted row cancelled. One that has deleted its row goes on."""
+        if self.fleeting_rows and self.is_running(entity):
+            if is_evicted:
+                self.table.save(entity, self._record(entity)._replace(row="lost"))
+            self.watch_row(entity)
+
+    def watch_row(self, entity: str) -> None:
+        """Have the commit schedule the wake-up at which a run's row expires."""
+        if self.is_running(entity):
+            self._notes(self._id_of(entity))
+
+    def cancel_without_row(self, run: Value) -> bool:
+        """Cancel a run if its row has expired or was evicted, and return whether it has."""
+        if not (self.fleeting_rows and self._goes_forward(run) and self.step_of(run)):
+            return False
+        if not self.fleeting_rows.is_lost(run, self._record(run)):
+            return False
+        self._notes(run).has_lost_row = True
+        abort = self.cell.soma_find(self.spec.handlers["abort"])
+        assert abort is not None
+        drive(abort[1](run), "a cancellation")
+        return True
+
     # --- steps and their jobs ---------------------------------------------------------------------
 
     def enter(self, run: Value, step: str) -> None:
@@ -290,6 +345,8 @@ class Workflow:
     def end(self, run: Value) -> None:
         """Delete what a run has left. Its failures stay for as long as its state."""
         record = self._leave(run)
+        if self.fleeting_rows:
+            self.fleeting_rows.stop_watching(record)
         if record.failures and self._state(run):
             kept = RunRecord(record.generation, rounds=record.rounds, failures=record.failures)
             self.table.save(run, kept)
@@ -338,6 +395,8 @@ class Workflow:
         by_operator = cause is not None and cause.handler == BY_HAND
         if cause is not None and by_operator:
             self._note_failure(run, f"aborted by {cause.by}")
+        elif self._notes(run).has_lost_row:
+            self._note_failure(run, "cancelled because its row has expired or was evicted")
         else:
             self._note_failure(run, f"cancelled by {cause.handler if cause else 'the program'}")
         if not step.callee:
@@ -539,7 +598,7 @@ class Workflow:
         """Return whether a row was read by a condition, and not just to find the run's step."""
         if table is self.runs.table or table.name.startswith("#") or table.name.endswith(IDENTITY):
             return False
-        if self.machine.policy and table is self.machine.policy.table:  # read with an adopted state
+        if table is self._rows and (self.machine.policy or self.fleeting_rows):  # read with a state
             return self.watches.is_awaited(table)
         return table is not self.machine.table or key != self.machine.stored_key(
             uncounted(), text(run)
@@ -553,3 +612,5 @@ class Workflow:
             self._begin_parts(run, notes.parts)
         if notes.needs_watches:
             self.evaluate_wait(run)
+        if self.fleeting_rows and self._goes_forward(run):
+            self.fleeting_rows.watch(run, self._record(run), self._app.engine.clock())

@@ -43,6 +43,27 @@ PAIRS = {
         'require false else "no"',
         "()",
     ),
+    "a state ends with its row": (
+        "memory { n: Map<String, Int> } state s ? { initial: a  a -> b }"
+        'rule "r" get_status(_id) == "a" || n.has(_id) on g(id: String) { n.delete(id) }'
+        'on f(id: String) { n.set(id, 1)  transition(id, "b") }',
+        "[rows(n)]",
+        "",
+    ),
+    "a state expires with its row": (
+        "memory { n: Map<String, Int> [ttl(1h)] } state s ? { initial: a  a -> b }"
+        'rule "r" get_status(_id) == "a" || n.has(_id)'
+        'on f(id: String) { n.set(id, 1)  transition(id, "b") }',
+        "[rows(n)]",
+        "",
+    ),
+    "a state without `rows` outlives a row": (
+        "memory { n: Map<String, Int> [ttl(1h)] } memory { m: Map<String, Int> }"
+        'state s ? { initial: a  a -> b } rule "r" !m.has(_id) || get_status(_id) == "b"'
+        'on f(id: String) { n.set(id, 1)  m.set(id, 1)  transition(id, "b") }',
+        "",
+        "[rows(n)]",
+    ),
     "an Int key is its String": (
         f'{SLOTS} rule "r" !n.has("7") on f(id: Int) {{ require id > ? else "no"  n.set(id, 1) }}',
         "7",

@@ -358,3 +358,22 @@ def test_a_rule_that_is_proved_for_one_node_is_searched_on_two(search):
     found = search(body, PriorResults(proved_alone=["r"]))[0]
     assert all(step.node for step in found.trace)
     assert found.status == "fail"
+
+
+@pytest.mark.parametrize(("head", "status"), [("every 1h", "fail"), ("on sweep()", "pass")])
+def test_only_a_timer_goes_on_after_a_failed_item(head, status, search):
+    loop = 'each 2 id in ["a", "b"] { require id == "b" else "No"  s.set(id, "yes") }'
+    later, after, *_ = search(f"""rule "r" !s.has("b")  rule "after" !s.has("end")
+        {head} {{ {loop}  s.set("end", "yes") }}""")
+    assert (later.status, after.status) == (status, "pass")
+
+
+@pytest.mark.parametrize(("ttl", "status"), [("[ttl(1h)]", "fail"), ("", "pass")])
+def test_the_expiry_of_a_row_cancels_its_run(ttl, status, search):
+    rule, *_ = search(f"""memory {{ rows: Map<String, Int> {ttl} }}  rule "r" !s.has("undone")
+        workflow flow(id: String) [rows(rows)] {{
+            undo {{ s.set("undone", "yes") }}
+            step waiting: sleep 1d
+        }}
+        on begin() {{ rows.set("a", 1)  flow("a") }}""")
+    assert rule.status == status

@@ -22,6 +22,7 @@ from somart.core.policies import (
     row_lifetime,
 )
 from somart.core.txn.cell import Cell
+from somart.core.txn.machines.entity_state_machine import Machine
 from tests.runtime.policies.job_dispatch import running
 from tests.runtime.rules.rule_backends import BACKENDS
 from tests.support.soak_cases import soak_count
@@ -232,7 +233,7 @@ REVERTED = {
     "events of jobs": (event_audiences, "_continues_call", False),
     "named events": (event_audiences.EventAudiences, "_references", ()),
     "references": (hidden_targets.HiddenTargets, "is_violated", False),
-    "states": (row_lifetime.Machine, "discard", None),
+    "states": (Machine, "discard", None),
     "reused keys": (row_lifetime.RowLifetime, "token", "same"),
 }
 

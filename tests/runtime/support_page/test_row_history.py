@@ -341,3 +341,28 @@ def test_edit_records_follow_a_slot_to_another_cell(remaining, tmp_path):
     moved = "cell Store { memory { kept: Map<Int, Int> [persistent, was Shop.kept] } }"
     with opened(f"cell Shop {{ {remaining} }}\n{moved}", tmp_path) as app:
         assert old_values(send(app, "show", slot="Store.kept", key="1")) == [("olga", None)]
+
+
+PAYMENT = """state payment [rows(kept)] { initial: open  open -> paid }
+    on pay(key: Int) { transition(key, "paid") }
+    on state_of(key: Int) { get_status(key) }"""
+
+
+def test_a_restored_row_gets_its_state_back(tmp_path):
+    with opened(shop(rest=PAYMENT), tmp_path) as app:
+        for handler, *args in (("put", 1, 5), ("pay", 1), ("remove", 1)):
+            call(app, handler, *args)
+        assert call(app, "state_of", 1) == "open"
+    with opened(shop(rest=PAYMENT), tmp_path) as app:
+        undo(app, "1")
+        assert (stored(app, "kept"), call(app, "state_of", 1)) == ({"1": 5}, "paid")
+
+
+def test_a_restored_row_keeps_the_state_that_an_earlier_release_has_left(tmp_path):
+    with opened(shop(rest=PAYMENT.replace("[rows(kept)]", "")), tmp_path) as app:
+        for handler, *args in (("put", 1, 5), ("pay", 1), ("remove", 1)):
+            call(app, handler, *args)
+    with opened(shop(rest=PAYMENT), tmp_path) as app:
+        assert call(app, "state_of", 1) == "paid"
+        undo(app, "1")
+        assert (stored(app, "kept"), call(app, "state_of", 1)) == ({"1": 5}, "paid")

@@ -78,7 +78,7 @@ def test_the_row_of_a_run_is_deleted_only_after_a_cancellation(deletion):
         with pytest.raises(SomaError, match="unfinished run of 'flow'"):
             getattr(app.Shop, deletion)()
         app.Shop.call_off()
-        assert report(app, 2 * 86_400) == ["failed", "undone"]
+        assert report(app, 2 * 86_400) == ["new", "undone"]
 
 
 @pytest.mark.parametrize(
@@ -92,7 +92,7 @@ def test_the_row_of_a_run_is_deleted_only_after_a_cancellation(deletion):
 def test_a_run_may_delete_its_own_row(body):
     with shop(f'{body}  note("ended")', ROOMS, "[rows(seats)]") as app:
         app.Shop.book()
-        assert report(app, 60) == ["done", "ended"]
+        assert report(app, 60) == ["new", "ended"]
 
 
 @pytest.mark.parametrize(

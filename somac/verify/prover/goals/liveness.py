@@ -580,7 +580,7 @@ class MachineLiveness:
 
     def _with_rights(self, reason: Reason, job: Job, body: Body, state: str) -> Reason:
         """Name the policies as the reason for a failure that the system would not have."""
-        rows = self._context.tables.followed.get(self._table)
+        rows = self._context.tables.guarding(self._table)
         if rows is None or self._kept_slot(job):
             return reason
         if self._obstacle(body, partial(self._end, job, body, as_system=True), state, self._jobs):
@@ -592,7 +592,7 @@ class MachineLiveness:
     def _kept_slot(self, job: Job) -> n.Slot | None:
         """Return the slot of the machine's rows if each `later` names the entity's row in it."""
         context = self._context
-        rows = context.tables.followed.get(self._table)
+        rows = context.tables.guarding(self._table)
         slot = rows and context.tables.owners[rows.name]
         for call in job.calls:
             named = (named_row(context.program, call.caller, x) for x in call.node.audience)

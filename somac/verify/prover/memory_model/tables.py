@@ -10,7 +10,7 @@ from ....codegen.naming.routines import Routines
 from ....frontend import nodes as n
 from ....frontend.expansion.builtin_types import has_int_keys, tuple_key
 from ....frontend.program import Program, sections, slots_of
-from ....resolve.access.policies import followed_slot
+from ....resolve.access.policies import is_protected, slot_of_ids
 from ....resolve.annotations.scale_settings import consistency_of, is_shared
 from ....resolve.annotations.slot_annotations import (
     NO_ANNOTATIONS,
@@ -123,6 +123,12 @@ class Tables:
         """Return the state machines whose entities belong to the rows of a table."""
         return [states for states, table in self.followed.items() if table is rows]
 
+    def guarding(self, states: Table) -> Table | None:
+        """Return the slot whose policies apply to the entities of a state machine."""
+        rows = self.followed.get(states)
+        slot = rows and self.owners[rows.name]
+        return rows if isinstance(slot, n.Slot) and is_protected(states.cell, slot.name) else None
+
     def count_transition(self, machine: n.Machine, source: str, target: str) -> Table:
         """Return a table that counts how often each entity takes a transition."""
         counted = self._counted.setdefault(id(machine), {})
@@ -156,7 +162,7 @@ class Tables:
         for machine in sections(cell, n.Machine):
             table = Table(f"state {machine.name}", "machine", cell, True, level)
             table = self._add(replace(table, states=states_of(machine)), machine)
-            if rows := followed_slot(cell, machine):
+            if rows := slot_of_ids(cell, machine):
                 self.followed[table] = self.of("slot", rows)
         # Jobs also make a counter durable, but losing it only adds behaviours.
         stored = self._has_durable_data(cell) if slots else self._persistent

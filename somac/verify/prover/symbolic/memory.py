@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from somart.core.model.stored_types import parse_type
+from somart.core.model.workflow_spec import WorkflowSpec
 
 from ....frontend import nodes as n
 from ....frontend.catalogue.slot_operations import OPERATIONS
@@ -121,7 +122,21 @@ class Memory:
             can_expire = table.annotations.expires and self._context.types.at(table, ())
             self._run.tables_read[table.name] = None
             if can_expire and not self._run.instant:
-                self._run.lose_rows(table)
+                self.expire(table)
+
+    def expire(self, table: Table) -> None:
+        """Let any rows of a table expire, and their states with them."""
+        run, before = self._run, self._run.now.state
+        run.lose_rows(table)
+        for states in self._tables.following(table):
+            # A state may stay if it had no row, if this transaction has written it, or if the run
+            # of an adopted machine is still compensating.
+            workflow = self._workflow_of(states)
+            may_stay = states.name in before.layers or bool(workflow and workflow.adopts)
+            with run.for_each() as key:
+                is_exempt = TRUE if may_stay else t.not_(before.has(table.name, key))
+                stays = t.or_(run.has(table, key), t.and_(is_exempt, run.fresh("Bool")))
+            run.lose_rows(states, partial(t.substitute, stays, key))
 
     def _keys(self, slot: n.Slot, table: Table) -> Value:
         item = partial(visible_key, self._context.program, slot, table)
@@ -353,8 +368,23 @@ class Memory:
         named = call.machine if isinstance(call, n.Call) else ""
         return tuple(machine for machine in machines if named in ("", machine.name))
 
+    def _workflow_of(self, states: Table) -> WorkflowSpec | None:
+        machine = self._tables.owners[states.name]
+        assert isinstance(machine, n.Machine)
+        return self._context.program.workflows_of(states.cell).get(machine.name)
+
+    def _runs_of(self, states: Table) -> Table | None:
+        """Return the unfinished runs of the workflow that has a state machine, if any."""
+        workflow = self._workflow_of(states)
+        return self._tables.of("slot", slots_of(states.cell)[workflow.runs]) if workflow else None
+
+    def _expire_entities(self, states: Table) -> None:
+        if (rows := self._tables.followed.get(states)) and rows.annotations.expires:
+            self._expire(rows)
+
     def get_status(self, entity: Value, machine: n.Machine | None = None) -> Value:
         table = self._tables.of("machine", machine or self._machines()[0])
+        self._expire_entities(table)
         return v.of_string(status(self._run, table, self._code.ops.text(entity)))
 
     def forget(self, entity: Value, node: n.Node, named: n.Machine | None = None) -> Value:
@@ -363,8 +393,7 @@ class Memory:
 
     def _forget(self, machine: n.Machine, key: Term, node: n.Node) -> Term:
         table = self._tables.of("machine", machine)
-        if workflow := self._context.program.workflows_of(table.cell).get(machine.name):
-            runs = self._tables.of("slot", slots_of(table.cell)[workflow.runs])
+        if runs := self._runs_of(table):
             self._run.fail(self._run.has(runs, key))
         existed = self._run.has(table, key)
         self._run.write(table, key, None, node)
@@ -379,6 +408,7 @@ class Memory:
             knows = t.or_(*(t.eq(target, t.string(state)) for state in states_of(machine)))
             applies, unclaimed = t.and_(unclaimed, knows), t.and_(unclaimed, t.not_(knows))
             if applies is not FALSE:
+                self._expire_entities(self._tables.of("machine", machine))
                 current = status(run, self._tables.of("machine", machine), key)
                 choices.append((machine, applies, current))
                 source = t.ite(applies, current, source)

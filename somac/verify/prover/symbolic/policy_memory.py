@@ -142,6 +142,9 @@ class PolicyMemory(Memory):
         for states in self._tables.following(table):
             # The system may have given the entity a state earlier in this transaction.
             is_stale = run.fresh("Bool") if states.name in run.now.state.layers else TRUE
+            if (runs := self._runs_of(states)) and not self._tables.guarding(states):
+                # An unfinished run that had no row keeps its state.
+                is_stale = t.and_(is_stale, t.or_(t.not_(run.has(runs, key)), run.fresh("Bool")))
             with run.when(t.and_(t.not_(run.has(table, key)), is_stale)):
                 run.write(states, key, None, node)
         with self.as_system():  # A capacity counts all rows.
@@ -161,7 +164,7 @@ class PolicyMemory(Memory):
 
     def _of_entity(self, operation: str, machine: n.Machine, key: Term) -> tuple[Term, Term]:
         """Return the conditions that an entity has a visible row, and that it may be changed."""
-        run, table = self._run, self._tables.followed.get(self._tables.of("machine", machine))
+        run, table = self._run, self._tables.guarding(self._tables.of("machine", machine))
         if table is None or run.caller is None:
             return TRUE, TRUE
         if operation == READ and not self._policies(table, READ):
@@ -205,13 +208,18 @@ class PolicyMemory(Memory):
         for states, table in self._tables.followed.items():
             own = [write for write in writes if write.table is table]
             if any(write.value is None for write in own):
-                # A row may have expired instead, or have been inserted and deleted again.
-                is_exact = not table.annotations.expires and not any(x.value for x in own)
+                # A row may have been inserted and deleted again.
+                is_exact = not any(x.value for x in own)
                 with run.for_each() as key:
                     existed = run.now.origin.has(table.name, key)
                     if not is_exact:
-                        is_deleted = FALSE if table.annotations.expires else existed
-                        existed = t.or_(is_deleted, run.fresh("Bool"))
+                        existed = t.or_(existed, run.fresh("Bool"))
                     stays = t.or_(run.has(table, key), t.not_(existed))
                 run.lose_rows(states, partial(t.substitute, stays, key))
+            is_moved = any(write.table is states and write.value for write in writes)
+            if is_moved and table.annotations.expires and not self._runs_of(states):
+                # A node rejects the transition if the row is missing, so no such state is stored.
+                with run.for_each() as key:
+                    has_row = run.has(table, key)
+                run.lose_rows(states, partial(t.substitute, has_row, key))
         return run.now.writes is not writes

@@ -412,6 +412,6 @@ def _run_hook(hook: Body | None, code: Interpreter) -> list[Value]:
 def _expire(code: Interpreter) -> list[Value]:
     for table in code.context.tables:
         if table.annotations.expires:
-            code.run.lose_rows(table)
+            code.memory.expire(table)
     code.run.now.origin = code.run.now.state  # No transaction has lost these rows.
     return []

@@ -33,7 +33,7 @@ from somart.core.backends.exploration import (
 )
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.context.call_context import Identity
-from somart.core.errors import FINAL, INTERNAL, SomaError, as_soma_error
+from somart.core.errors import FAILURES, FINAL, INTERNAL, SomaError, as_soma_error
 from somart.core.executor.app import App
 from somart.core.executor.enforced_rules import checked
 from somart.core.executor.row_bounds import assert_row_bounds
@@ -167,6 +167,7 @@ class ModelWorld:
         """If set, it gets the timers and jobs that run."""
         self._committed: list[Change] = []
         """The writes of the last call up to its latest batch that has committed."""
+        self._is_in_timer = False
         self.has_failed_partly = False
         """Whether the last action has failed after an `each` had committed some of its writes."""
         self.continuations: list[Steps] = []
@@ -404,7 +405,11 @@ class ModelWorld:
         The rejection still takes effect as on a node, because the proofs of other rules assume it.
         """
         self._latest_rejections.clear()
-        result = do(inspect)
+        self._is_in_timer = kind == "timer"
+        try:
+            result = do(inspect)
+        finally:
+            self._is_in_timer = False
         violated = sorted(self._latest_rejections.intersection(self.searched_rules))
         if not violated:
             return result
@@ -519,7 +524,9 @@ class ModelWorld:
 
         def finish_transaction(result: Any, is_batch: bool = False) -> Any:
             result = unless_failed(drive(result, "the explored program"))
-            for extension in filter(None, (self.app.policies, self.app.workflows)):
+            for extension in filter(
+                None, (self.app.row_ends, self.app.policies, self.app.workflows)
+            ):
                 drive(extension.before_commit(CURRENT.get()), "the explored program")
             if self.change_monitor.conditions:
                 self.change_monitor.check(committed)
@@ -529,12 +536,29 @@ class ModelWorld:
                 self._committed = self._changes(CURRENT.get())
             return result
 
+        def run_batch(plan: Steps, items: Sequence[Any]) -> list[SomaError]:
+            """Return the failures after which a timer goes on, as `resumable_runs.py` does."""
+            transaction, before = CURRENT.get(), {**committed}
+            mark = transaction.savepoint()
+            try:
+                finish_transaction(plan.step(items), is_batch=True)
+            except FAILURES as error:
+                if not self._is_in_timer or transaction.final or as_soma_error(error).kind == FINAL:
+                    raise
+                transaction.rollback(mark)
+                committed.clear()
+                committed.update(before)
+                if len(items) == 1:
+                    return [as_soma_error(error)]
+                return [*run_batch(plan, [item]) for item in items]
+            return []
+
         plan = finish_transaction(body(*args))
         if type(plan) is Steps and self.interrupt:
             plan = self.interrupt(plan)
         while type(plan) is Steps:
-            for items in plan.parts():
-                finish_transaction(plan.step(items), is_batch=True)
+            if failures := [*run_batch(plan, items) for items in plan.parts()]:
+                raise failures[0]
             plan = finish_transaction(plan.rest()) if plan.rest else None
 
     def violations_of(self, changes: Sequence[Change]) -> State:

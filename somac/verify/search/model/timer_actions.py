@@ -19,7 +19,7 @@ from somart.core.context.call_context import CAUSE, JobAudience, call_scope
 from somart.core.context.external_effects import OUTCOME_UNKNOWN, ExternalEffects, begin_effect
 from somart.core.errors import SomaError
 from somart.core.executor.job_binding import arguments_for, find_handler
-from somart.core.executor.workflow_jobs import RunJob, failure_of, resume_run, run_of
+from somart.core.executor.workflow_jobs import RunJob, expiry_check, failure_of, resume_run, run_of
 from somart.core.jobs.state_timeouts import StateTimeout
 from somart.core.model.program_spec import TimerInfo
 from somart.core.model.retry_policy import DONE, FAILED
@@ -417,6 +417,11 @@ class TimeActions:
                 return world.run(
                     partial(store, job.withdrawn(CANCELLED_ERROR, world.now)), (), inspect
                 )
+            if job.stage == CALL and job.callbacks and (cancel := expiry_check(world.app, job)):
+                cancelled: list[bool] = []
+                cancellation = world.run(lambda: cancelled.append(cancel()), (), inspect)
+                if any(cancelled):
+                    return cancellation
             info, _ = find(job.runs) or (None, None)
             # A handler that runs outside a transaction commits only its outcome.
             if job.stage == CALL and info is not None and info.outside and not job.cancelled:

@@ -1,13 +1,16 @@
-"""Finds the deleted rows of a `versioned` slot, from the newest version of each row."""
+"""Finds the deleted rows of a `versioned` slot, and restores their states with them."""
 
+from collections.abc import Callable
 from functools import partial
 
 from ...base import limits
 from ...storage.fetching import gather
 from ...storage.interface import KeyRange
-from ...storage.rows import Item
-from ...txn.slots.slot_history import SlotHistory, newest, prefix_of
+from ...storage.rows import Item, TableEntry
+from ...txn.slots.slot import Slot
+from ...txn.slots.slot_history import SlotHistory, newest, prefix_of, row_prefix
 from ...txn.transaction import CURRENT
+from ...values.slot_keys import unescaped
 
 
 def newest_versions(history: SlotHistory, wanted: KeyRange) -> list[str]:
@@ -34,3 +37,28 @@ def deletions_among(history: SlotHistory, versions: list[Item]) -> list[Item]:
     current_row = partial(history.current_row, CURRENT.get())
     rows = gather(partial(current_row, entry.value) for _, entry in deletions)
     return [deletion for deletion, row in zip(deletions, rows, strict=True) if row is None]
+
+
+def restore_with_states(slot: Slot, key: str, store: Callable[[], None]) -> list[str]:
+    """Have `store` restore a deleted row, and give it back its states. Return warnings."""
+    transaction, entity = CURRENT.get(), unescaped(key)
+    assert slot.history is not None
+    assert transaction.cause is not None
+    last = transaction.scan(slot.history.table, newest(row_prefix(entity), 1))
+    states = last[0][1].value.get("states") if last else None
+    # Release 0.9.0 recorded none. Any state that it has left behind is still the row's own.
+    transaction.cause.moves_rows = states is None
+    store()
+    if states is None or slot.states is None:
+        return []
+    warnings = []
+    for machine in (machine for machine in slot.states.machines if machine.table.name in states):
+        name, runs = machine.decl.name, machine.workflow
+        state = machine.decl.state_of(TableEntry(states[machine.table.name]))
+        if runs and (state not in machine.decl.final or runs.is_running(entity)):
+            warnings.append(f"its run of '{name}' had not ended, and does not come back")
+        elif state not in machine.decl.states:
+            warnings.append(f"'{name}' no longer has its state '{state}'")
+        else:
+            machine.place(entity, state)
+    return warnings

@@ -3,6 +3,7 @@
 import hmac
 from collections import Counter
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import NamedTuple
 
 from ...base.secret_text import MASK
@@ -20,6 +21,7 @@ from ...validation.violations import ConstraintViolation
 from ...values import Value
 from ...values.json_codec import to_json
 from ...values.row_digest import row_digest
+from .deleted_rows import restore_with_states
 from .foreign_keys import ForeignKeys
 from .row_form import InvalidFields, RowForm
 from .row_history import restore_warning, restored_value
@@ -118,11 +120,15 @@ class RowEditor:
         view = self._view
 
         def write(row: Row | None) -> None:
-            value, warnings = restored_value(self._app, view, view.slot.row_key(self._key), change)
+            key = view.slot.row_key(self._key)
+            value, warnings = restored_value(self._app, view, key, change)
             self.change = describe_change(view, row, Row(value))
             warnings.append(restore_warning(self._app, view, change))
+            if row is None:
+                warnings += restore_with_states(view.slot, key, partial(self._store, value))
+            else:
+                self._store(value)
             self.warning = "; ".join(filter(None, warnings))
-            self._store(value)
 
         return await self._run(write, is_preview=not is_confirmed)
 

@@ -17,10 +17,9 @@ from ...executor.app import current_app
 from ...http.auth import passwords
 from ...model.user_prefixes import reserved_prefixes
 from ...ops import rejected
-from ...policies.rights import notes_of
 from ...storage.rows import TableEntry
 from ...txn.sessions import CURRENT_SESSIONS, reject_ambiguous_role
-from ...txn.transaction import CURRENT
+from ...txn.transaction import CURRENT, notes_of
 from ...txn.value_sources import observe
 from ...validation.claims import wire_claims
 from ...values.json_codec import to_json

@@ -20,7 +20,7 @@ from ...values import Value, operand_type_name, text
 from ...values.slot_keys import AFTER_ESCAPED, ESCAPE, escaped, locate
 from ..outbox.run_host import MachineRuns
 from ..outcomes.caught_failures import result_of, unless_failed
-from ..owner import Owner, RowGuard
+from ..owner import Owner, RowGuard, TiedStates
 from ..transaction import CURRENT, Transaction, fetched
 from .arrivals import BY_ARRIVAL, arrival_key
 lazy from .renamed_states import RenamedEntities
@@ -57,6 +57,7 @@ class Machine:
             self.entities = cast("Entities", RenamedEntities(self.entities, decl.stored_states))
         self._limit = _max_instances(decl.props)
         self.policy: RowGuard | None = None
+        self.rows: TiedStates | None = None
         self.workflow: MachineRuns | None = None
 
     def stored_key(self, reader: Reader | Transaction, entity: str) -> str:
@@ -76,7 +77,10 @@ class Machine:
         transaction.entity = name
         if self.policy is not None and self.policy.hides_entity(name):
             return self.decl.initial
-        return self.decl.state_of(transaction.get(self.table, self.stored_key(transaction, name)))
+        state = transaction.get(self.table, self.stored_key(transaction, name))
+        if self.rows is not None and state is not None and self.rows.has_expired(self, name):
+            return self.decl.initial
+        return self.decl.state_of(state)
 
     def targets(self, instance: Value) -> list[Value]:
         """Return the valid targets from the entity's current state, in declaration order."""
@@ -131,11 +135,21 @@ class Machine:
             if self.since is not None:
                 transaction.write(self.since, arrival_key(name), None)
 
+    def discard_expired(self, name: str) -> None:
+        """Delete the entity of an expired row, whose history its successor must not continue."""
+        if self.rows is not None and self.rows.has_expired(self, name):
+            self.discard(name)
+
     def _begin(self, instance: Value, to: Value) -> tuple[dict[str, str], TransitionSpec]:
         current, target = self.status(instance), text(to)
         for transition in self.decl.arrows:
             if transition.target == target and transition.source in (current, "*"):
                 return {"_from": current, "_to": target, "_id": text(instance)}, transition
+        if self.rows and self.workflow and current == self.decl.initial:
+            # An operator has deleted the row of a run that is still compensating.
+            names = {"_from": current, "_to": target, "_id": text(instance)}
+            if self.workflow.is_running(names["_id"]):
+                return names, TransitionSpec(current, target)
         listed = ", ".join(map(str, self._targets(current)))
         raise illegal_transition(
             f"invalid transition: {current} → {printable(target)}. "
@@ -168,6 +182,8 @@ class Machine:
         transaction, instance = CURRENT.get(), names["_id"]
         if self.policy is not None:
             self.policy.check_transition(instance)
+        if self.rows is not None:
+            self.discard_expired(instance)
         key = self.stored_key(transaction, instance)
         if self._limit is not None and transaction.get(self.table, key) is None:
             limit = f"max_instances({self._limit}) of state machine '{self.decl.name}'"

@@ -37,7 +37,7 @@ from ...values.slot_keys import (
     unescaped,
 )
 from ..eviction_cursor import EvictionCursor
-from ..owner import Owner, ReferenceGuard, RowGuard, SlotSpec
+from ..owner import Owner, ReferenceGuard, Removal, RowGuard, SlotSpec, TiedStates
 from ..prefetch.row_decoder import RowDecoder
 from ..transaction import CURRENT, Transaction, drive
 from .key_ranges import KeyBounds, string_bounds
@@ -94,6 +94,8 @@ class Slot:
         self.key_view: Callable[[], Transaction] = CURRENT.get
         """The same for reads of keys and counts, which need no translation."""
         self.policy: RowGuard | None = None
+        self.states: TiedStates | None = None
+        """The states of the machines that name it in `rows(…)`."""
         self.agrees_with: Callable[[TableHandle], bool] = lambda _table: False
         """Whether its stored rows are known to satisfy the enforced rules that read a table too."""
         self.is_read_by_policy: Callable[[], bool] = lambda: False
@@ -160,6 +162,10 @@ class Slot:
     def protect(self, policy: RowGuard) -> None:
         """Have policies check every write."""
         self.policy, self._free = policy, False
+
+    def tie(self, states: TiedStates) -> None:
+        """Have every insertion and removal reported to the states of its rows."""
+        self.states, self._free = states, False
 
     def guard_reference(self, rule: str, guard: ReferenceGuard) -> None:
         """Have every write reported to the guard of a foreign key."""
@@ -502,7 +508,7 @@ class Slot:
             if entry is not None:
                 self._reject_if_retained(entry, key)
                 self._save_version(transaction, key, entry, is_deletion=True)
-        self._erase(self._table, rows)
+        self._erase(self._table, rows, "deleted")
 
     def overwrite(self, key: str, value: Value) -> None:
         """Replace the row under a stored key whatever the policies say, as a part of `delete`."""
@@ -540,10 +546,10 @@ class Slot:
         """Return the slot's `unique` of exactly one field."""
         return self.unique[[*map(tuple, self._unique_fields)].index((field,))]
 
-    def _erase(self, table: TableHandle, keys: Collection[Key]) -> None:
+    def _erase(self, table: TableHandle, keys: Collection[Key], removal: Removal) -> None:
         CURRENT.get().erase(table, keys)
-        if self.policy is not None:
-            self.policy.note_deletions(keys)
+        if self.states is not None and table is self._table:
+            self.states.end(keys, removal)
 
     def append(self, value: Value) -> Value:
         """Append a record to the slot's log and return unit."""
@@ -578,6 +584,8 @@ class Slot:
         for reference in self.references.values():
             reference.on_write(key, old, value)
         if old is None:
+            if self.states is not None:
+                self.states.begin(key)
             self._ensure_capacity(transaction, "set", key)
         elif self.rules.immutable:
             what = self._call_text("set", key)
@@ -620,7 +628,8 @@ class Slot:
         self, transaction: Transaction, key: str, old: TableEntry | None, is_deletion: bool = False
     ) -> None:
         if self.history is not None:
-            self.history.save(transaction, key, old, is_deletion)
+            states = self.states.stored_states(key) if self.states and is_deletion else None
+            self.history.save(transaction, key, old, is_deletion, states)
 
     def _limit_sizes(self, key: str, value: Value) -> None:
         if not self.rules.has_size_limits:
@@ -661,7 +670,7 @@ class Slot:
     def _evict_from(self, transaction: Transaction, table: TableHandle) -> bool:
         key = _eviction_cursor(transaction, table).take(transaction, self._retained)
         if key is not None:
-            self._erase(table, [key])
+            self._erase(table, [key], "evicted")
         return key is not None
 
     # --- invariants ------------------------------------------------------------------------------

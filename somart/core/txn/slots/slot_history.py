@@ -89,11 +89,17 @@ class SlotHistory:
         """The prefixes of a sample of the changed rows, whose versions are to be counted."""
 
     def save(
-        self, transaction: Transaction, key: str, old: TableEntry | None, is_deletion: bool = False
+        self,
+        transaction: Transaction,
+        key: str,
+        old: TableEntry | None,
+        is_deletion: bool = False,
+        states: dict[str, str] | None = None,
     ) -> None:
         """Record a write to a stored key. It reads nothing, so it neither waits nor conflicts.
 
-        An insertion replaces no value, and is recorded only if it is not a handler's.
+        An insertion replaces no value, and is recorded only if it is not a handler's. A deletion
+        keeps the `states` that end with its row.
         """
         cause, row, now = transaction.cause, unescaped(key), self._engine.clock()
         record: Version
@@ -105,6 +111,8 @@ class SlotHistory:
             return
         if is_deletion:
             record["deleted"] = True
+        if states is not None:
+            record["states"] = states
         if cause is not None:
             # For other calls, `cause.by` may be a client's address, which is not to be stored.
             user = None if cause.origin is None else cause.origin.user

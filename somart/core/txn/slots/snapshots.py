@@ -178,7 +178,10 @@ class _MachineSnapshot:
 
     def status(self, entity: Value) -> str:
         key, machine = plain_key(text(entity)), self._machine
-        if key not in self._states or not (self._rows is None or self._rows.shows(key)):
+        may_have_expired = machine.rows is not None and machine.rows.expires
+        if may_have_expired or key not in self._states:
+            return machine.status(entity)
+        if not (self._rows is None or self._rows.shows(key)):
             return machine.status(entity)
         self._transaction.entity = key
         self._transaction.count_row(machine.table)
