@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from itertools import count
 
-from ...analyses.rule_checks import checked_rules
+from ...analyses.rule_checks import checked_rules, rules_kept_by_proof
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import HIGHER_ORDER, has_trait
 from ...frontend.expansion.builtin_types import has_tuple_keys
@@ -145,8 +145,8 @@ class Routines:
 
     @cached_property
     def enforces_rules(self) -> bool:
-        """Whether the program has a rule that each commit checks."""
-        return bool(checked_rules(self.program))
+        """Whether the program has a rule that each commit checks, at least without a proof."""
+        return bool(checked_rules(self.program) or rules_kept_by_proof(self.program))
 
     @cached_property
     def passes_failures(self) -> bool:
