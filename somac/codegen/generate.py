@@ -6,6 +6,7 @@ from functools import partial
 
 from somart.core.base.lazy_dataclass import Frozen
 
+from ..analyses.rule_checks import impossibilities, rules_kept_by_proof
 from ..frontend import nodes as n
 from ..frontend.declarations.cell_guards import HEADER, MAIN
 from ..frontend.declarations.identity_handlers import (
@@ -23,7 +24,6 @@ from ..properties.data_rules import state_rules
 from ..resolve.annotations.access_control import credential_source
 from ..resolve.annotations.claims import claims_record
 from ..resolve.code.effects import has_external_calls
-from ..analyses.rule_checks import impossibilities, rules_kept_by_proof
 from ..resolve.stored.type_facts import declared_types
 from ..resolve.web.event_offers import restricting_offers, socket_events
 from ..resolve.web.request_uses import reads_request_url

@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from .result_cache import load_lasting, store_lasting
+lazy from ...analyses.rule_checks import rules_kept_by_proof
 lazy from ...frontend.program import Program
 lazy from ...manifest import Manifest
-lazy from ...analyses.rule_checks import rules_kept_by_proof
 
 
 def sources_digest(program: Program, manifest: Manifest) -> str:

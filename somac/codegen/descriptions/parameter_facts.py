@@ -4,10 +4,10 @@ import json
 
 from somart.core.storage.default_codec import encode_default
 
+from ...analyses.signing_keys import signing_settings
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.program import Program
-from ...resolve.code.signing_keys import signing_settings
 from ...resolve.stored.constant_values import param_default
 from ...resolve.stored.runtime_types import runtime_type
 

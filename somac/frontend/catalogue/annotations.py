@@ -215,7 +215,7 @@ validation#field-names-nulls-and-unknown-fields
     ignore_unknown          RECORD SUM     unknown fields of the input are dropped
     camel_case              RECORD SUM     clients use the field names in camelCase
     omit_null               FIELD RECORD SUM   the output has no field for `()`
-    not_secret              FIELD          a form shows it, although its name suggests a secret
+    not_secret              FIELD          it is no secret, although its name suggests one
     tag("type")             SUM            the field that names the variant
     other(Unknown)          SUM            the variant for unknown names
 
@@ -264,7 +264,7 @@ python-api#declaring-a-python-handler
 cells#state-machines
     max_instances(1000)     MACHINE SLOT   maximum number of state machine instances
     public                  MACHINE WORKFLOW   no row policy applies to its states
-    rows(orders)            MACHINE WORKFLOW   its ids are keys of this slot, whose policies apply
+    rows(orders)            MACHINE WORKFLOW   its states end with these rows, whose policies apply
 
 workflow-steps#properties
     encrypted               WORKFLOW       its stored variables are encrypted at rest
