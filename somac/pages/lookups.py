@@ -62,7 +62,7 @@ class Lookups:
 
     def __init__(self, pages: CellPages) -> None:
         self._pages = pages
-        self._uses: dict[tuple[int, *tuple[str, ...]], LookupUse] = {}
+        self._uses: dict[tuple[int, tuple[str, ...]], LookupUse] = {}
 
     def of(
         self, field: str, holders: Collection[n.Slot], params: Variables, variables: Variables
@@ -81,7 +81,7 @@ class Lookups:
         if (tenant := self._pages.tenant) in variables:
             scope[tenant] = s.plain(variables[tenant])
         scope |= {param.name: param.type for param in lookup.params}
-        key = (id(lookup), *scope)
+        key = id(lookup), tuple(scope)
         if key not in self._uses:
             self._uses[key] = self._lower(lookup, scope)
         return self._uses[key]

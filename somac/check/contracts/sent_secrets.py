@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 from somart.core.base.secret_text import is_secret_name
 
-from ...analyses.protected_flow import job_bodies
 from ...flow.builtin_terms import narrowed
 from ...flow.origins import OriginFinder, Role
 from ...flow.term_graph import term_graph
@@ -61,13 +60,6 @@ class _Secret(NamedTuple):
     name: str
     slot: n.Slot | None
     origin: Origin
-
-
-class _Holder(NamedTuple):
-    """A body that makes or reads a secret, or that `is_given` one as an argument."""
-
-    body: Body
-    is_given: bool
 
 
 def check_sent_secrets(context: CheckContext) -> Iterator[Diagnostic]:
@@ -121,42 +113,33 @@ class _Search:
 
     def holders(self) -> list[Body]:
         """Return the bodies that may have a secret. Searching from all others would take long."""
-        bodies = self._graph.bodies
-        pending = [
-            _Holder(use.body, is_given=False)
-            for use in self._context.effects.in_bodies(bodies)
+        bodies, effects = self._graph.bodies, self._context.effects
+        makers = [
+            use.body
+            for use in effects.in_bodies(bodies)
             if use.name == HASH_PASSWORD or (use.slot and self._fields(use.slot[1]))
         ]
-        reached: set[tuple[int, bool]] = set()
-        for holder in pending:  # grows during iteration
-            if (id(holder.body.root), holder.is_given) not in reached:
-                reached.add((id(holder.body.root), holder.is_given))
-                pending += self._receivers(holder)
-        roots = {root for root, _ in reached}
-        return [body for body in bodies if id(body.root) in roots]
+        reached = {id(body.root) for body in effects.graph.reachable(makers, self._receivers)}
+        return [body for body in bodies if id(body.root) in reached]
 
-    def _receivers(self, holder: _Holder) -> Iterator[_Holder]:
+    def _receivers(self, body: Body) -> Iterator[Body]:
         """Yield the bodies to which one passes a secret: by its result, an argument or a slot."""
-        effects, jobs, body = self._context.effects, job_calls(self._context.program), holder.body
+        effects, jobs = self._context.effects, job_calls(self._context.program)
 
         def has_secret(nodes: Iterable[n.Node]) -> bool:
-            whole = Choice([self._graph.term(body, node) for node in nodes])
-            texts = self._whole.texts(whole, CONTENT, is_closed=holder.is_given)
-            return any(isinstance(piece, Origin) for (piece,) in texts)
+            return any(self.in_term(self._graph.term(body, node)) for node in nodes)
 
-        if self._in_result(self._whole, body):
-            yield from (_Holder(edge.caller, False) for edge in effects.graph.callers(body))
+        if any(map(self._secrets, self._in_result(self._whole, body))):
+            yield from (edge.caller for edge in effects.graph.callers(body))
             own = (job for job in jobs if job.callee and job.callee.root is body.root)
-            yield from (_Holder(job.done, True) for job in own if job.done)
-        yield from (
-            _Holder(x.callee, True) for x in effects.graph.steps(body) if has_secret(x.args)
-        )
+            yield from (job.done for job in own if job.done)
+        yield from (edge.callee for edge in effects.graph.steps(body) if has_secret(edge.args))
         for job in jobs:
             if job.caller.root is body.root and has_secret(job.node.args):
-                yield from (_Holder(x, True) for x in job_bodies(job))
+                yield from filter(None, (job.callee, job.done, job.failed))
         for write in effects.own(body, Effect.WRITE_SLOT):
             if write.slot and not self._fields(write.slot[1]) and has_secret(write.args):
-                yield from (_Holder(use.body, False) for use in effects.on_slot(write.slot[1]))
+                yield from (use.body for use in effects.on_slot(write.slot[1]))
 
     def _in_result(self, finder: OriginFinder, body: Body) -> list[Origin]:
         """Ignore the arguments: what another handler passes to a body, that one gets back."""
