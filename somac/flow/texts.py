@@ -49,6 +49,7 @@ class Reading:
     """What matters about a string to the checks of one kind of sink.
 
     * The results of the builtins in `cleaners` are harmless.
+    * So is a String in which `replace` has replaced the character `harmful`, if there is one.
     * A source in the result of one of the `encoders` follows the mark `ENCODED`.
     * Nothing matters after a match of `end`, whatever precedes it.
     * Each match of `word` counts as one letter, so that similar literals are the same string.
@@ -62,6 +63,7 @@ class Reading:
     is_exact: bool = False
     encoders: frozenset[str] = frozenset()
     follows_numbers: bool = False
+    harmful: str = ""
 
 
 class Query(NamedTuple):
@@ -288,7 +290,9 @@ class TextFinder:
     def _replaced(self, term: t.Replaced, path: Path, is_closed: bool) -> list[Text]:
         """Return the template's own strings, and those with the first match replaced."""
         if not _is_ordered(path):
-            return self._any_of([term.template, term.new], CONTENT, is_closed)
+            is_cleaned = self._reading.harmful and term.pattern.fullmatch(self._reading.harmful)
+            operands = [term.new] if is_cleaned else [term.template, term.new]
+            return self._any_of(operands, CONTENT, is_closed)
         if self._reading.is_exact:
             return [_OWN]
         texts = self._known(term.template, path, is_closed)

@@ -203,8 +203,8 @@ class Target:
         end = 0
         for line in self.handler.body.statements:
             nodes = list(walk(line))
-            is_plain = isinstance(line, n.Let | n.Require | n.ExprStmt) and not any(
-                isinstance(node, n.Return | n.Propagate) for node in nodes
+            is_plain = isinstance(line, n.Let | n.Require | n.ExprStmt | n.If) and not any(
+                isinstance(node, n.Return | n.Propagate | n.Assign) for node in nodes
             )
             if not is_plain or combined(effects.within(body, nodes)) & ~_HARMLESS:
                 break

@@ -18,6 +18,7 @@ from ...resolve.annotations.access_control import FIXED_ROLES
 from ...resolve.code.bodies import Body, handler_body
 from ...resolve.code.effects import Operation
 from .call_shapes import Step, call_shapes, steps_of, writes_to
+from .insertions import inserts
 from .privileges import is_administrative
 from .stored_parts import StoredPart, field_in_branches, stored_parts
 
@@ -97,9 +98,9 @@ def _withdrawals(program: Program, part: StoredPart) -> Iterator[bool]:
 
 
 def _may_lower(write: Step, part: StoredPart) -> bool:
-    """Return whether a write changes a part of a stored row. A whole record is taken to be new."""
+    """Return whether a write changes a part of a stored row."""
     row = write.args[-1]
-    if part.read.operator == "has" or row.operator == "record":
+    if part.read.operator == "has" or (write.args[1:] and inserts(write)):
         return False
     if not part.field:
         return row.operator not in ("with", "merge") and row.digest != v.TRUE.digest

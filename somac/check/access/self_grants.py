@@ -28,8 +28,9 @@ from ...resolve.web.served_handlers import is_served
 from . import condition_shapes as s
 from .call_shapes import Step, call_shapes, is_ownership, writes_to
 from .condition_shapes import CALLER, INPUT, KEY, ROW, Alternatives, Atom
+from .insertions import is_new
 from .privileges import ROLES, is_administrative
-from .stored_parts import StoredPart, field_in_branches, is_new, stored_parts
+from .stored_parts import StoredPart, field_in_branches, stored_parts
 from .value_shapes import LISTINGS, alternatives_of, policy_conditions
 
 
@@ -274,6 +275,11 @@ class _Guards:
     def _tests_input(self, atom: Atom) -> bool:
         if _is_presence(atom) and not atom.under(CALLER):
             return False  # that a team exists does not let everybody join it
+        if atom.operator in ("==", "contains") and not (atom.slots or atom.under(CALLER)):
+            names_privilege = any(map(is_administrative, atom.constants))
+            # `role != ""` and `contains(["member", "admin"], role)` still admit an admin.
+            if not atom.constants if atom.is_negated else names_privilege:
+                return False
         has_field = not atom.fields or f".{self._grant.field}" in atom.fields
         return any(
             f"{tested}.".startswith(f"{stored}.") or (stored.startswith(f"{tested}.") and has_field)

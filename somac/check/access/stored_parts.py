@@ -3,15 +3,14 @@
 if accounts[name].is_admin { ["admin"] } else { [] }        the field `is_admin` of `accounts`
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from ...flow import values as v
 from ...flow.calls import Outcome, field_of
-from ...flow.typed_values import as_number
 from ...flow.values import UNIT, Value
 from ...frontend import nodes as n
-from ...frontend.catalogue.builtins import Effect, Items, items_of
+from ...frontend.catalogue.builtins import Items, items_of
 
 
 class StoredPart(NamedTuple):
@@ -61,20 +60,3 @@ def field_in_branches(row: Value, field: str) -> Value:
         case [only]:
             return only
     return UNIT
-
-
-def is_new(key: Value, new_keys: Collection[str] = ()) -> bool:
-    """Return whether a key has a part that no earlier call has had, so that it names no stored row.
-
-    That is a drawn value, the time, the next value of a counter, or one of the `new_keys` digests.
-    """
-    if key.digest in new_keys:
-        return True
-    if isinstance(key, Outcome) and key.operation:
-        is_instant = key.operation.effects & Effect.CLOCK and key.operator != "today"
-        return bool(is_instant or key.operation.effects & (Effect.NEXT_ID | Effect.RANDOM))
-    if key.operator == "if":
-        return all(is_new(x, new_keys) for x in key.operands[1:] if x.digest != UNIT.digest)
-    if key.operator == "+" and any(as_number(operand) == 1 for operand in key.operands):
-        return any(stored_parts(key))
-    return any(is_new(operand, new_keys) for operand in key.operands)

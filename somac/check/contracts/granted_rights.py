@@ -19,14 +19,20 @@ lazy from ..access.self_grants import self_grants
 def check_fixed_roles(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the roles from a slot that no `[session_roles]` handler reads again."""
     program, effects = context.program, context.effects
+    reread: set[int] = set()
     for cell, handler in identity_handlers(program, SESSION_ROLES):
-        if effects.summary(handler_body(cell, handler)) & Effect.READ_SLOT:
-            return
+        reads = effects.reached(handler_body(cell, handler), Effect.READ_SLOT)
+        reread |= {id(read.slot[1]) for read, _ in reads if read.slot}
+        fields = (node for node in context.nodes(handler.body) if isinstance(node, n.Field))
+        given = [n.Name(param.name) for param in handler.params]
+        if reread and not any(x.name == "roles" and x.target in given for x in fields):
+            return  # it replaces the roles of the login
     logins = [use for use in effects.in_bodies(context.bodies) if names_user(use)]
     logins = [use for use in logins if use.args[1:2] not in ((), (n.ListLit(()),))]
     if not (logins or identity_handlers(program, LOGIN)):
         return
-    for node, body, slot in {id(x.node): x for x in fixed_roles(program, logins)}.values():
+    fixed = {id(x.node): x for x in fixed_roles(program, logins) if id(x.slot) not in reread}
+    for node, body, slot in fixed.values():
         message = (
             f"these roles depend on '{slot.name}' only at the login, so a withdrawn role keeps"
             " working"

@@ -35,7 +35,8 @@ HASH_PASSWORD = "hash_password"
 
 _PASSWORD = re.compile(r"passw|passphrase|(?<![a-z])pwd?(?![a-z])", re.IGNORECASE)
 _ABOUT_A_SECRET = re.compile(
-    r"(?:^|_)(?:id|name|label|type|kind|prefix|hint|question|scopes?|status|url|endpoint)$"
+    r"(?:^|_)(?:id|name|label|type|kind|prefix|hint|question|scopes?|status|url|endpoint"
+    r"|at|expires|expiry|last_?(?:4|four))$"
 )
 """Matches a field that only describes a secret, such as `token_type`."""
 _TEXTS = ("String", "Bytes", "UUID", "Any")
@@ -199,6 +200,10 @@ def _secret_fields(program: Program, slot: n.Slot) -> list[tuple[Path, str]]:
             for field in (x for x in record.fields if note_of(x.type, NOT_SECRET) is None):
                 inner = (*path, field.name)
                 yield from within(field.type, field.name, inner, (*outer, declared.name))
+        elif declared.name in program.sums and declared.name not in outer:
+            for variant in program.sums[declared.name].values():
+                for label, kind in variant.fields:
+                    yield from within(kind, label, (*path, label), (*outer, declared.name))
         elif declared.name in _TEXTS and is_secret_name(name) and not _ABOUT_A_SECRET.search(name):
             yield path, name
 
@@ -225,4 +230,6 @@ def _leak(what: str, node: n.Node, secrets: list[_Secret]) -> Diagnostic:
         "send a record of only the other fields, or declare a result type without the secret; if"
         f" clients are meant to receive it, add `{REVEALS}({', '.join(slots)})` to the handler"
     )
+    if not any(map(_PASSWORD.search, slots)):
+        fix += f"; if it is no secret, mark the field `[{NOT_SECRET}]`"
     return diagnose("E651", f"{what} may contain {' and '.join(shown)}", node, fix)

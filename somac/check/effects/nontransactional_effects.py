@@ -3,8 +3,10 @@
 import re
 from collections.abc import Iterator
 
+from ...flow.origins import OriginFinder, Role
 from ...flow.term_graph import term_graph
-from ...flow.texts import Reading, TextFinder
+from ...flow.terms import Origin
+from ...flow.texts import CONTENT, Reading, TextFinder
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
@@ -84,9 +86,23 @@ def _has_key(bodies: list[Body], context: CheckContext) -> bool:
     operations = context.effects.in_bodies(bodies)
     if any(operation.name == "call_key" for operation in operations):
         return True
-    nodes = (*context.resolution.nodes(body) for body in bodies)
-    is_named = any(isinstance(x, n.Str) and "idempoten" in x.value.lower() for x in nodes)
-    return is_named and not any(operation.effects & Effect.RANDOM for operation in operations)
+    changing = Effect.RANDOM | Effect.CLOCK
+    draws = {id(operation.node) for operation in operations if operation.effects & changing}
+
+    def role_of(origin: Origin) -> Role:
+        if origin.mark.slot or isinstance(origin.mark.node, n.Later):
+            return Role.CLEAN  # it is the same for every attempt
+        return Role.SOURCE if id(origin.mark.node) in draws else Role.PASSAGE
+
+    graph, finder = term_graph(context.program), OriginFinder(role_of, follows_operations=True)
+    return any(
+        not finder.origins(graph.term(body, value), CONTENT)
+        for body in bodies
+        for node in context.resolution.nodes(body)
+        if isinstance(node, n.RecordBuilder)
+        for name, value in node.entries
+        if isinstance(name, n.Str) and "idempoten" in name.value.lower()
+    )
 
 
 def _in_transaction(body: Body, context: CheckContext) -> Iterator[Diagnostic]:

@@ -22,7 +22,7 @@ from ...resolve.code.effects import effects_of
 from ...resolve.code.jobs import ANY_STATE, JobCall, is_outside, job_calls
 from ..access import condition_shapes as s
 from ..access.call_shapes import CallShapes, Step, call_shapes, steps_of
-from ..access.stored_parts import is_new
+from ..access.insertions import is_new
 from ..context import CheckContext, diagnose
 
 

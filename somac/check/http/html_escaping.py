@@ -1,6 +1,7 @@
 """HTML escaping checks: invalid `markup("…")` templates and unescaped data in `html("…")`."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from ...flow.term_graph import TermGraph, term_graph
 from ...flow.terms import Provider
@@ -16,12 +17,14 @@ from ..context import CheckContext, diagnose
 from .response_headers import ResponseHeaders
 
 _HTML = Reading(builtins_marked("escapes") | builtins_marked("one-way") | {"url_encode"})
+_XML = replace(_HTML, harmful="<")
+"""Programs that write feeds and exports often have an escaping helper of their own."""
 _UNTRUSTED = (Provider.CLIENT, Provider.COMMAND_LINE, Provider.SERVER, Provider.IMPORT)
 
 
 def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
     """Report errors in `markup` templates, and unescaped data in `html` calls."""
-    graph, finder = term_graph(context.program), TextFinder(_HTML)
+    graph, of_html, of_xml = term_graph(context.program), TextFinder(_HTML), TextFinder(_XML)
     headers = ResponseHeaders(graph)
     for body in context.bodies:
         for node in calls(context.resolution.nodes(body)):
@@ -31,6 +34,7 @@ def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
                 yield from _template(context, body, node.args[0])
                 continue
             page = _page(context, headers, body, node)
+            finder = of_xml if page and headers.is_xml(body, node) else of_html
             if page and (location := _unescaped(graph, finder, body, page)):
                 yield _injection(node, location)
 

@@ -1,17 +1,23 @@
 """The headers that a call of `response` may send, however their names and values reach it."""
 
 import re
+from functools import cached_property
+from itertools import takewhile
 
 from ...flow.term_graph import TermGraph
 from ...flow.terms import Provider, Source
 from ...flow.texts import Reading, TextFinder
 from ...frontend import nodes as n
+from ...frontend.ast_walk import walk
 from ...resolve.code.bodies import Body
 
 _VERBATIM = Reading(word=re.compile(r"(?!)"))
 _MARKUP_TYPE = re.compile(r"\s*(?:text/(?:html|xsl)|[\w.-]+/(?:[\w.+-]+\+)?xml\b)", re.IGNORECASE)
 """Matches HTML and each type of XML, such as SVG, in which a browser may run a script."""
+_PLAIN_XML = re.compile(r"(?!.*html).*xml\b", re.IGNORECASE)
 _SANDBOX = re.compile(r"(?:.*;)?\s*sandbox\s*(?:;|$)", re.IGNORECASE)
+_ATTACHMENT = re.compile(r"\s*attachment", re.IGNORECASE)
+_HARMLESS_TYPE = re.compile(r"image/\(?(?:png|jpe?g|gif|webp)|application/pdf")
 
 
 class ResponseHeaders:
@@ -34,14 +40,28 @@ class ResponseHeaders:
             return []
         types = self.values(body, response, "Content-Type")
         are_markup = [*self._matches(body, value, _MARKUP_TYPE) for value in types]
-        is_download = bool(self.values(body, response, "Content-Disposition"))
-        if not is_download and any(self._is_from_client(body, value) for value in types):
-            return [True, False]
-        return are_markup
+        dispositions = self.values(body, response, "Content-Disposition")
+        is_download = any(all(self._matches(body, x, _ATTACHMENT)) for x in dispositions)
+        is_chosen = not is_download and any(self._is_from_client(body, x) for x in types)
+        return [True, False] if is_chosen and not self._limits_uploads else are_markup
+
+    def is_xml(self, body: Body, response: n.Call) -> bool:
+        """Return whether a response is always XML that is not XHTML."""
+        types = self.values(body, response, "Content-Type")
+        return bool(types) and all(all(self._matches(body, x, _PLAIN_XML)) for x in types)
 
     def _is_from_client(self, body: Body, node: n.Expr) -> bool:
-        texts = self._finder.texts(self._graph.term(body, node))
-        return any(text[:1] == (Source(Provider.CLIENT),) for text in texts)
+        """Return whether a client chooses a media type, and not just one of its parameters."""
+        for text in self._finder.texts(self._graph.term(body, node)):
+            if Source(Provider.CLIENT) in takewhile(lambda x: ";" not in str(x), text):
+                return True
+        return False
+
+    @cached_property
+    def _limits_uploads(self) -> bool:
+        """Whether the program names the types of harmless files, as it would to test an upload."""
+        nodes = (*walk(cell) for cell in self._graph.program.all_cells if cell.kind != "test")
+        return any(isinstance(node, n.Str) and _HARMLESS_TYPE.search(node.value) for node in nodes)
 
     def _matches(self, body: Body, node: n.Expr, start: re.Pattern[str]) -> list[bool]:
         texts = self._finder.texts(self._graph.term(body, node))

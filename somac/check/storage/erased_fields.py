@@ -7,10 +7,10 @@ members.set(next_id(), { user, role })          replaces nothing
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
-from functools import partial
+from functools import partial, reduce
 
 from ...flow import values as v
-from ...flow.values import UNIT, Value
+from ...flow.values import Value
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.identity_handlers import FIRST_LOGIN
@@ -20,11 +20,9 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.jobs import job_calls
 from ...resolve.web.served_handlers import is_served
 from ..context import CheckContext, diagnose
-lazy from ...flow.calls import Outcome, parts
+lazy from ...flow.calls import Outcome, field_of, parts
 lazy from ..access.call_shapes import Step, call_shapes
-lazy from ..access.stored_parts import is_new
-
-_NOTHING = (UNIT.digest, v.apply("number 0").digest, v.apply("list").digest)
+lazy from ..access.insertions import inserts
 
 
 def check_erased_fields(context: CheckContext) -> Iterator[Diagnostic]:
@@ -35,24 +33,32 @@ def check_erased_fields(context: CheckContext) -> Iterator[Diagnostic]:
             slot = write.outcome.slot
             if write.operation.name != "set" or slot is None or len(write.args) != 2:
                 continue
-            optional = _optional_fields(context, slot)
-            if not optional or (not _is_route(context, entry) and _is_constant(write)):
+            if not _is_route(context, entry) and _is_constant(write):
                 continue  # a script or `init` may seed a slot
-            known = [*_facts(test) for test in write.call.code.known(write.position)]
-            for node, fields, facts in _records(context, write, write.args[1], known):
-                erased = [field for field in optional if field.name not in fields]
-                if erased and id(node) not in reported and not _inserts(write, facts):
-                    reported.add(id(node))
-                    yield _erasure(write, slot, node, erased)
+            for path, optional in _optional_fields(context, slot):
+                row = reduce(field_of, path, write.args[1])
+                for node, fields, facts in _records(context, write, row, ()):
+                    erased = [field for field in optional if field.name not in fields]
+                    if erased and id(node) not in reported and not inserts(write, facts):
+                        reported.add(id(node))
+                        yield _erasure(write, slot, node, erased)
 
 
-def _optional_fields(context: CheckContext, slot: n.Slot) -> list[n.Param]:
-    """Return the fields that a record may omit when it replaces a row."""
+def _optional_fields(
+    context: CheckContext, slot: n.Slot
+) -> list[tuple[tuple[str, ...], list[n.Param]]]:
+    """Return the fields that a row may omit, and those of the records that each row contains."""
     program = context.program
     record = program.records.get(slot.type.args[-1].name) if slot.type.args else None
     if not record or program.is_generated(slot.name) or slot_annotations(program, slot).immutable:
         return []
-    return [field for field in record.fields if field.may_be_missing]
+    records = {(): record} | {
+        (field.name,): program.records[field.type.name]
+        for field in record.fields
+        if field.type.name in program.records and not field.type.optional
+    }
+    optional = ((path, [x for x in y.fields if x.may_be_missing]) for path, y in records.items())
+    return [(path, fields) for path, fields in optional if fields]
 
 
 def _entries(context: CheckContext) -> list[Body]:
@@ -101,8 +107,8 @@ def _records(
     records, maker = partial(_records, context, write), write.call.code.makers.get(row.digest)
     match row.operator, row.operands:
         case "if", (test, then, otherwise):
-            yield from records(then, (*facts, *_facts(test)))
-            yield from records(otherwise, (*facts, *_facts(v.negation(test))))
+            yield from records(then, (*facts, test))
+            yield from records(otherwise, (*facts, v.negation(test)))
         case "with", (base, *entries):
             added = [entry.operator.removesuffix(":") for entry in entries]
             for node, fields, holding in records(base, facts):
@@ -123,54 +129,6 @@ def _fields(context: CheckContext, maker: n.Node) -> Collection[str] | None:
     types = context.types
     given = types.declarations.type(maker.type) if isinstance(maker, n.Param) else types.of(maker)
     return types.declarations.fields(given.present)
-
-
-# --- Keys that no row has -------------------------------------------------------------------------
-
-
-def _facts(condition: Value) -> Iterator[Value]:
-    """Yield the simplest conditions that follow from one."""
-    opposite = v.negation(condition)
-    if condition.operator == "&&":
-        yield from (*_facts(part) for part in condition.operands)
-    elif opposite.operator == "||":
-        yield from (*_facts(v.negation(part)) for part in opposite.operands)
-    else:
-        yield condition
-
-
-def _inserts(write: Step, facts: Sequence[Value]) -> bool:
-    """Return whether a write is meant to insert. If that is doubtful, it is."""
-    slot, key = write.outcome.slot, write.args[0]
-    found = filter(None, (_empty_read(v.negation(fact)) for fact in facts))
-    if any(read.slot is slot and _key(read) == key.digest for read in found):
-        return False
-    missed = list(filter(None, map(_empty_read, facts)))
-    if any(read.slot is slot for read in missed):
-        return True
-    # The key of a row that this call inserts into another slot is new in this one too.
-    sets = (step.outcome for step in write.call.steps if step.operation.name == "set")
-    written = {(id(other.slot), _key(other)) for other in sets}
-    new_keys = {_key(read) for read in missed if (id(read.slot), _key(read)) in written}
-    is_in_step = write.call.program.is_in_workflow(write.operation.node.span)
-    return is_new(key, new_keys) or (is_in_step and not write.call.shape(key).atom.paths)
-
-
-def _key(operation: Outcome) -> str:
-    return operation.operands[0].digest if operation.operands else ""
-
-
-def _empty_read(fact: Value) -> Outcome | None:
-    """Return the read of a slot of which a fact says that it has found nothing."""
-    if fact.operator == "==":
-        others = [side for side in fact.operands if side.digest not in _NOTHING]
-        result = others[0] if len(others) == 1 else UNIT
-    else:
-        result = fact.operands[0] if fact.operator == "!" else UNIT
-    # This follows a query, such as `any(filter(users.values, …), …)`, to its slot.
-    while isinstance(result, Outcome) and not result.slot and result.operands:
-        result = result.operands[0]
-    return result if isinstance(result, Outcome) and result.slot else None
 
 
 def _erasure(write: Step, stored: n.Slot, record: n.Node, erased: Sequence[n.Param]) -> Diagnostic:

@@ -482,6 +482,9 @@ def _inheriting(new: Schema, old: Schema) -> Schema:
         waiting = (call for call in calls if call[1] <= len(new.handlers[call[0]].params))
         if not now.counters:
             now = replace(now, counters=before.counters, ids=before.ids)
+        elif now.ids == before.ids and now.counters.keys() < before.counters.keys():
+            # A rollback to the version that drew from the others too reuses no id.
+            now = replace(now, counters={**before.counters, **now.counters})
         tables[name] = replace(now, calls=tuple(sorted({*now.calls, *waiting})))
     return replace(new, tables=tables)
 

@@ -501,7 +501,8 @@ HASH = "$2b$12$" + "a" * 53
 ACCOUNTS = """cell type Login { secret: String [was hint] }
 cell type User {
     name: String, pw: String, token: String = "none", max_tokens: Int = 9, pin: Int?,
-    token_price: Decimal?, pin_code: String? [not_secret], login: Login?, more: Map?
+    token_price: Decimal?,
+    token_day: Date?, pin_code: String? [not_secret], login: Login?, more: Map?
 }
 cell Shop {
     memory {
@@ -514,7 +515,7 @@ cell Shop {
 
 def test_secrets_are_null_at_any_depth(start, sql):
     user = {"name": "Ann", "pw": "x1", "token": "x2", "pin": 1234, "pin_code": "8001"}
-    user |= {"token_price": Decimal(2), "login": {"hint": "x3"}}
+    user |= {"token_price": Decimal(2), "token_day": "2028-01-31", "login": {"hint": "x3"}}
     user["more"] = {"a": [{"apiKey": "x4", "b": f"is {HASH}", "c": '{"otp": "x5"}', "d": "kept"}]}
     start(
         ("store", "u", user, ["users"]),
@@ -526,6 +527,7 @@ def test_secrets_are_null_at_any_depth(start, sql):
     more = {"a": [{"apiKey": None, "b": None, "c": None, "d": "kept"}]}
     expected = ("Ann", None, None, 9, None, 2, "8001", {"hint": None}, more)
     assert sql(f"select {columns} from shop_users") == [expected]
+    assert sql("select token_day::text from shop_users") == [("2028-01-31",)]
     assert not re.search(r"x\d|1234|\$2b", str(sql("select json from shop_users")))
     assert sql("select key, value, json from shop_passwords") == [("u", None, None)]
     assert sql("select value from shop_anything order by key") == [(None,), (None,), ("ok",)]

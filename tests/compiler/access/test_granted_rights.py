@@ -60,7 +60,8 @@ def test_roles_from_a_slot_must_be_read_again(body):
     assert (error.code, error.edits) == ("E612", ())
     assert error.fix.index("session_roles") < error.fix.index("fixed_roles")
     assert codes_of(office(body, ", fixed_roles"), JWT) == []
-    confirmed = CURRENT % "if admins.has(caller.user) { caller.roles } else { [] }"
+    is_known = "admins.has(caller.user) && accounts.has(caller.user)"
+    confirmed = CURRENT % f"if {is_known} {{ caller.roles }} else {{ [] }}"
     assert codes_of(office(body, more=confirmed), JWT) == []
     assert codes_of(office(body, more=CURRENT % "caller.roles"), JWT) == ["E612"]
 
@@ -82,6 +83,24 @@ def test_roles_that_no_slot_decides_are_accepted(body):
 @pytest.mark.parametrize("body", [FIXED[0], FIXED[7]])
 def test_a_withdrawal_may_end_the_sessions(body):
     assert codes_of(office(body, dismiss="sign_out(name)")) == []
+
+
+def test_replacing_a_whole_account_withdraws_its_role():
+    body = FIND + "sign_in(name, [account.role])"
+    more = """on close(name: String) [DELETE "/a", role(admin)] {
+        accounts.delete(name)  sign_out(name)
+    }
+    on put(name: String) [PUT "/a", role(admin)] {
+        %s
+        accounts.set(name, { hash: "", name, role: "guest", is_admin: false })
+    }"""
+    assert codes_of(office(body, more=more % "")) == ["E612"]
+    assert codes_of(office(body, more=more % 'require !accounts.has(name) else 409 "no"')) == []
+
+
+def test_current_roles_that_keep_those_of_the_login_must_read_their_slot():
+    added = CURRENT % 'if links.has(caller.user) { [...caller.roles, "pro"] } else { caller.roles }'
+    assert codes_of(office(FIXED[0], more=added)) == ["E612"]
 
 
 def test_a_sign_out_for_another_field_withdraws_nothing():
@@ -228,7 +247,10 @@ def test_a_client_must_not_choose_a_field_that_grants_access(route):
     [
         ("name: String", UPDATE % "name"),
         ("change: Patch<Named>", UPDATE % "...change"),
-        ("named: Named", 'profiles.set(req.user, { ...named, role: "" })'),
+        (
+            "named: Named",
+            'profiles.set(req.user, { ...named, role: "", is_admin: false, team: 0 })',
+        ),
         ("profile: Profile", "_store(req.user, { ...profile, is_admin: false })"),
         ("profile: Profile", "_store(req.user, { ...profile, is_admin: _old(req.user).is_admin })"),
         ("profile: Profile", f'require !profile.is_admin else 403 "no"\n {WHOLE[1]}'),
@@ -254,6 +276,20 @@ def test_other_fields_and_guarded_writes_are_accepted(route):
 )
 def test_a_write_policy_or_a_rule_may_protect_the_field(more):
     assert codes_of(docs(*WHOLE, more=more)) == []
+
+
+@pytest.mark.parametrize(
+    ("test", "codes"),
+    [
+        ('profile.role != ""', ["E613"]),
+        ('contains(["red", "admin"], profile.role)', ["E613"]),
+        ('contains(["red", "blue"], profile.role)', []),
+        ('profile.role != "admin"', []),
+    ],
+)
+def test_a_test_of_the_input_must_exclude_the_privilege(test, codes):
+    route = WHOLE[0], f'require {test} else 403 "no"\n{WHOLE[1]}'
+    assert codes_of(docs(*route, policy='profiles[caller.user]?.role == "admin"')) == codes
 
 
 def test_a_policy_about_insertions_does_not_protect_an_update():

@@ -9,8 +9,10 @@ from tests.support.programs import load_program
 
 PROGRAM = """cell type Row { name: String, note: String?, level: Int = 0 }
 cell type Draft { name: String }
+cell type Home { owner: Row }
 cell A {
     memory {
+        counters: Map<String, Int>  homes: Map<String, Home>
         rows: Map<String, Row>  owners: Map<String, String>  numbered: Map<Int, Row>
         pairs: Map<(Int, String), Row>  log: Map<String, Row> [immutable]
     }
@@ -22,6 +24,10 @@ cell A {
     on _name_done(k: String, name: String) { rows.set(k, { name }) }
     on _made(name: String) -> Row { { name } }
     on _unused(k: String) { require !rows.has(k) else 409 "taken" }
+    on _free(k: String) -> String {
+        for n in range(1, 9) { if !rows.has("{k}{n}") { return "{k}{n}" } }
+        fail(409, "taken")
+    }
     on _exists(k: String) -> Bool { rows.has(k) }
     on _stored(k: String) -> Row { rows[k] ?? fail(404, "none") }
 }"""
@@ -60,6 +66,11 @@ def errors_of(statements):
         'if name == "" { _unused(k) }; rows.set(k, { name })',
         'rows.set(if name == "" { k } else { "{next_id()}" }, { name })',
         'rows.set("{today()}", { name })',
+        'rows.set(format_time(now_ms(), "UTC", "%Y-%m"), { name })',
+        "for x in rows.values |> filter(r => r.level < now_ms()) { rows.set(x.name, { name }) }",
+        'require !any(rows.values, r => r.name == name) else 409 "no"; rows.set(k, { name })',
+        "for x in [k] |> filter(x => rows.has(x)) { rows.set(x, { name }) }",
+        'homes.set(k, { ...(homes[k] ?? fail(404, "none")), owner: { name } })',
     ],
 )
 def test_a_record_that_may_replace_a_row_is_rejected(statements):
@@ -82,6 +93,13 @@ def test_a_record_that_may_replace_a_row_is_rejected(statements):
         "numbered.set(next_id(), { name })",
         "numbered.set(len(numbered.keys) + 1, { name })",
         "numbered.set(now_ms(), { name })",
+        "let n = counters[k] ?? 1; counters.set(k, n + 1); numbered.set(n, { name })",
+        "counters.set(k, (counters[k] ?? 0) + 1); numbered.set(counters[k] ?? 0, { name })",
+        "let n = numbered.len; for x in [k] { n += 1; numbered.set(n, { name: x }) }",
+        "for x in [k] |> filter(x => !rows.has(x)) { rows.set(x, { name }) }",
+        'let slug = k; while rows.has(slug) { slug += "-" }; rows.set(slug, { name })',
+        "rows.set(_free(k), { name })",
+        'homes.set("{uuid()}", { owner: { name } })',
         "pairs.set((next_id(), k), { name })",
         '_save(sha256("{uuid()}"), { name }); _save(k, whole)',
         'later _name("r{next_id()}")',

@@ -110,6 +110,12 @@ def codes_of(statements):
         ('response(200, escape_html(u), "Content-Type", @)', '"image/svg+xml"', []),
         ('response(200, u, "Content-Type", @)', "w", ["A320"]),
         ('response(200, u, "Content-Type", w, "Content-Disposition", @)', '"attachment"', []),
+        ('response(200, u, "Content-Type", w, "Content-Disposition", @)', '"inline"', ["A320"]),
+        ('response(200, u, "Content-Type", @)', '"image/{w}"', ["A320"]),
+        ('response(200, u, "Content-Type", @)', '"text/csv;charset={w}"', []),
+        ('require w == "image/png" else 415 "no"; response(200, u, "Content-Type", @)', "w", []),
+        ('response(200, replace(u, "<", "&lt;"), "Content-Type", @)', '"application/xml"', []),
+        ('response(200, replace(u, "<", "&lt;"), "Content-Type", @)', '"text/html"', ["A320"]),
         ('response(200, u, "Content-Type", w, "Content-Security-Policy", @)', '"sandbox"', []),
         (
             'response(200, u, "Content-Type", w, "Content-Security-Policy", @)',

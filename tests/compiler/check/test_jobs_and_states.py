@@ -28,6 +28,8 @@ JOB = """cell A {
                 ('"Idempotency-Key": call_key()', []),
                 ('"Idempotency-Key": id', []),
                 ('"Idempotency-Key": uuid()', ["A334"]),
+                ('"Idempotency-Key": "{id}-{now_ms()}"', ["A334"]),
+                ('"Idempotency-Key": id, "X-Request-Id": uuid()', []),
             )
         ),
     ],

@@ -10,6 +10,7 @@ PROGRAM = """cell type User { name: String, team: String, login: String, passwor
 cell type Key {
     owner: String, api_token: String, token_type: String, tokens: Int, pin: String [not_secret]
 }
+cell type Login { variants { Sso, Local { password: String } } }
 cell type Card { number: String }
 cell type Named { name: String }
 cell type Listing { users: List<Named> }
@@ -17,6 +18,7 @@ cell A [user] {
     memory {
         users: Map<String, User>  keys: Map<String, Key>  hashes: Map<String, String>
         cards: Map<String, Card> [encrypted]  copies: Map<String, String>
+        logins: Map<String, Login>
     }
     on join_us(name: String, password: String) [POST "/join"] {
         let hash = hash_password(password)
@@ -65,6 +67,9 @@ def codes_of(*arguments):
         'publish("other", users[id])',
         "emit changed(users[id])",
         "keys.values |> filter(k => k.owner != req.user)",
+        "let mine = _key(req.user); keys.values |> filter(k => k.token_type == mine.token_type)",
+        'split(copies[req.user] ?? "", ",") |> map(name => keys[name])',
+        "logins.values",
         "let mine = _key(req.user); { type: mine.token_type, other: _key(id) }",
         'copies.set("a", _key(id).api_token); copies["a"]',
     ],
@@ -115,10 +120,16 @@ def test_the_other_fields_are_accepted(statements):
             "keys.set(id, key); key",
             "",
         ),
+        ('let made = "{uuid()}"; keys.set(made, { ..._key(id), api_token: made }); keys[made]', ""),
     ],
 )
 def test_its_owner_may_receive_a_token(statements, more):
     assert "E651" not in codes_of(statements, '[POST "/"]', more)
+
+
+def test_a_policy_that_also_admits_everybody_makes_nobody_an_owner():
+    policy = 'policy "listed" [read] for k in keys { k.owner == caller.user || k.tokens > 0 }'
+    assert "E651" in codes_of("keys.values", '[POST "/"]', policy)
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ cell Staff {
     on hire(name: String) [PUT "/hr/{name}", user] { hr.set(name, true) }
     on dismiss(name: String) [DELETE "/hr/{name}", user] { hr.delete(name) }
     on edit(req: Request, id: Int, draft: Draft) [PUT "/api/people/{id}", user%s] {
-        require hr.has(req.user) else 403 "Ask carla@example.com."
+        %s
         people.set(id, { id, ...draft })
     }
     page directory() [GET "/", public] {
@@ -32,7 +32,13 @@ cell Staff {
         form "Save" edit(p.id) from p
     }
 }"""
-OPTIONS = {"plain": "", "limited": ', rate_limit(99, "1h", user)', "exempt": ", bypass_policies"}
+REQUIRE = 'require hr.has(req.user) else 403 "Ask carla@example.com."'
+OPTIONS = {
+    "plain": ("", REQUIRE),
+    "if": ("", 'if !hr.has(req.user) { fail(403, "Ask carla@example.com.") }'),
+    "limited": (', rate_limit(99, "1h", user)', REQUIRE),
+    "exempt": (", bypass_policies", REQUIRE),
+}
 FORM = "/-/edit?row_id=1"
 
 
@@ -75,7 +81,7 @@ def test_a_conflict_shows_a_refused_caller_no_stored_value(staff):
 def test_a_message_is_only_for_those_whom_the_route_admits(staff, address):
     kind, served = staff
     assert "carla@" not in visitor_of(served).get(address).source
-    assert ("carla@" in visitor_of(served, "eve").get(address).source) == (kind == "plain")
+    assert ("carla@" in visitor_of(served, "eve").get(address).source) == (kind in ("plain", "if"))
 
 
 CART = """

@@ -79,8 +79,9 @@ end $$;
 
 
 def is_secret(field: StoredField, row: TypeName, types: StoredTypes) -> bool:
-    """Return whether the name of a row's field makes it a secret. An amount is none."""
-    is_exempt = field.name in types.options(row.name).not_secret or field.declared.name == "Decimal"
+    """Return whether the name of a row's field makes it a secret. An amount or a time is none."""
+    is_plain = field.declared.name in ("Decimal", "Date", "DateTime")
+    is_exempt = is_plain or field.name in types.options(row.name).not_secret
     return is_secret_name(field.name) and not is_exempt
 
 
