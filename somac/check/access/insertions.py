@@ -7,6 +7,7 @@ A doubtful key counts as new, because a false alarm costs more than a rare miss.
 """
 
 from collections.abc import Collection, Iterator, Sequence
+from itertools import takewhile
 
 from ...flow import values as v
 from ...flow.calls import SCOPE, Outcome, parts
@@ -61,6 +62,10 @@ def inserts(write: Step, further_facts: Sequence[Value] = ()) -> bool:
     """Return whether a `set` is meant to insert, where its conditions and some others hold."""
     slot, key = write.outcome.slot, write.args[0]
     facts = list(facts_of(*write.call.code.known(write.position), *further_facts))
+    earlier = takewhile(lambda step: step is not write, write.call.steps)
+    deleted = (step.outcome for step in earlier if step.operation.name == "delete")
+    if any(deletion.slot is slot and _key(deletion) == key.digest for deletion in deleted):
+        return True
     found = filter(None, (_empty_query(v.negation(fact)) for fact in facts))
     if any(query.slot is slot and _key(query) == key.digest for query in found):
         return False

@@ -49,7 +49,7 @@ def test_the_credentials_in_the_manifest_are_logins(manifest):
         ('on live() [GET "/live"] { sse("news") } every 1h { publish("news", 1) }', ["A314"]),
         ("on ws(message: String) { message }", ["A314"]),
         ("on request(method: String, path: String, body: String) { path }", ["A314"]),
-        ('on register(p: String) [POST "/register"] { hash_password(p) }', ["A314"]),
+        ('on register(p: String) [POST "/register"] { len(hash_password(p)) }', ["A314"]),
         ("on helper() { 1 }", []),
         ("on init() { print(1) }", []),
         ("on shape(error: Map) [error_handler] { error }", []),

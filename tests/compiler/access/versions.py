@@ -7,10 +7,14 @@ from somac.verify.access_table.comparison import changes_since
 from somac.verify.access_table.recording import table_of
 from tests.support.programs import load_program
 
+ALSO_COMPARED = ("E611", "E613", "E650", "E651")
+"""The faults that `soma check` finds too, which the table must report by itself."""
+
 
 def checked(source):
     program = load_program(source)
-    errors = [x.message for x in check(program, Manifest()) if x.severity is Severity.ERROR]
+    diagnostics = (x for x in check(program, Manifest()) if x.code not in ALSO_COMPARED)
+    errors = [x.message for x in diagnostics if x.severity is Severity.ERROR]
     assert not errors, (errors, source)
     return program
 

@@ -14,7 +14,7 @@ ORDER = "cell type Order { id: String amount: Int note: String? price: Money } "
         '{ id: "a", amount: 1 }',
         '{ id: "a", amount: 1, note: () }',
         'Order { id: "a", amount: 1, note: "x" }',
-        '{ id: "a", amount: n }',
+        '{ id: "a", amount: n, note: () }',
         '{ "{n}": "a" }',
         "n",
         "made(n)",

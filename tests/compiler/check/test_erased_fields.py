@@ -90,6 +90,7 @@ def test_a_record_that_may_replace_a_row_is_rejected(statements):
         "rows.set(k, { ...(rows[k] ?? _made(name)), name })",
         "for row in rows.values { rows.set(row.name, { ...row, level: 1 }) }",
         "log.set(k, { name })",
+        "rows.delete(k); rows.set(k, { name })",
         "numbered.set(next_id(), { name })",
         "numbered.set(len(numbered.keys) + 1, { name })",
         "numbered.set(now_ms(), { name })",

@@ -14,7 +14,9 @@ cell type Loose { items: List }
 cell type Held { variants { Attached(File), Missing } }
 cell A {
     memory { rows: Map<Int, Row> [persistent] }
-    on put(file: File) [PUT "/f", public, max_body("SIZE")] { rows.set(1, { id: 1, file }) }
+    on put(file: File) [PUT "/f", public, max_body("SIZE")] {
+        rows.set(1, { id: 1, file, cover: () })
+    }
     on row() -> Row { rows[1] ?? fail(404, "none") }
     on notify() [effects] { http_request("POST", "http://127.0.0.1:1") }
     CODE

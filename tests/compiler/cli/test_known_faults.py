@@ -25,7 +25,8 @@ test "anybody" { assert enter("wrong") == "welcome" }
 COMMANDS = ["check", "run", "test", "serve", "verify", "build", "fix"]
 GRANTS = re.compile(
     r"\b(public|commit_on_error|except_cascade|scale|local|ephemeral|any_caller|per_user|no_tenant"
-    r"|bypass_policies|custom_policies|global|effects|trusted_html|external_url|untrusted|let _)\b"
+    r"|bypass_policies|custom_policies|global|effects|trusted_html|external_url|untrusted|let _"
+    r"|reveals|fixed_roles|any_state|except_expiry)\b"
 )
 WRONG = {code: info.wrong for code, info in CODES.items() if info.wrong and code[:2] != "E0"}
 

@@ -85,13 +85,13 @@ LATE = "422 from the slot"
 @pytest.mark.parametrize(
     ("params", "body", "status"),
     [
-        ("name: String", "users.set(1, { name })", LATE),
+        ("name: String", "users.set(next_id(), { name })", LATE),
         ("name: String", "names.append(name)", LATE),
         ("name: String", "let user = { name, age: 1 }  users.set(1, user)", LATE),
         ("draft: Draft", "users.set(1, { age: 1, ...draft })", LATE),
-        ("draft: Draft", "users.set(1, { name: draft.name })", LATE),
-        ("draft: Draft", 'users.set(1, { ...draft, name: "a" })', 200),
-        ("name: Name", "users.set(1, { name })", 422),
+        ("draft: Draft", "users.set(next_id(), { name: draft.name })", LATE),
+        ("draft: Draft", 'users.set(next_id(), { ...draft, name: "a" })', 200),
+        ("name: Name", "users.set(next_id(), { name })", 422),
         ("user: User", "users.set(1, user)", 422),
         ("name: String", "name = slice(name, 0, 3)  names.append(name)", 200),
         ("name: String", 'let n = len(name)  require n < 4 else 400 "no"  names.append(name)', 400),

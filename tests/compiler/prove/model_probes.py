@@ -47,6 +47,7 @@ FAILS = object()
 _LONGEST_LIST = 5  # whose items are compared
 _COMPILABLE = {
     *("A446", "A456", "A467", "A481", "A482", "A499", "A502", "A503", "A506", "A512", "A514"),
+    "E650",
 }
 """Errors about code that compiles. The same can happen in code for which `check` cannot see it."""
 

@@ -302,7 +302,8 @@ PAIRS = {
 def obstacles_of(body):
     loaded = load_text(PROGRAM % body)
     assert loaded.program is not None, loaded.diagnostics
-    diagnostics = check(loaded.program, Manifest())
+    # The programs write one constant key, and may erase the fields that their rule does not read.
+    diagnostics = [x for x in check(loaded.program, Manifest()) if x.code != "E650"]
     assert [one.message for one in diagnostics if one.severity is Severity.ERROR] == []
     verdicts = Verdicts(ProgramModel(loaded.program, Manifest()), effort=Effort.CHEAP_FACTS)
     proofs = [*verdicts.begin(), *verdicts.finish()]

@@ -28,7 +28,7 @@ QUOTA = 'require bookings.len < 3 else 409 "too many"'
 DESK_IS_FREE = 'require b.desk != desk else "taken"'
 IS_ADMIN = 'contains(req.roles, "admin")'
 FIRST_LINE = 6
-ALSO_VERIFIED = {"W129", "W134"}
+ALSO_VERIFIED = {"W129", "W134", "E611", "E613"}
 """The errors for the plain forms of faults that the verifier must find by itself too."""
 
 

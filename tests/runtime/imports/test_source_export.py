@@ -150,7 +150,8 @@ def export_of_one_row(project, source, target, field_type, capsys):
         execute(database, f"create table docs (id integer primary key, no {number}, body {binary})")
     create_project(source, project, capsys)
     main = project / "main.cell"
-    route = 'on put() [PUT "/doc", public] { docs.set(1, { id: 1, no: 7 }) }\n on home()'
+    row = "{ id: 1, no: 7, body: () }"
+    route = f'on put() [PUT "/doc", public] {{ docs.set(1, {row}) }}\n on home()'
     main.write_text(main.read_text().replace("Bytes?", field_type).replace("on home()", route))
     with ServedNode(project.parent, "node", "", "-p", str(free_port()), program=main) as node:
         node.wait_ready().request("PUT", "/doc")

@@ -25,7 +25,7 @@ cell Notes [user] {
     policy "own account" for (name, account) in accounts { name == caller.user }
     on confirm(name: String, token: String) [POST "/accounts", public, bypass_policies] {
         require slice(sha256(token), 0, 8) == "2cf24dba" else 400 "bad link"
-        accounts.set(name, { is_admin: false })
+        accounts.set(name, { is_admin: false, reset: () })
     }
     on add(req: Request, title: String) [POST "/notes"] {
         require accounts.has(req.user) else 401 "no account"

@@ -57,7 +57,7 @@ cell A [public] {
     on record(org: Int) { log.append({ org }) }
     on recreate(id: Int, new_id: Int, org: Int) {
         notes.delete(id)
-        notes.set(new_id, { id: new_id, org, code: "c{id}" })
+        notes.set(new_id, { id: new_id, org, code: "c{id}", parent: () })
     }
     on page(org: Int) { notes.values |> filter(n => n.org == org) |> take(5) |> map(n => n.id) }
     on everything() [scan] { notes.values |> take(5) |> map(n => n.id) }

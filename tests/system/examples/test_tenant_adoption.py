@@ -25,7 +25,7 @@ PROGRAMS = {
                     accounts.set(email, { email, joined: utc_now(), password_hash: "" })
                     orgs.set(org, { id: org, name: "{org}", owner: email })
                     members.set((org, email), { org, email, role: Admin })
-                    notes.set(org, { id: org, org, author: email, title: "Plan {org}" })
+                    notes.set(org, { id: org, org, author: email, title: "Plan {org}", body: "" })
                 }
             }
             on edit_all() { notes.keys |> map(id => Notes.edit_note(id, { body: "new" }).title) }

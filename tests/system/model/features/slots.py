@@ -34,7 +34,7 @@ class Slot(Feature):
         properties += ["immutable"] if self.immutable else []
         properties += ["versioned"] if self.versioned else []
         total = "($.values |> reduce(0, (acc, val) => acc + val))"
-        invariant = f"\ninvariant {total} <= {self.max_total}" if self.max_total else ""
+        invariant = f"\ninvariant [local] {total} <= {self.max_total}" if self.max_total else ""
         return f"memory {{\n$: Map<String, Int> [{', '.join(properties)}]{invariant}\n}}"
 
     def operations(self):

@@ -86,7 +86,7 @@ class Members(Feature):
             cell type Member { name: String, due: Date, plan: Plan = Plan.Free }"""
 
     @operation(
-        "$.set(v * 3, { name: k, due: add_days(date(2028, 2, 28), v % 3) })",
+        "$.set(v * 3, { name: k, due: add_days(date(2028, 2, 28), v % 3), plan: Free })",
         writes=True,
         may_fail=True,
     )

@@ -335,6 +335,7 @@ def round_trips(program, rng):
         }""")
     program.pending.append("is_on_its_way()")
     body = """let parcel: Parcel = { item: items[$key], sent_value: «value» }
+        parcels.delete("sent")
         parcels.set("sent", parcel)
         parcels.delete("received")
         later via_job(parcel)
