@@ -230,7 +230,7 @@ def test_a_duration_that_is_shown_without_a_unit_gets_advice():
         "let n = 0  for m in xs { n = m  if ok { break }  n = 0 }  n",
         "let n = 0  n = id  map(xs, m => m + n)",
         "let u = _load(id)  _load(id + 1)  let (a, b) = (1, 2)  a",
-        'on g(id: Int) [GET "/g", reveals(hash)] { let u = _load(id)  u = { ...u, age: 1 }  u } @ 1',
+        'on g(id: Int) [GET "/", reveals(hash)] { let u = _load(id)  u = { ...u, age: 1 }  u } @ 1',
         'on g(u: User) [POST "/g"] { users.set(1, u)  u = { ...u, hash: "" }  u } @ 1',
         "[{ age: 31, ...change }, { ...user, ...change }, { age: user.age, ...user }]",
         "[user.email == (), users[id] == (), change.age == (), first(xs) == ()]",

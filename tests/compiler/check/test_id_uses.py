@@ -81,6 +81,16 @@ def test_an_id_is_followed_in_every_way_and_its_neighbour_is_not(way):
     assert "W174" not in codes_through(way, "1", "next_id()", "rows.set(1, { n: y })", **parts)
 
 
+@pytest.mark.parametrize("way", sorted(WAYS.keys() - {"slot"}))  # a stored id is no new one
+def test_no_spelling_hides_an_order_by_ids(way):
+    sections = """scale { replicas: 3, consistency: eventual }
+        memory { rows: Map<Int, Int> }
+        on newest() [scan] { rows.keys |> last() }"""
+    parts = {"of_type": "Int", "sections": sections}
+    assert "W173" in codes_through(way, "next_id()", "1", "rows.set(y, 0)", **parts)
+    assert "W173" not in codes_through(way, "1", "next_id()", "rows.set(y, 0)", **parts)
+
+
 @pytest.mark.parametrize("way", WAYS)
 def test_a_table_has_the_counter_of_the_new_ids_in_its_keys(way):
     def counters(value, neighbour):

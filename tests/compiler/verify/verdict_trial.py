@@ -45,7 +45,7 @@ ROUNDS = 12
 HOUR = 3_600_000
 PLAIN, LIVE = manifest_of(""), manifest_of(f"[verify]\neventually = {list(GOALS)}")
 ALSO_VERIFIED = {"W129", "W257", "W286", "E611", "E613", "E650"}
-"""The errors for hidden rows, late jobs and careless writes. The verdicts must be right without `check`."""
+"""The faults about which the verdicts must be right without `check`, such as hidden rows."""
 
 
 def ignore(_line):

@@ -191,6 +191,18 @@ def test_ids_are_followed_to_the_slot_that_stores_them(tmp_path, store):
         assert app.call("A", "all") == [1, 2]
 
 
+def test_a_rollback_may_draw_from_a_counter_that_the_later_version_does_not_list(tmp_path):
+    """Release 0.9.0 listed the counter of every id that was in one record with a key."""
+    old = """cell Refs { memory { seen: List<Int> } on fresh() -> Int { next_id() } }
+    cell A {
+        memory { rows: Map<(Int, Int), Int> }
+        on add() { rows.set((next_id(), Refs.fresh()), 0)  rows.len }
+    }"""
+    for count, source in enumerate([old, old.replace("Refs.fresh()", "0"), old], 1):
+        with started(tmp_path, source) as app:
+            assert app.call("A", "add") == count
+
+
 def test_a_renamed_cell_that_only_draws_ids_is_noticed(tmp_path):
     old = changed(SHOP, {ADD: ""}) + f"cell Api {{ {ADD} }}"
     with started(tmp_path, old) as app:
