@@ -7,6 +7,8 @@ from somart.core.base.secret_text import is_secret_name
 from ...flow import values as v
 from ...flow.values import Value
 from ...frontend import nodes as n
+from ...frontend.declarations.foreign_keys import KEY
+from ...frontend.declarations.tenant_slots import tenant_path
 from ...frontend.program import Program
 from ...resolve.access.policies import restricting
 from ...resolve.access.rights import is_exempt
@@ -33,6 +35,8 @@ def is_for_owner(program: Program, route: Body, slot: n.Slot, read: n.Node, secr
     if any(_identifies_caller(call, test, slot, secret) for test in _equalities(*tests)):
         return True
     policies = [] if is_exempt(route) else restricting(program, slot)
+    if policies and tenant_path(slot) == KEY:  # the row is the tenant's own, such as its webhook
+        return True
     return any(_admits_only_owners(alternatives_of(program, policy)) for policy in policies)
 
 

@@ -127,6 +127,7 @@ class Machine:
     def discard(self, name: str) -> None:
         """Delete an entity like `forget`, whoever the caller is."""
         transaction = CURRENT.get()
+        transaction.rows_read -= 1  # the handler has only written a row, as its bound says
         if transaction.get(self.table, key := self.stored_key(transaction, name)) is not None:
             if self.workflow is not None:
                 self.workflow.forget(name)

@@ -70,6 +70,7 @@ class RowStates:
             if machine.workflow is not None:  # the sweep may have deleted the state of its run
                 machine.workflow.note_new_row(entity)
             transaction.assume_absent(machine.table, state)
+            transaction.rows_read -= 1  # a handler's bound counts no state for a write of a row
             if transaction.get(machine.table, state) is None:
                 continue
             is_own = machine.policy is None and not is_replaced  # or it may be another user's run
