@@ -199,7 +199,7 @@ CASES = {
     ),
     "a job gets a timeout": Case(
         "cell Lib { on start_job() { later Main.work() } }",
-        route("1", rest='on work() [outside, python("os:getpid")«|, timeout(5s)»]'),
+        route("1", rest='on work() [outside, effects, python("os:getpid")«|, timeout(5s)»]'),
     ),
     "a caller breaks a constraint": Case(
         "cell type Page { size: Int [ge(1), le(9)] }\n"
