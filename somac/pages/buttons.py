@@ -47,6 +47,7 @@ from .syntax import (
 from .targets import VALUE, Target, branch_of, with_discards
 
 _FORM, _RESULT = "_form", "result"
+_OUTCOME, _REFUSAL = "opening_outcome", "_refusal"
 _GUARDS = (USER, ROLE, SIGNED)
 _CREATED = 201
 _ROW_IS_GONE = "This no longer exists."
@@ -147,15 +148,17 @@ class LoweredButton:
         """Return the message with which the route would reject this caller, or `()`."""
         if (opening := self._target.opening()) is None:
             return None
-        outcome = n.Name("opening_outcome")
-        is_no_fault = s.binary(s.field(outcome, "status"), "<", n.Int(500))
-        is_rejected = s.both(s.is_present(s.field(outcome, "error")), is_no_fault)
-        is_secret = self._target.has_secret_messages
-        message = s.text(_IS_REFUSED) if is_secret else s.field(outcome, "message")
-        arm = n.Arm((n.Binding(outcome.name),), None, choice(is_rejected, message, n.Unit()))
-        obstacle = n.Match(n.Try(opening), (arm,))
-        is_anonymous = self._lacks_login()
+        obstacle, is_anonymous = self._refusal(opening, n.Unit()), self._lacks_login()
         return obstacle if is_anonymous is None else choice(is_anonymous, n.Unit(), obstacle)
+
+    def _refusal(self, opening: n.Call, otherwise: n.Expr) -> n.Expr:
+        """Return the message of a rejection. Without one, `otherwise` may test the `_OUTCOME`."""
+        is_no_fault = s.binary(s.field(_OUTCOME, "status"), "<", n.Int(500))
+        is_rejected = s.both(s.is_present(s.field(_OUTCOME, "error")), is_no_fault)
+        is_secret = self._target.has_secret_messages
+        message = s.text(_IS_REFUSED) if is_secret else s.field(_OUTCOME, "message")
+        arm = n.Arm((n.Binding(_OUTCOME),), None, choice(is_rejected, message, otherwise))
+        return n.Match(n.Try(opening), (arm,))
 
     def _lacks_login(self) -> n.Expr | None:
         """Return the test for an anonymous caller, if only the page admits one."""
@@ -168,10 +171,10 @@ class LoweredButton:
         """Return the code that keeps a form from a caller whom its route would reject."""
         if (opening := self._target.opening()) is None:
             return []
-        if not self._target.has_secret_messages:
-            return [s.do(opening)]
-        is_rejected = s.is_present(s.field(n.Try(opening), "error"))
-        return [s.when(is_rejected, [s.reject(403, s.text(_IS_REFUSED))])]
+        has_failed = s.is_present(s.field(_OUTCOME, "error"))
+        after_fault = choice(has_failed, s.text(_IS_REFUSED), n.Unit())
+        refusal = s.let(_REFUSAL, self._refusal(opening, after_fault))
+        return [refusal, s.when(s.is_present(_REFUSAL), [s.reject(403, n.Name(_REFUSAL))])]
 
     def _for_roles(self, shown: n.Expr) -> n.Expr:
         roles = s.field(self._scope.request, "roles")

@@ -27,6 +27,7 @@ cell Notes {
     }
     SCALE
     on put(id: Int, text: String) [POST "/put"] {
+        notes.delete(id)
         notes.set(id, { topic: "tea", text })
         secrets.set("last", text)
         later count("jobs")

@@ -35,6 +35,7 @@ cell Orders [user] {
     }
     on bank(action: String, amount: Int) [outside] { "{action} {amount}" }
     on place(req: Request, id: Int, cents: Int) [POST "/place"] {
+        require !orders.has(id) else 409 "taken"
         orders.set(id, {
             customer: req.user, cents: cents, note: "n", status: Open, voucher: "V", tracking: id
         })

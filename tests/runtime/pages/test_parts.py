@@ -34,7 +34,7 @@ cell type Pet {
 }
 cell Clinic [public] {
     memory { pets: Map<Int, Pet> }
-    on one() [GET "/api", reveals(secrets)] { last(pets.values) }
+    on one() [GET "/api", reveals(secrets, api_key)] { last(pets.values) }
     on add(pet: Pet) [POST "/api"] { pets.set(next_id(), pet) }
     on save(pet: Pet) [PUT "/api"] { pets.set(1, pet) }
     page home() [GET "/"] {
