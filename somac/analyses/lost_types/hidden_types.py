@@ -81,6 +81,8 @@ class HiddenTypes:
         if mark.slot or not isinstance(mark.node, n.Expr):
             return Role.PASSAGE
         known, is_vague = self._at(mark.node, path)
+        if path[-1:] == (Step.KEY,):  # a Map of a known item type may still hide that of its keys
+            is_vague |= self._at(mark.node, path[:-1])[1]
         role = Role.SOURCE if known or mark.builtin == "group_by" else Role.CLEAN
         is_long = sum(isinstance(step, str) for step in path) > _FIELDS_IN_RECURSION
         is_endless = is_long and id(mark.body.root) in self._recursive

@@ -176,7 +176,8 @@ def no_later_stages(monkeypatch):
 
 def proof_of(changes, lists_lemmas=False):
     program = load_text(PROGRAM % (PLAIN | changes)).program
-    assert not [x.message for x in check(program, Manifest()) if x.severity is Severity.ERROR]
+    errors = [x for x in check(program, Manifest()) if x.severity is Severity.ERROR]
+    assert not [x.message for x in errors if x.code != "E650"]  # one fault overwrites a row
     proofs = ProgramProofs(program, Manifest(), None)
     return proofs.prove(required=(), lists_lemmas=lists_lemmas)["r"]
 

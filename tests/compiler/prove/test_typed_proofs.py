@@ -143,8 +143,9 @@ def program_of(body, text):
     assert loaded.program is not None, loaded.diagnostics
     found = check(loaded.program, Manifest())
     errors = [error for error in found if error.severity is Severity.ERROR]
-    # A515 is a condition that the types decide, which the prover must know too.
-    assert [error.message for error in errors if error.code != "A515"] == []
+    # A515 is a condition that the types decide, which the prover must know too. So must it
+    # know the default that a field gets if a record omits it (E650).
+    assert [error.message for error in errors if error.code not in ("A515", "E650")] == []
     return loaded.program
 
 

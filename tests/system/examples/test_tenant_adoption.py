@@ -37,6 +37,7 @@ PROGRAMS = {
                     orgs.set(org, { id: org, name: "{org}", seats: 3 })
                     members.set((org, author), Owner)
                     let title = "Plan {org}"
+                    require !tickets.has(org) else 409 "filled"
                     Tickets.save({ id: org, org, author, title, created_at: utc_now() })
                 }
             }
