@@ -28,7 +28,7 @@ cell Shop [public] {
         flags.set("open", 1)
         each 500 n in range(0, size) {
             let owner = if n % 2 == 0 { "all" } else { "ann" }
-            items.set(n, { id: n, owner: owner, unit_price: decimal("1.50") })
+            items.delete(n)  items.set(n, { id: n, owner: owner, unit_price: decimal("1.50") })
         }
         flags.delete("open")
     }

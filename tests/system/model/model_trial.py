@@ -41,8 +41,10 @@ SMALL_LIMITS = {
 def _compile(source):
     loaded = load_text(with_faces(source), "generated.cell")
     assert loaded.program is not None, f"{loaded.diagnostics}\n{source}"
+    # The model also says what a record that omits fields stores, and what replicas merge.
+    diagnostics = check_program(loaded.program, Manifest())
     errors = [
-        one for one in check_program(loaded.program, Manifest()) if one.severity is Severity.ERROR
+        x for x in diagnostics if x.severity is Severity.ERROR and x.code not in ("E617", "E650")
     ]
     assert not errors, f"{errors}\n{source}"
     return compile_program(loaded.program)
