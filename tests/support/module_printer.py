@@ -105,9 +105,11 @@ def _section(section: n.Section, indent: int) -> str:
         case n.Lookup(field, params, rows, label):
             head = f"lookup {field}({params_text(params)})" if params else f"lookup {field}"
             return f"{head} {_page_rows(rows)} {{ {_expr(label, indent)} }}"
-        case n.Memory(slots, invariants):
+        case n.Memory(slots, invariants, local):
             entries = [_slot(s) for s in slots]
-            entries += [f"invariant {_expr(e, indent + 1)}" for e in invariants]
+            for at, invariant in enumerate(invariants):
+                mark = "[local] " if at in local else ""
+                entries.append(f"invariant {mark}{_expr(invariant, indent + 1)}")
             return _braces("memory", entries, indent)
         case n.Machine():
             return _machine(section, indent)

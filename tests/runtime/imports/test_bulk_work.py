@@ -28,7 +28,7 @@ cell Shop [public] {
         flags.set("open", 1)
         each 500 n in range(0, size) {
             let owner = if n % 2 == 0 { "all" } else { "ann" }
-            items.delete(n)  items.set(n, { id: n, owner: owner, unit_price: decimal("1.50") })
+            items.set(n, { id: n, owner: owner, unit_price: decimal("1.50") })
         }
         flags.delete("open")
     }
@@ -115,7 +115,8 @@ def test_streams_follow_policies_and_types_and_show_a_failure(start):
 def test_a_download_omits_the_fields_of_a_newer_version(start, tmp_path):
     with start() as node:
         node.wait_ready().call("fill", size=4)
-    (tmp_path / "app.cell").write_text(SHOP.replace("owner: String", "owner: String, tax: Int = 7"))
+    with_tax = SHOP.replace("owner: String", "owner: String, tax: Int = 7")
+    (tmp_path / "app.cell").write_text(with_tax.replace("owner: owner,", "owner: owner, tax: 7,"))
     with start() as node:
         node.wait_ready().call("fill", size=2)
     (tmp_path / "app.cell").write_text(SHOP)

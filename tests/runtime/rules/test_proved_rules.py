@@ -36,6 +36,12 @@ IMPOSSIBLE = """cell Stock {
 }"""
 
 
+@pytest.fixture(autouse=True)
+def no_stored_proofs(tmp_path_factory, monkeypatch):
+    """Another test, or an earlier run, may have proved the same source."""
+    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path_factory.mktemp("proofs")))
+
+
 @pytest.mark.parametrize("backend", BACKENDS, indirect=True)
 @pytest.mark.slow
 def test_a_rule_without_its_proof_is_checked_at_commit(backend):
