@@ -64,8 +64,8 @@ def inserts(write: Step, further_facts: Sequence[Value] = ()) -> bool:
     facts = list(facts_of(*write.call.code.known(write.position), *further_facts))
     earlier = takewhile(lambda step: step is not write, write.call.steps)
     deleted = (step.outcome for step in earlier if step.operation.name == "delete")
-    if any(deletion.slot is slot and _key(deletion) == key.digest for deletion in deleted):
-        return True
+    if any(deletion.slot is slot and _is_about(deletion, key) for deletion in deleted):
+        return True  # as when an order gets new lines in place of its old ones
     found = filter(None, (_empty_query(v.negation(fact)) for fact in facts))
     if any(query.slot is slot and _key(query) == key.digest for query in found):
         return False
