@@ -25,9 +25,10 @@ from .frontend.linking.import_paths import (
 )
 from .frontend.linking.migration_files import with_former_cells, with_migration_files
 from .frontend.linking.module_names import needs_unique_names, with_unique_names
+from .frontend.linking.translation_files import CODE, FOLDER, catalogue_paths, read_catalogue
 from .frontend.manifest_file import MANIFEST
 from .frontend.parser import ParseResult, parse
-from .frontend.program import Program
+from .frontend.program import Program, TranslationFile
 from .frontend.source import Source, Span
 from .input_files import Digests, installed_inputs
 from .pages import with_pages_lowered
@@ -123,6 +124,7 @@ class _Loader:
         self.diagnostics: list[Diagnostic] = []
         self.seen: dict[Path, Source | None] = {}
         self.files: list[str] = []
+        self.translations: dict[str, TranslationFile] = {}
         self.uses: list[tuple[n.Use, Path]] = []
 
     def run(self, main: Source, also: Sequence[str | Path]) -> LoadResult:
@@ -135,6 +137,7 @@ class _Loader:
             path, root, span = pending.popleft()
             if source := self.read(path, span):
                 pending.extendleft(reversed(self.parse(source, root)))
+        self.read_translations(Path(main.path).parent)
         errors = any(d.severity is Severity.ERROR for d in self.diagnostics)
         program = None if errors else self.program(main)
         return LoadResult(program, tuple(self.diagnostics), tuple(self.files), self.inputs)
@@ -161,6 +164,7 @@ class _Loader:
             imports,
             type_constant=type_constant,
             inputs=self.inputs,
+            translations=tuple(self.translations.values()),
         )
         program, invalid = with_program_scale(with_former_cells(program, files))
         if not invalid:
@@ -227,6 +231,22 @@ class _Loader:
         except OSError as error:
             self.fail(use, "E032", f"cannot import '{path}': {os_message(error)}")
         return self.seen[resolved]
+
+    def read_translations(self, project: Path) -> None:
+        self.depend_on([project / FOLDER])
+        for path in catalogue_paths(project):
+            self.depend_on([path])
+            try:
+                file, errors = read_catalogue(Source(str(path), read_source(path)))
+            except OSError as error:
+                self.fail(
+                    None, CODE, f"cannot read '{path}': {os_message(error)}", "save it as UTF-8"
+                )
+                continue
+            self.diagnostics += errors
+            if file and (other := self.translations.setdefault(file.tag, file)) is not file:
+                message = f"'{path}' and '{other.source.path}' are for the same language"
+                self.fail(None, CODE, message, "merge them")
 
     def depend_on(self, paths: Iterable[Path]) -> None:
         for path in map(str, paths):

@@ -49,6 +49,7 @@ from .http.edit_forms import check_edit_forms
 from .http.html_escaping import check_markup
 from .http.login_limits import check_login_limits
 from .http.routes import check_routes, check_token_issuer
+from .http.translations import advise_translations, check_currencies
 from .names.ambiguous_names import check_ambiguous_names
 from .names.duplicate_declarations import check_structure
 from .names.import_order import check_import_order
@@ -192,6 +193,8 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_read_policies,
     check_self_grants,
     check_settings,
+    check_currencies,
+    advise_translations,
 )
 
 

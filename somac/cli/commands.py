@@ -84,6 +84,7 @@ lazy from .source_commands.fix import fix_program
 lazy from .source_commands.fmt import format_paths
 lazy from .source_commands.inspect_commands import explain_code
 lazy from .source_commands.new import new_project
+lazy from .source_commands.words import update_catalogues
 lazy from .verify_commands.access import show_access
 lazy from .verify_commands.simulate import Wanted as WantedSimulation
 lazy from .verify_commands.simulate import simulate_program
@@ -474,6 +475,20 @@ def access(
 ) -> None:
     """Show who can read and write each slot."""
     _done(show_access(program_path(file), write, check))
+
+
+@app.command()
+def words(
+    args: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[FILE] [LANGUAGE]...",
+            help="A program, and tags such as de or pt-BR (default: all in locale/).",
+        ),
+    ] = None,
+) -> None:
+    """Add a program's texts to its translation catalogues."""
+    _done(update_catalogues(*split_words(args or [])))
 
 
 @app.command()

@@ -7,7 +7,7 @@ from typer.core import TyperGroup
 SECTIONS = {
     # Scripts that parse the help look for the heading "Commands", so the everyday ones have it.
     "Commands": "new check test verify access run serve build",
-    "Editing": "fix fmt repl lsp",
+    "Editing": "fix fmt words repl lsp",
     "Documentation": "language explain doc openapi",
     "Debugging": "simulate bus",
     "Deployment": "deploy migrate auth",

@@ -7,6 +7,7 @@ from functools import partial
 from somart.core.base.lazy_dataclass import Frozen
 
 from ..analyses.rule_checks import impossibilities, rules_kept_by_proof
+from ..analyses.stated_languages import states_language
 from ..frontend import nodes as n
 from ..frontend.declarations.cell_guards import HEADER, MAIN
 from ..frontend.declarations.identity_handlers import (
@@ -44,6 +45,7 @@ lazy from .reuse.cell_cache import CellCache
 lazy from .typed_client import client_module
 
 _SCHEMA = "_schema.json"
+_CATALOGUES = "_catalogues.json"
 
 
 class GeneratedProgram(Frozen):
@@ -82,6 +84,11 @@ def generate(
     modules = [*cell.modules for cell in files]
     data_files = {**cell.data for cell in files}
     data_files[_SCHEMA] = json.dumps({**declared_types(program), "storage": storage_facts(program)})
+    if states_language(program):
+        catalogues = {
+            x.tag: {"messages": x.messages, "plural": x.plural} for x in program.translations
+        }
+        data_files[_CATALOGUES] = json.dumps(catalogues)
     if parameters.types.cells:  # first, as modules are loaded into memory in this order
         text = parameters.types.module(file_name(program.source), runtime)
         modules.insert(0, GeneratedModule(f"{MODULE}.py", text))
@@ -148,6 +155,7 @@ def _program_module(
         cells=[one.class_name for one in names if one.cell.kind != "test"],
         tests=[one.class_name for one in names if one.cell.kind == "test"],
         schema_file=_SCHEMA,
+        catalogue_file=_CATALOGUES if states_language(program) else "",
         comments=api_comments(program) if manifest.serve.docs else {},
         states_edition=manifest.states_edition,
         exposure=_exposure(program, manifest),

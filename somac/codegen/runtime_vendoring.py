@@ -36,6 +36,7 @@ REQUIREMENTS = {
     "bcrypt": "bcrypt>=5.1",
     "argon2": "argon2-cffi>=25.1",
     "dotenv": "python-dotenv>=1.2.5",
+    "babel": "babel>=2.19",
     "zoneinfo": "tzdata>=2026.6",
     "chardet": "chardet>=7.9",
     "webencodings": "webencodings>=0.6.1",
@@ -43,7 +44,7 @@ REQUIREMENTS = {
 """The requirement that a package needs for each module that its runtime may import."""
 
 _CORE_FOLDERS = ("asgi", "core")
-_SOURCE_SUFFIXES = (".py", ".html", ".css", ".js")
+_SOURCE_SUFFIXES = (".py", ".html", ".css", ".js", ".po")
 
 
 @dataclass(frozen=True)
@@ -69,6 +70,7 @@ PARTS = {
     "http_client": Part(("http_request",), ("httpx",)),
     "tokens": Part(("bearer_tokens",), ("jwt",)),
     "login": Part(("login_providers",), ("authlib", "joserfc", "jwt"), needs=("tokens",)),
+    "locales": Part(("catalogues",), ("babel",)),
     "password_hashes": Part(("check_password",), ("bcrypt", "argon2")),
 }
 """The parts that a package can have. Only the `soma` command uses the others."""

@@ -27,7 +27,7 @@ ADVICE = frozenset(
         *("A304", "A343", "A466", "A485", "A518"),
         *("W035", "W036", "W038", "W122", "W125", "W141", "W432", "W434", "W445", "W447"),
         # Failures that are visible when they happen
-        *("A330", "A350", "A352"),
+        *("A330", "A350", "A352", "W655"),
         # The reports of `soma verify`
         *("W282", "W283"),
     }

@@ -285,7 +285,7 @@ class LoweredButton:
             row = button.row and stored_part(scope, button.row)
             if row and (opening := self._target.opening()):
                 lines.append(s.do(opening))  # a conflict would show the stored values
-            bound = s.call("bind_form", _FORM, row) if row else n.Name(_FORM)
+            bound = s.call("bind_form", _FORM, row or n.Unit(), VIEW)
             lines.append(s.let(VALUE, n.Propagate(bound)))
         lines.append(s.let(_RESULT, self._target.call()))
         if button.address:
@@ -295,7 +295,9 @@ class LoweredButton:
             redirect = ui("back", scope.request, scope.address(), self._anchor(), done)
         lines.append(s.returning(s.call("redirect_after", _RESULT, redirect)))
         form = [n.Param(_FORM, form_of(self._record))] if self._record else []
-        post = self._route("POST", form, self._with_way([s.do(scope.frame)], lines))
+        way = self._with_way([], lines)
+        first = scope.view() if VIEW in names_in(way) else s.do(scope.frame)
+        post = self._route("POST", form, [*with_discards([first], frozenset([VIEW])), *way])
         copied = annotations_of(self._target.handler, MAX_BODY, EFFECTS)
         post = annotated(post, [*copied, *self._target_limits(), redraw])
         self._add(replace(post, page_role=n.BUTTON_POST))

@@ -7,6 +7,7 @@ from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program, handlers_of, sections
 from .cell_pages import CellPages, Output
 from .library import LIBRARY, first_page
+from .localized_parts import localized
 from .lookups import Lookups
 from .page_handlers import LoweredPage
 from .page_scope import PageScope
@@ -29,7 +30,8 @@ def expand(program: Program) -> tuple[Program, list[Diagnostic]]:
         lookups = Lookups(pages)
         for page in sections(cell, n.Page):
             try:
-                lowered[id(page)] = LoweredPage(PageScope(pages, lookups, page)).handler()
+                scope = PageScope(pages, lookups, localized(pages, page))
+                lowered[id(page)] = LoweredPage(scope).handler()
             except InvalidPage as invalid:
                 errors.append(_error(*invalid.args))
         if errors:  # a page that has failed may use the lookups

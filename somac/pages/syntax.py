@@ -70,7 +70,7 @@ def is_any_of(value: s.Operand, allowed: Iterable[str]) -> n.Call:
 
 
 def displayed(value: n.Expr) -> n.Call:
-    return s.call("display", value, s.field(VIEW, "zone"), s.field(VIEW, "words"))
+    return replace(s.call("display_cell", value, VIEW), is_builtin=True)
 
 
 def form_of(record: n.TypeRef) -> n.TypeRef:

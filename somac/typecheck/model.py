@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
+from dataclasses import replace
 from enum import IntEnum
 from typing import Literal, NamedTuple
 
@@ -364,6 +365,8 @@ def _merge(a: Type, b: Type) -> Type | None:
             ref=None if is_marked and a.ref is not b.ref else a.ref,
             size=max(found.size, a.size, b.size),
         )
+    if a.kind == "Decimal" and a.ref and b.ref and a.ref.notes != b.ref.notes:
+        a = a._replace(ref=replace(a.ref, notes=()))  # their currencies may differ
     return a._replace(
         declared=declared,
         inexact=a.inexact or b.inexact,

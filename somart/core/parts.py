@@ -34,6 +34,10 @@ MISSING = {
     "http_client": "this package has no HTTP client because its program sends no requests",
     "tokens": "this package cannot use bearer tokens because its soma.toml configures none",
     "login": "this package cannot log users in because its soma.toml names no provider",
+    "locales": (
+        "this package has no locale library because its program states no language: run "
+        "`soma words LANGUAGE` to add a catalogue, and rebuild it"
+    ),
     "password_hashes": "this package cannot verify passwords because its program checks none",
 }
 """Each part that a node may load, with the error in a package that lacks it."""

@@ -30,6 +30,7 @@ from ..python.py_expr import (
 )
 from ..python.stage_marks import unmarked
 from .cell_operations import context_call
+from .displays import display, translate
 from .higher_order import higher_order_call
 from .program_faults import with_own_values
 from .state import Lowering
@@ -83,10 +84,10 @@ def builtin_call(
         listed = argument_list(lowering.operands(args))
         bound = f"{lowering.use('std')}.typed_bind_form({form}, {listed})"
         return PyExpr(f"self.soma_binding({bound})", k.MAP)
-    if name == "display":
-        declared_as = string(_displayed_type(lowering, args[0]))
-        listed = argument_list(lowering.operands(args))
-        return PyExpr(f"{lowering.use('std')}.typed_display({declared_as}, {listed})")
+    if name in ("display", "display_cell"):
+        return display(lowering, name, args)
+    if name == "translate" and (lowered := translate(lowering, args)):
+        return lowered
     if name == "decimal" and isinstance(args[0], n.Float) and args[0].digits:
         lowering.substitutes[id(args[0])] = PyExpr(string(args[0].digits), k.STRING, pure=True)
     values = lowering.operands(args)
@@ -108,16 +109,6 @@ def builtin_call(
 
 def _is_scalar(lowering: Lowering, node: n.Expr, value: PyExpr) -> bool:
     return value.kind in (k.STRING, *k.INTS) or lowering.types.of(node).kind in SCALARS
-
-
-def _displayed_type(lowering: Lowering, node: n.Expr) -> str:
-    """Return the type of a value or of its items if `display` cannot tell it at run time."""
-    kind = lowering.types.of(node).present
-    while kind.kind == "List":
-        kind = kind.element.present
-    if kind.kind == "Decimal" and kind.ref and kind.ref.constraints:
-        return runtime_type(kind.ref)
-    return kind.name if kind.format == "DateTime" or kind.kind == "Record" else ""
 
 
 def _map_display(lowering: Lowering, args: Sequence[n.Expr]) -> PyExpr:

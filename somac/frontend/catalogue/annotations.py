@@ -210,6 +210,9 @@ validation#labels-and-controls
     label("SKU")            FIELD PARAMETER   its name on a page
     multiline               FIELD PARAMETER   a form takes it in a text area
 
+languages#amounts
+    currency("EUR")         FIELD PARAMETER   a page shows it with the sign of this currency
+
 validation#field-names-nulls-and-unknown-fields
     wire("$ref")            FIELD PARAMETER   the name that clients use
     ignore_unknown          RECORD SUM     unknown fields of the input are dropped

@@ -352,7 +352,7 @@ join_files(parts: List<Map>) -> Map
 [forms]
 new_form(record: Type, values: Map?, zone: PlainString? = "UTC") -> Map
     -     ----- --- late polls-on-items picks
-bind_form(form: Map, row: Map | ()) -> Map
+bind_form(form: Map, row: Map | (), locale: Map?) -> Map
     -     ----- --- late picks
 error_code(field: Map) -> String?
     -     --C-- --- late picks
@@ -361,7 +361,17 @@ with_error(form: Map, message: String, field: as Map?) -> Map
 hidden_fields(form: Map?) -> Any
     -     ----- --- RANDOM late escapes picks
 display(value: Any, zone: PlainString? = "UTC", words: Map?) -> Any
+display(value: Any, locale: Map) -> Any
     -     ----- --- late passes-files polls-on-items
+display_cell(value: Any, locale: Map) -> Any
+    -     ----- --- late passes-files polls-on-items
+localize_field(field: Map, locale: Map) -> Map
+    -     ----- --- late picks
+translate(text: String, locale: PlainString | Map | ()) -> String
+translate(text: String, plural: String, count: Int, locale: PlainString | Map | ()) -> String
+    -     ----- --- late joins
+preferred_language(header: String | (), offered: List<String>) -> String
+    -     --C-- --- late polls
 
 [templates]
 render(template: maybe String, key: as Text…, value: as Data…) -> String

@@ -94,6 +94,9 @@ class FormRecords:
             minimum=_optional("String", span),
             maximum=_optional("String", span),
             step=_optional("String", span),
+            notation=_optional("String", span),
+            currency=_optional("String", span),
+            currency_sign=_optional("String", span),
         )
         members += (
             _defaulted("files", _list(self._file(span), span), n.ListLit((), span=span)),

@@ -18,6 +18,8 @@ from ..program import Program
 WIRE, OMIT_NULL, CAMEL_CASE, IGNORE_UNKNOWN = "wire", "omit_null", "camel_case", "ignore_unknown"
 TAG, OTHER = "tag", "other"
 NOT_SECRET, LABEL, MULTILINE = "not_secret", "label", "multiline"
+CURRENCY = "currency"
+"""Its argument is a code such as `EUR`, or a dot and the name of the field that has the code."""
 SOURCES = (QUERY, HEADER, COOKIE, BODY)
 OF_FIELDS = tuple(annotations_of(Target.FIELD))
 OF_PARAMETERS = tuple(annotations_of(Target.PARAMETER))
@@ -42,7 +44,7 @@ def label_of(param: n.Param) -> str:
 
 def transport_notes(declared: n.TypeRef) -> list[tuple[str, str]]:
     """Return the notes that say where a parameter is sent, and under which name."""
-    return [note for note in declared.notes if note[0] not in (LABEL, MULTILINE)]
+    return [note for note in declared.notes if note[0] not in (LABEL, MULTILINE, CURRENCY)]
 
 
 def option_of(cell: n.Cell, word: str) -> str | None:
@@ -105,6 +107,9 @@ def with_notes(program: Program) -> tuple[Program, list[Diagnostic]]:
 
 def _argument(note: n.Property) -> str:
     """Return the string in a note. An unknown constant has no parts, and gives ""."""
+    match note:
+        case n.Property(word, (n.Str(field, ()),)) if word == CURRENCY and field[:1].islower():
+            return f".{field}"
     return "".join(arg.value for arg in note.args if isinstance(arg, n.Str) and arg.parts)
 
 
@@ -114,12 +119,19 @@ def _problem(
     word = note.name
     if word in (OMIT_NULL, NOT_SECRET, MULTILINE, BODY) and note.args:
         return f"`{word}` takes no argument", f"write `{word}`"
+    if word == CURRENCY and declared.name != "Decimal":
+        return f"`{word}` does not apply to {declared.name}", "use it on a Decimal"
+    if word == CURRENCY and not re.fullmatch(r"[A-Z]{3}|\.\w+", _argument(note)):
+        fix = f'write `{word}("EUR")`, or `{word}(field)` for a field that has the code'
+        return f"`{word}` takes a code of three capital letters, or a field", fix
     if (note.args or word in (WIRE, LABEL)) and not _argument(note):
         return f"`{word}` takes a name as a string", f'write `{word}("name")`'
     if word == MULTILINE and declared.name != "String":
         return f"`{word}` does not apply to {declared.name}", "use it on a String"
     for other in earlier:
-        are_wire_names = other.args and note.args and LABEL not in (other.name, word)
+        are_wire_names = (
+            other.args and note.args and {LABEL, CURRENCY}.isdisjoint((other.name, word))
+        )
         if other.name == word or {other.name, word} <= set(SOURCES) or are_wire_names:
             return f"`{word}` contradicts the `{other.name}` before it", "remove one of the two"
     return None

@@ -298,7 +298,9 @@ class AstBuilder:
     def visit_type_constraint(self, tree: ParseTree) -> n.Property:
         name, *args = tree.kids
         values = (
-            n.Str(word(arg), span=self.span(arg)) if arg.name == "upper" else self.build(arg)
+            n.Str(word(arg), span=self.span(arg))
+            if arg.name in ("upper", "lower")
+            else self.build(arg)
             for arg in args
         )
         return n.Property(word(name), tuple(values), span=self.span(tree))

@@ -224,6 +224,10 @@ class Resolution:
         if handler and source in self.program.migration_files:
             # The handlers of the program may change, and a migration must not.
             handler = handler if handler.root.span.source is source else None
+        imports = self.program.imports
+        if handler and name in BUILTINS and source in imports.libraries:
+            # A library must not lose a builtin to the program that uses it.
+            handler = handler if imports.sees(source, handler.root.span.source) else None
         builtin = self._builtin(name, args, handler)
         if builtin is not None and (builtin.pipe or not call.piped):
             return BuiltinCall(builtin)

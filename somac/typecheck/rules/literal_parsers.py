@@ -93,6 +93,10 @@ def _zone(_name: str, zone: Any) -> None:
     zone_of(str(zone))
 
 
+def _zone_or_locale(name: str, given: Any) -> None:
+    _zone(name, given.get("zone", "UTC") if type(given) is dict else given)
+
+
 def _time(name: str, time: Any) -> None:
     if type(time) is str and not (parse_date(time) or parse_datetime(time)):
         examples = '"2030-05-01" or "2030-05-01T14:30:00Z"'
@@ -222,7 +226,7 @@ PARSERS: dict[str, dict[int, Parser]] = {
     "format_time": {1: _zone, 2: _time_format},
     "parse_time": {1: _zone, 2: _readable_time_format},
     "new_form": {2: _zone},
-    "display": {1: _zone},
+    "display": {1: _zone_or_locale},
     "decimal": {0: _decimal, 1: _places, 2: lambda name, rounding: _places(name, 0, rounding)},
     "round": {1: _places},
     "to_int": {1: _base},

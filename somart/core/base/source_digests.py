@@ -5,13 +5,15 @@ import os
 from pathlib import Path
 
 SOURCE_SUFFIX = ".cell"
+CATALOGUE_SUFFIX = ".po"
 
 
 def digest_of(path: str | Path) -> str | None:
-    """Return the digest of a file's content, or of the names of a folder's source files."""
+    """Return the digest of a file's content, or of the names of a program's files in a folder."""
     try:
         if os.path.isdir(path):
-            names = b"\0".join(os.fsencode(file.name) for file in sources_in(Path(path)))
+            files = [*sources_in(Path(path)), *sorted(Path(path).glob(f"*{CATALOGUE_SUFFIX}"))]
+            names = b"\0".join(os.fsencode(file.name) for file in files)
             return f"folder {hashlib.sha256(names).hexdigest()}"
         if not os.path.isfile(path):  # reading a pipe would consume it
             return None

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from ..base.lazy_dataclass import Frozen
 from ..values.scalars import JSON_NATIVE, SPELLINGS, Scalar
+lazy from .catalogues import Catalogue
 
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _WORD = re.compile(rf'[A-Za-z_][\w.]*|[<>(),?]|\[(?:{_STRING}|[^\]"])*\]')
@@ -216,7 +217,8 @@ class StoredTypes(Frozen):
     edition: keys and values were stored unconverted, and an untyped slot parsed Strings of JSON.
     The `unchecked_sums` of such a schema were only documentation.
 
-    `labels` and `multiline` describe members on a page, by `Type.member`. No schema stores them.
+    `labels`, `multiline` and `currencies` describe members on a page, by `Type.member`, and the
+    `catalogues` translate them, by language tag. No schema stores these.
     """
 
     records: Mapping[str, StoredRecord] = field(default_factory=dict)
@@ -228,6 +230,8 @@ class StoredTypes(Frozen):
     wire: Mapping[str, WireOptions] | None = None
     labels: Mapping[str, str] = field(default_factory=dict, compare=False)
     multiline: tuple[str, ...] = field(default=(), compare=False)
+    currencies: Mapping[str, str] = field(default_factory=dict, compare=False)
+    catalogues: Mapping[str, Catalogue] = field(default_factory=dict, compare=False)
 
     @property
     def streams_files(self) -> bool:

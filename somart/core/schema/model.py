@@ -31,7 +31,14 @@ _OMITTED |= {"ttl", "expires_existing", "constraints", "rules", "declarations", 
 _OMITTED |= {"conditions", "has_secrets", "access", "is_streamed", "is_form", "not_secret"}
 _OMITTED |= {"accepts_edit", "equivalents"}
 """Members that are written only if they are set, which a program's stored digest relies on."""
-_NOT_STORED = {"converted_records", "rekeyed_runs", "labels", "multiline"}
+_NOT_STORED = {
+    "converted_records",
+    "rekeyed_runs",
+    "labels",
+    "multiline",
+    "currencies",
+    "catalogues",
+}
 """Members that matter only in the schema of the program that reads the data."""
 
 

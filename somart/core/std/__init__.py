@@ -241,20 +241,27 @@ from .times.time_format import format_time, parse_time
 from .typed_json import typed_from_json
 from .web.authentication import check_password, hash_password, sign_in, sign_out
 from .web.connections import link, subscribe, ws_connect, ws_send
+from .web.display import (
+    currency_in,
+    display,
+    display_cell,
+    localize_field,
+    typed_display,
+    typed_display_cell,
+)
 from .web.forms import (
     bind_form,
-    display,
     error_code,
     hidden_fields,
     new_form,
     typed_bind_form,
-    typed_display,
     typed_new_form,
     with_error,
 )
 from .web.rate_limits import reset_rate_limit
 from .web.responses import html, redirect, redirect_after, response, sse
 from .web.tokens import issue_token
+from .web.translation import preferred_language, translate, typed_translate
 from .workflow_runs import hand_over
 
 # Aliases.

@@ -27,6 +27,7 @@ from ..model.stored_types import (
 from ..model.wire_form import WireForm
 from .slots.file_store import loaded
 from .stored_callers import StoredCallers
+lazy from ..model.catalogues import Catalogue
 lazy from .cell import Cell
 
 
@@ -72,6 +73,8 @@ class ProgramSpec:
     exposure: Exposure = field(default_factory=Exposure)
     comments: Mapping[str, str] = field(default_factory=dict)
     """The doc comments for OpenAPI, by `Cell`, `Cell.handler`, `Type` and `Type.field`."""
+    catalogues: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    """The arguments of each `Catalogue`, by its language tag in lower case."""
     has_external_calls: bool = False
     """Whether it has anything that a test double can replace."""
     state_rules: tuple[tuple[str, str, tuple[str, ...]], ...] = ()
@@ -124,6 +127,8 @@ class ProgramSpec:
             wire=facts.wire_options,
             labels=facts.labels,
             multiline=facts.multiline,
+            currencies=facts.currencies,
+            catalogues={tag: Catalogue(**content) for tag, content in self.catalogues.items()},
         )
 
     def _fields(self, record: str, fields: tuple[tuple[str, str], ...]) -> tuple[StoredField, ...]:

@@ -2,15 +2,18 @@
 
 import re
 from collections.abc import Iterable, Mapping
-from datetime import datetime
+from datetime import UTC, datetime, tzinfo
 from decimal import Decimal
 from difflib import get_close_matches
+from functools import cached_property
 
 from ..base.lazy_pattern import lazy_pattern
-from ..model.time_zones import instant_of, zone_of
+from ..model.time_zones import UnknownZone, instant_of, zone_of
 from ..values import Value
 from ..values.dates import datetime_text
 from ..values.decimals import PATTERN
+from ..values.number_notation import NumberNotation
+from ..values.scalars import NUMBERS
 from .constraints import ConstrainedType
 from .declared_types import (
     ANYTHING,
@@ -31,7 +34,9 @@ ZONE_FIELD = "_timezone"
 """Names the zone of a form's `datetime-local` controls, which send no offset."""
 SEEN_FIELD = "_seen"
 """Has a digest of each field as an edit page has shown it (see `form_merge.py`)."""
-_OWN_FIELDS = (ZONE_FIELD, SEEN_FIELD, "_key", "_charset_")
+NOTATION_FIELD = "_notation"
+"""Stands beside each control for a number that Soma has drawn, with a sample of its notation."""
+_OWN_FIELDS = (ZONE_FIELD, NOTATION_FIELD, SEEN_FIELD, "_key", "_charset_")
 _LOCAL_TIME = lazy_pattern(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?", re.ASCII)
 _KEY = lazy_pattern(r"\[([^\[\]]*+)\]")
 _INT_DIGITS = 30
@@ -49,19 +54,52 @@ def item_type(kind: Type) -> Type:
     return kind.base.item if isinstance(kind.base, ListType) else kind
 
 
-def zone_in(form: Form) -> str:
-    """Return the name of a form's time zone."""
-    zone = form.get(ZONE_FIELD, [""])[-1]
-    return zone[:LONGEST_NAME] if zone and type(zone) is str else "UTC"
+class Conventions:
+    """The zone and the notation of a form's texts. A handwritten form has no `numbers`."""
+
+    def __init__(self, zone_name: str = "UTC", numbers: NumberNotation | None = None) -> None:
+        self.zone_name = zone_name
+        self.numbers = numbers
+
+    @classmethod
+    def of(cls, form: Form) -> Conventions:
+        """Return those that a submission names."""
+        zone = form.get(ZONE_FIELD, [""])[-1]
+        zone_name = zone[:LONGEST_NAME] if zone and type(zone) is str else "UTC"
+        samples = dict.fromkeys(x for x in form.get(NOTATION_FIELD, ()) if type(x) is str)
+        if not samples:
+            return cls(zone_name)
+        notations = list(map(NumberNotation.of_sample, samples))
+        signs = {notation.currency_sign for notation in notations} - {""}
+        # Among several currencies, a typed sign might be that of another control.
+        sign = signs.pop() if len(signs) == 1 else ""
+        return cls(zone_name, notations[0]._replace(currency_sign=sign))
+
+    @cached_property
+    def zone(self) -> tzinfo:
+        try:
+            return zone_of(self.zone_name)
+        except UnknownZone:  # reading a changed time then fails at its field
+            return UTC
 
 
-def normalized(kind: Type, word: str, zone: str) -> str:
+NEUTRAL_CONVENTIONS = Conventions()
+
+
+def is_number(kind: Type) -> bool:
+    return kind.base.name in NUMBERS
+
+
+def normalized(kind: Type, word: str, conventions: Conventions) -> str:
     """Return the text of a control as the codec of a scalar reads it."""
     if is_string(kind) or type(kind.base) is Type:
         rules = constrained(kind)
         is_email = rules is not None and "email" in dict(rules.constraints)
         return word.strip() if is_email else word.replace("\r\n", "\n")
     word = word.strip()
+    if word and conventions.numbers and is_number(kind):
+        # The codec must reject a text such as a German `12.50`, although it could read it.
+        word = conventions.numbers.read(word) or f"{word}?"
     if isinstance(kind.base, IntType) and "e" in word.lower() and re.fullmatch(PATTERN, word):
         number = Decimal(word)  # a `number` control sends `1e3` as it was typed
         return (
@@ -70,7 +108,7 @@ def normalized(kind: Type, word: str, zone: str) -> str:
     if kind.base.name == "DateTime" and _LOCAL_TIME.fullmatch(word):
         try:
             local = datetime.fromisoformat(word)
-            instant = instant_of(local, place := zone_of(zone))
+            instant = instant_of(local, place := zone_of(conventions.zone_name))
             is_skipped = instant.astimezone(place).replace(tzinfo=None) != local
             return word if is_skipped else datetime_text(instant)
         except ValueError, OverflowError:  # the codec rejects the word
@@ -93,23 +131,27 @@ def is_readable(kind: Type, word: Value) -> bool:
 
 
 def adapted(form: Form, params: Iterable[tuple[str, Type]]) -> Form:
-    """Return a form for parameters other than `Form<T>`. Only what they would reject changes."""
+    """Return a form for parameters other than `Form<T>`.
+
+    Only what they would reject changes, and the numbers of a form that names its notation.
+    """
     params = list(params)
     declared = _merged([dict(params), *(_members(kind) for _, kind in params)])
     is_open = any(_takes_any_field(kind.base) for _, kind in params)
     dropped = () if is_open else _undeclared_controls(form, declared)
-    zone, result = zone_in(form), type(form)()
+    conventions, result = Conventions.of(form), type(form)()
     for name, values in form.items():
         if name not in dropped:
             kind = _control_type(declared, name)
-            result[name] = [_repaired(kind, value, zone) for value in values]
+            result[name] = [_repaired(kind, value, conventions) for value in values]
     return result
 
 
-def _repaired(kind: Type, value: Value, zone: str) -> Value:
-    if type(value) is not str or (word := normalized(kind, value, zone)) == value:
+def _repaired(kind: Type, value: Value, conventions: Conventions) -> Value:
+    if type(value) is not str or (word := normalized(kind, value, conventions)) == value:
         return value
-    return value if is_readable(kind, value) else word
+    is_local = conventions.numbers is not None and is_number(kind)
+    return value if not is_local and is_readable(kind, value) else word
 
 
 def _takes_any_field(base: Type) -> bool:

@@ -1,13 +1,10 @@
 """Decides which stored values an edit form keeps (design/web-pages.md)."""
 
 from collections.abc import Container
-from datetime import UTC, tzinfo
-from functools import cached_property
 
 from ..base.secret_text import is_secret_field
-from ..model.time_zones import UnknownZone, zone_of
 from ..values import Value
-from .browser_controls import as_browsers_send, item_type, normalized, zone_in
+from .browser_controls import Conventions, as_browsers_send, item_type, normalized
 from .declared_types import BoolType, ListType, RecordType, is_file
 from .form_controls import Control, control_name, controls_of
 from .form_values import Fields, shown_texts, shown_values
@@ -33,14 +30,7 @@ class Binding:
         removed = [name for name in form.get(REMOVE_FIELD, ()) if type(name) is str]
         self.removed = set(map(unversioned, removed))
         self._versions = sent_versions([*form, *removed])
-        self.zone_name = zone_in(form)
-
-    @cached_property
-    def zone(self) -> tzinfo:
-        try:
-            return zone_of(self.zone_name)
-        except UnknownZone:  # reading a changed time then fails at its field
-            return UTC
+        self.conventions = Conventions.of(form)
 
     def is_stale(self, control: Control, stored: Value) -> bool:
         """Return whether the submitted positions of a List may mean other files than the stored."""
@@ -83,7 +73,7 @@ class Binding:
             return False
         if not control.can_prefill:
             return not any(sent)
-        base, shown = control.type.base, shown_texts(control, stored, self.zone)
+        base, shown = control.type.base, shown_texts(control, stored, self.conventions)
         if isinstance(base, ListType):
             before = [self._as_read(control, word) for word in shown if word]
             after = [self._as_read(control, word) for word in sent if word]
@@ -98,7 +88,7 @@ class Binding:
         return self._as_read(control, sent[-1]) in (word, word.removeprefix("\n"))
 
     def _as_read(self, control: Control, word: str) -> str:
-        return as_browsers_send(normalized(item_type(control.type), word, self.zone_name))
+        return as_browsers_send(normalized(item_type(control.type), word, self.conventions))
 
     def is_record_untouched(self, parent: Control, form: Form, stored: Value) -> bool:
         """Return the same for a nested record. The page shows an absent one with its defaults."""

@@ -34,6 +34,8 @@ def _described(record: RecordType, control: Control) -> dict[str, Value]:
         "minimum": rules.get("ge") or rules.get("gt") or rules.get("min_length"),
         "maximum": rules.get("le") or rules.get("lt"),
         "step": _step(item),
+        "currency": record.types.currencies.get(f"{record.full_name}.{control.field}"),
+        "currency_sign": None,
         "label": field_label(record, control.field),
         "kind": _kind(record, control),
         "required": _is_required(record, control),

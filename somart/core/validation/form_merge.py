@@ -11,12 +11,11 @@ and a variant.
 
 from collections.abc import Iterator
 from contextlib import suppress
-from datetime import tzinfo
 from hashlib import sha256
 from urllib.parse import parse_qsl, urlencode
 
 from ..values import Value, text
-from .browser_controls import as_browsers_send, item_type, normalized
+from .browser_controls import Conventions, as_browsers_send, item_type, normalized
 from .declared_types import RecordType
 from .form_binding import UNBOUND, Binding, is_sent_as_subform, nested_form, stored_field
 from .form_controls import Control, controls_of
@@ -31,11 +30,11 @@ from .sum_types import SumType
 _DIGEST_LENGTH = 12
 
 
-def seen_digests(record: RecordType, stored: Fields, zone: tzinfo, zone_name: str) -> str:
+def seen_digests(record: RecordType, stored: Fields, conventions: Conventions) -> str:
     """Return the value of `_seen` for a page that shows a row."""
     return urlencode(
         [
-            (control.name, _digest(control, _as_sent(control, value, zone), zone_name))
+            (control.name, _digest(control, _as_sent(control, value, conventions), conventions))
             for control, value in _merged_fields(record, stored, None)
         ]
     )
@@ -87,15 +86,17 @@ class Merge:
         self, record: RecordType, control: Control, sent: list[Value], stored: Value
     ) -> list[Value]:
         binding, seen = self._binding, self._seen[control.name]
-        current = _as_sent(control, stored, binding.zone)
-        mine, theirs = (_digest(control, each, binding.zone_name) for each in (sent, current))
+        current = _as_sent(control, stored, binding.conventions)
+        mine, theirs = (_digest(control, each, binding.conventions) for each in (sent, current))
         is_on_page = sent or control.is_list or unsent_control(control.type) is not None
         if theirs in (seen, mine) or not is_on_page:
             return sent
         if mine == seen and not binding.removes_from(control):
             binding.forget_versions(control)
             return current
-        self.conflicts[control.name] = conflict(_summary(record, control, stored, binding.zone))
+        self.conflicts[control.name] = conflict(
+            _summary(record, control, stored, binding.conventions)
+        )
         return sent
 
 
@@ -103,73 +104,77 @@ def _is_merged(control: Control, sent: list[Value]) -> bool:
     return control.record is not None or control.can_prefill or is_sent_as_subform(control, sent)
 
 
-def _as_sent(control: Control, value: Value, zone: tzinfo) -> list[Value]:
+def _as_sent(control: Control, value: Value, conventions: Conventions) -> list[Value]:
     """Return what a browser sends for the untouched controls of a value, as in a grouped form."""
     if control.subform:
-        (form,) = _as_sent(control.as_subform, subform_value(control.type, value), zone)
+        (form,) = _as_sent(control.as_subform, subform_value(control.type, value), conventions)
         form.setdefault(marker_of(control.subform), [""])
         return [form]
     if (record := control.record) is None:
-        return list(shown_texts(control, value, zone))
+        return list(shown_texts(control, value, conventions))
     if control.is_list:
         rows = enumerate(items_of(control, value))
-        parts = {str(at): _as_sent(control.row(at), row, zone) for at, row in rows}
+        parts = {str(at): _as_sent(control.row(at), row, conventions) for at, row in rows}
     else:
         shown, inner = shown_values(record, value), controls_of(record, control)
-        parts = {part.wire_name: _as_sent(part, shown.get(part.field), zone) for part in inner}
+        parts = {
+            part.wire_name: _as_sent(part, shown.get(part.field), conventions) for part in inner
+        }
     return [Form((name, sent) for name, sent in parts.items() if sent)]
 
 
-def _digest(control: Control, sent: list[Value], zone: str) -> str:
-    return sha256(ascii(_meaning(control, sent, zone)).encode()).hexdigest()[:_DIGEST_LENGTH]
+def _digest(control: Control, sent: list[Value], conventions: Conventions) -> str:
+    return sha256(ascii(_meaning(control, sent, conventions)).encode()).hexdigest()[:_DIGEST_LENGTH]
 
 
-def _meaning(control: Control, sent: list[Value], zone: str) -> list[Value]:
+def _meaning(control: Control, sent: list[Value], conventions: Conventions) -> list[Value]:
     """Return what was entered, apart from its spelling. Empty controls and rows give nothing."""
     if is_sent_as_subform(control, sent):
         control = control.as_subform
     if (record := control.record) is None:
-        words = [word for value in sent if (word := _word(control, value, zone))]
+        words = [word for value in sent if (word := _word(control, value, conventions))]
         # A selection is sent in the order of its options.
         return sorted(words) if isinstance(item_type(control.type).base, SumType) else words
     if not control.is_list:
         form, inner = grouped(nested_form(sent), record.by_wire_name), controls_of(record, control)
-        parts = [_meaning(part, form.get(part.wire_name, []), zone) for part in inner]
+        parts = [_meaning(part, form.get(part.wire_name, []), conventions) for part in inner]
         return parts if any(parts) else []
     try:
         rows = listed_items(grouped(nested_form(sent)))
     except TypeMismatch:
         return ["unreadable"]
-    return [row for at, values in rows if (row := _meaning(control.row(at), values, zone))]
+    return [row for at, values in rows if (row := _meaning(control.row(at), values, conventions))]
 
 
-def _word(control: Control, value: Value, zone: str) -> str:
+def _word(control: Control, value: Value, conventions: Conventions) -> str:
     if type(value) is not str or not control.can_prefill:
         return "entered" if value else ""
     item = item_type(control.type)
     # HTML drops a line break that directly follows `<textarea>`.
-    word = as_browsers_send(normalized(item, value, zone)).lstrip("\n")
+    word = as_browsers_send(normalized(item, value, conventions)).lstrip("\n")
     with suppress(TypeMismatch):
         word = text(item.base.read(word)) if word else ""
     return "" if word == "false" and unsent_control(control.type) is False else word
 
 
-def _summary(record: RecordType, control: Control, value: Value, zone: tzinfo) -> str:
+def _summary(record: RecordType, control: Control, value: Value, conventions: Conventions) -> str:
     """Return a stored value for the message of a conflict."""
     if control.subform:
         values = subform_value(control.type, value) or {}
         members = controls_of(control.subform, control.as_subform)
-        texts = (_summary(control.subform, x, values.get(x.field), zone) for x in members)
+        texts = (_summary(control.subform, x, values.get(x.field), conventions) for x in members)
         return ", ".join(filter(None, texts))
     if (inner := control.record) is None:
         choices = description(record, control)["choices"]
         labels = {choice["value"]: choice["label"] for choice in choices}
         if type(value) is bool:
             return "Yes" if value else "No"
-        return ", ".join(labels.get(word, word) for word in shown_texts(control, value, zone))
+        return ", ".join(
+            labels.get(word, word) for word in shown_texts(control, value, conventions)
+        )
     if control.is_list:
         rows = enumerate(items_of(control, value))
-        return "; ".join(_summary(record, control.row(at), row, zone) for at, row in rows)
+        return "; ".join(_summary(record, control.row(at), row, conventions) for at, row in rows)
     fields = controls_of(inner, control) if type(value) is dict else ()
-    shown = ((x.field, _summary(inner, x, value.get(x.field), zone)) for x in fields)
+    shown = ((x.field, _summary(inner, x, value.get(x.field), conventions)) for x in fields)
     return ", ".join(f"{field_label(inner, x)} {part}" for x, part in shown if part)

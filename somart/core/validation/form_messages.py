@@ -8,9 +8,10 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from ..values import Value
+from ..values.number_notation import NumberNotation
 from .browser_controls import constrained, is_readable, item_type
 from .constraints import size_limit, unconstrained
-from .declared_types import ListType, Type, is_binary
+from .declared_types import IntType, ListType, Type, is_binary
 from .forms import DISCARDED, read_field
 from .mismatch import TypeMismatch
 from .sum_types import SumType
@@ -48,6 +49,7 @@ _PLACES = {
     "1": "Enter at most {} decimal place.",
     "": "Enter at most {} decimal places.",
 }
+_EXAMPLES: dict[str | None, str] = {"0": "1234", "1": "1234.5"}
 _LENGTHS = {"min_length": "at least", "max_length": "at most"}
 _UNITS = {"String": ("Enter", "character"), "Bytes": ("Choose a file of", "byte")}
 
@@ -73,6 +75,28 @@ def error_for(kind: Type, entered: Sequence[Value]) -> FormError:
     return unmet_constraint(kind, value) or INVALID
 
 
+def notation_error(kind: Type, typed: str, numbers: NumberNotation) -> FormError | None:
+    """Describe a number that is not written in a page's notation, or has too many places.
+
+    Zeros count as places, because `1.200` may have been meant as 1200.
+    """
+    rules = constrained(kind)
+    places = dict(rules.constraints).get("places") if rules else None
+    digits = numbers.read(typed)
+    typed_places = len(digits.lower().partition("e")[0].partition(".")[2]) if digits else 0
+    if isinstance(kind.base, IntType):
+        is_whole = digits is not None and (typed_places == 0 or "e" in digits.lower())
+        return None if is_whole else INVALID._replace(message=_BY_TYPE["Int"])
+    if digits is None:
+        example = numbers.grouped(_EXAMPLES.get(places, "1234.50"))
+        return INVALID._replace(message=f"Enter a number such as {example}.")
+    return _places_error(places) if places and typed_places > int(places) else None
+
+
+def _places_error(places: str) -> FormError:
+    return FormError("places", _PLACES.get(places, _PLACES[""]).format(places))
+
+
 def unmet_constraint(kind: Type, value: Value) -> FormError | None:
     """Describe the first of a type's own constraints that a value violates."""
     if (rules := constrained(kind)) is None:
@@ -83,7 +107,7 @@ def unmet_constraint(kind: Type, value: Value) -> FormError | None:
         if name == "max_size":
             return _size_error(argument)
         if name == "places":
-            return FormError(name, _PLACES.get(argument, _PLACES[""]).format(argument))
+            return _places_error(argument)
         if name not in _LENGTHS:
             return FormError(name, _BY_CONSTRAINT[name].format(argument))
         verb, unit = _UNITS.get(kind.base.name, ("Choose", "item"))

@@ -8,7 +8,15 @@ from typing import NamedTuple
 
 from ..model.stored_types import SUBMISSION
 from ..values import Value, Variant, text
-from .browser_controls import SEEN_FIELD, ZONE_FIELD, is_readable, item_type, normalized
+from .browser_controls import (
+    NOTATION_FIELD,
+    SEEN_FIELD,
+    ZONE_FIELD,
+    is_number,
+    is_readable,
+    item_type,
+    normalized,
+)
 from .constraints import unconstrained
 from .declared_types import WITHIN, ListType, RecordType, Type, is_file, is_string, json_in
 from .form_binding import (
@@ -30,6 +38,7 @@ from .form_messages import (
     STALE,
     FormError,
     error_for,
+    notation_error,
     unmet_constraint,
 )
 from .form_values import (
@@ -69,9 +78,17 @@ class _Outcome(NamedTuple):
 
 def submitted_form(record: RecordType, form: Form) -> Fields:
     """Return the `Form<T>` of a submission, whose undeclared fields are ignored."""
-    declared = {*record.by_wire_name, ZONE_FIELD, SEEN_FIELD, REMOVE_FIELD}
+    declared = {*record.by_wire_name, ZONE_FIELD, NOTATION_FIELD, SEEN_FIELD, REMOVE_FIELD}
     sent = {name: form[name] for name in form if name in declared or outer_name(name) in declared}
     return _read_form(record, form, UNBOUND, {"sent": sent})
+
+
+def with_default_notation(record: RecordType, form: Fields, samples: list[str]) -> Fields:
+    """Read a submission again with these values of `_notation`, if no page has described it."""
+    match form.get(SUBMISSION):
+        case {"sent": dict(sent)} if NOTATION_FIELD not in sent and SEEN_FIELD not in sent:
+            return submitted_form(record, Form({**sent, NOTATION_FIELD: list(samples)}))
+    return form
 
 
 def bound_form(record: RecordType, form: Fields, stored: Fields) -> Fields:
@@ -91,7 +108,7 @@ def _read_form(record: RecordType, form: Form, stored: Value, submission: Value)
     if seen and stored is not UNBOUND:
         plain = merge.form(record, plain, stored, None)
         # The next page shows every change or its conflict, so the user has then seen the row.
-        seen = seen_digests(record, stored, binding.zone, binding.zone_name)
+        seen = seen_digests(record, stored, binding.conventions)
     reader = _SubmissionReader(binding, merge.conflicts, is_edit=bool(seen))
     value, fields, is_valid = reader.record(record, plain, None, True, stored)
     removals = _sent_strings(form, REMOVE_FIELD) if stored is UNBOUND else reader.removed_rows
@@ -115,7 +132,7 @@ class _SubmissionReader:
     """
 
     def __init__(self, binding: Binding, conflicts: Mapping[str, FormError], is_edit: bool) -> None:
-        self._zone = binding.zone_name
+        self._conventions = binding.conventions
         self._binding = binding
         self._conflicts = conflicts
         self._is_edit = is_edit
@@ -154,7 +171,7 @@ class _SubmissionReader:
             if not control.subform:
                 return outcome
             shown = record.defaults.get(control.field) if stored is UNBOUND else stored
-            shows = with_stored_parts(outcome.shows, control, shown, self._binding.zone)
+            shows = with_stored_parts(outcome.shows, control, shown, self._conventions)
             return outcome._replace(shows=shows)
         if control.is_list:
             label = field_label(record, control.field)
@@ -173,11 +190,13 @@ class _SubmissionReader:
         """Read a field that has one `FormField`."""
         texts = _texts(control.type, sent)
         if conflict := self._conflicts.get(control.name):
-            return _Outcome(None, field_value(record, control, texts, stored, conflict), False)
+            shows = field_value(record, control, texts, stored, self._conventions, conflict)
+            return _Outcome(None, shows, False)
         if is_read and stored is not UNBOUND:
             return self._edited(record, control, sent, stored)
         value, error = self._control(record, control.field, sent) if is_read else (_OMITTED, None)
-        return _Outcome(value, field_value(record, control, texts, stored, error), error is None)
+        shows = field_value(record, control, texts, stored, self._conventions, error)
+        return _Outcome(value, shows, error is None)
 
     def _subform(
         self, record: RecordType, control: Control, form: Form, is_used: bool, stored: Value
@@ -189,8 +208,8 @@ class _SubmissionReader:
         error = self._conflicts.get(control.name)
         if isinstance(value, FormError):
             error = error or value
-        field = with_parts(field_value(record, control, [], None, error), control, shows)
-        return _Outcome(value, field, is_valid and error is None)
+        field = field_value(record, control, [], None, self._conventions, error)
+        return _Outcome(value, with_parts(field, control, shows), is_valid and error is None)
 
     def _entries(
         self, record: RecordType, control: Control, form: Form, is_used: bool, stored: Value
@@ -253,7 +272,7 @@ class _SubmissionReader:
         row = control.record
         assert row is not None
         if self._binding.is_stale(control, stored):
-            current = filled_rows(control, row, stored, self._binding.zone)
+            current = filled_rows(control, row, stored, self._conventions)
             return self._rejected(label, STALE, current)
         version = list_version(control, stored)
         old_rows = dict(enumerate(stored)) if type(stored) is list else {}
@@ -291,12 +310,13 @@ class _SubmissionReader:
         """Read a field that is not a record, and that has a stored value."""
         kind, binding = control.type, self._binding
         if binding.is_stale(control, stored):
-            return _Outcome(None, field_value(record, control, [], stored, STALE), False)
+            shows = field_value(record, control, [], stored, self._conventions, STALE)
+            return _Outcome(None, shows, False)
         kept, texts = binding.remaining(control, stored), _texts(kind, sent)
         has_value = kept is not UNBOUND and (kept is not None or kind.optional)
         if has_value and binding.is_untouched(control, sent, kept):
             value, error = _validated(kind, kept)
-            texts = texts or shown_texts(control, kept, binding.zone)
+            texts = texts or shown_texts(control, kept, self._conventions)
         elif type(kept) is list and is_file(kind):
             value, error = _with_uploads(kind, kept, _values(kind, sent))
         elif binding.erases_secret(control, sent, kept):
@@ -309,15 +329,19 @@ class _SubmissionReader:
                 error = REQUIRED
         else:
             value, error = self._control(record, control.field, sent)
-        shows = field_value(record, control, texts, stored, error, binding.removed)
+        shows = field_value(
+            record, control, texts, stored, self._conventions, error, binding.removed
+        )
         return _Outcome(value, shows, error is None)
 
     def _control(self, record: RecordType, field: str, sent: list[Value]) -> _Reading:
         """Return the value of a field that is not a record, or its error."""
         kind = record.fields[field]
         item, is_list = item_type(kind), isinstance(kind.base, ListType)
+        if error := self._notation_error(item, _values(kind, sent) if is_list else sent[-1:]):
+            return None, error
         entered = [
-            normalized(item, value, self._zone) if type(value) is str else value
+            normalized(item, value, self._conventions) if type(value) is str else value
             for value in _values(kind, sent)
         ]
         entered = [value for value in entered if value != ""] if is_list else entered
@@ -335,6 +359,13 @@ class _SubmissionReader:
             return _converted(kind, entered), None
         except TypeMismatch:
             return None, error_for(kind, entered)
+
+    def _notation_error(self, item: Type, sent: list[Value]) -> FormError | None:
+        numbers = self._conventions.numbers
+        if numbers is None or not is_number(item):
+            return None
+        typed = (word for word in sent if type(word) is str and word.strip())
+        return next(filter(None, (notation_error(item, word, numbers) for word in typed)), None)
 
 
 def _lacks_keys(value: Fields, entries: list[Fields], stored: Value) -> bool:

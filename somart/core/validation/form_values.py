@@ -5,12 +5,12 @@ See design/web-pages.md.
 
 from collections.abc import Container, Iterator, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime, tzinfo
+from datetime import datetime
 
 from ..model.stored_types import HIDDEN, SUBMISSION
 from ..values import Value, text
 from ..values.dates import parse_datetime
-from .browser_controls import item_type
+from .browser_controls import NEUTRAL_CONVENTIONS, Conventions, is_number, item_type
 from .declared_types import RESULT, WITHIN, BoolType, RecordType, Type, is_file
 from .form_controls import Control, control_name, controls_of, nested_record
 from .form_descriptions import description, field_label
@@ -57,6 +57,7 @@ def field_value(
     control: Control,
     texts: list[str],
     stored: Value,
+    conventions: Conventions,
     error: FormError | None = None,
     removed: Container[str] = (),
 ) -> Fields:
@@ -75,6 +76,8 @@ def field_value(
     field["files"] = list(_stored_files(control, stored, removed))
     field["parts"] = []
     field |= description(record, control)
+    numbers = conventions.numbers if field["kind"] == "number" else None
+    field["notation"] = numbers.sample if numbers else None
     is_kept_unshown = control.is_write_only and type(stored) in (str, bytes, dict, list) and stored
     if control.is_in_optional_group or is_kept_unshown:
         field["required"] = False
@@ -98,7 +101,10 @@ def as_declared(kind: Type, stored: Value) -> Value:
 
 
 def filled_form(
-    record: RecordType, values: Fields, zone: tzinfo = UTC, sent: Fields | None = None
+    record: RecordType,
+    values: Fields,
+    conventions: Conventions = NEUTRAL_CONVENTIONS,
+    sent: Fields | None = None,
 ) -> Fields:
     """Return a form without errors that shows `values`. If valid, they are its `value`.
 
@@ -109,7 +115,7 @@ def filled_form(
     except TypeMismatch:
         value = None
     submission = {"omitted": list(_omitted(record, values if sent is None else sent, None))}
-    return form_value(value, _filled_fields(record, values, None, zone), [], submission)
+    return form_value(value, _filled_fields(record, values, None, conventions), [], submission)
 
 
 def _omitted(record: RecordType, given: Fields, parent: Control | None) -> Iterator[str]:
@@ -122,28 +128,31 @@ def _omitted(record: RecordType, given: Fields, parent: Control | None) -> Itera
 
 
 def _filled_fields(
-    record: RecordType, values: Value, parent: Control | None, zone: tzinfo
+    record: RecordType, values: Value, parent: Control | None, conventions: Conventions
 ) -> Fields:
     shown = shown_values(record, values)
     fields: Fields = {}
     for control in controls_of(record, parent):
         field, value = control.field, shown.get(control.field)
         if (inner := control.record) is None:
-            fields[field] = field_value(record, control, shown_texts(control, value, zone), value)
+            texts = shown_texts(control, value, conventions)
+            fields[field] = field_value(record, control, texts, value, conventions)
             if control.subform:
-                fields[field] = with_stored_parts(fields[field], control, value, zone)
+                fields[field] = with_stored_parts(fields[field], control, value, conventions)
         elif control.is_list:
-            fields[field] = filled_rows(control, inner, value, zone)
+            fields[field] = filled_rows(control, inner, value, conventions)
         else:
-            fields[field] = _filled_fields(inner, value, control, zone)
+            fields[field] = _filled_fields(inner, value, control, conventions)
     return fields
 
 
-def with_stored_parts(field: Fields, control: Control, stored: Value, zone: tzinfo) -> Fields:
+def with_stored_parts(
+    field: Fields, control: Control, stored: Value, conventions: Conventions
+) -> Fields:
     """Return the `FormField` of a control with the `parts` that show a stored value."""
     assert control.subform is not None
     values = subform_value(control.type, stored)
-    shows = _filled_fields(control.subform, values, control.as_subform, zone)
+    shows = _filled_fields(control.subform, values, control.as_subform, conventions)
     return with_parts(field, control, shows)
 
 
@@ -174,7 +183,7 @@ def _described_parts(record: RecordType, parent: Control | None, shows: Fields) 
         label = field_label(record, control.field)
         if control.record and control.is_list:
             rows = [_described_parts(control.record, control.row(0), row) for row in part]
-            unnamed = _filled_fields(control.record, None, None, UTC)
+            unnamed = _filled_fields(control.record, None, None, NEUTRAL_CONVENTIONS)
             blank = _described_parts(control.record, None, unnamed)
             part = {"kind": "rows", "name": control.name_in_row, "label": label}
             part |= {"rows": rows, "blank": blank}
@@ -185,11 +194,13 @@ def _described_parts(record: RecordType, parent: Control | None, shows: Fields) 
     return parts
 
 
-def filled_rows(control: Control, record: RecordType, stored: Value, zone: tzinfo) -> list[Fields]:
+def filled_rows(
+    control: Control, record: RecordType, stored: Value, conventions: Conventions
+) -> list[Fields]:
     """Return the fields that show a List of records."""
     version = list_version(control, stored)
     rows = enumerate(items_of(control, stored))
-    return [_filled_fields(record, row, control.row(at, version), zone) for at, row in rows]
+    return [_filled_fields(record, row, control.row(at, version), conventions) for at, row in rows]
 
 
 def shown_values(record: RecordType, values: Value) -> Fields:
@@ -204,18 +215,20 @@ def items_of(control: Control, value: Value) -> list[Value]:
     return value if control.is_list and type(value) is list else [value]
 
 
-def shown_texts(control: Control, value: Value, zone: tzinfo) -> list[str]:
+def shown_texts(control: Control, value: Value, conventions: Conventions) -> list[str]:
     """Return the texts with which a page shows a value."""
     if not control.can_prefill:
         return []
-    return [_text_of(control.type, item, zone) for item in items_of(control, value)]
+    return [_text_of(control.type, item, conventions) for item in items_of(control, value)]
 
 
-def _text_of(kind: Type, value: Value, zone: tzinfo) -> str:
+def _text_of(kind: Type, value: Value, conventions: Conventions) -> str:
     """Return a value as its control takes it. `datetime-local` is empty if it gets an offset."""
     shown = text(value)
+    if conventions.numbers and is_number(item_type(kind)):
+        return conventions.numbers.written(shown)
     if item_type(kind).base.name == "DateTime" and (exact := parse_datetime(shown)):
         with suppress(OverflowError):
-            local = datetime.fromisoformat(exact).astimezone(zone).replace(tzinfo=None)
+            local = datetime.fromisoformat(exact).astimezone(conventions.zone).replace(tzinfo=None)
             return local.isoformat(timespec="milliseconds").removesuffix(".000").removesuffix(":00")
     return shown

@@ -1,10 +1,10 @@
 """The call of a program's `[error_handler]`, which shapes its error responses."""
 
-import re
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 
 from ...errors import SomaError
+from ...model.catalogues import accepted_languages
 from ...validation.handler_signature import FieldError, ValidationError
 from ...validation.violations import ConstraintViolation
 from ...values import Value
@@ -20,7 +20,6 @@ _KINDS = {
     429: "rate_limited",
 }
 """The kinds of the server's own rejections, by status. All others are `bad_request`."""
-_LANGUAGE = re.compile(r"([a-z]{1,8}(?:-[a-z0-9]{1,8})*)(?:\s*;\s*q=([01](?:\.\d*)?))?", re.I)
 
 
 def error_details(
@@ -38,6 +37,7 @@ def error_details(
     detail = message = shown.get("error") or _message(error, default)
     if isinstance(error, SomaError) and client_message(error):
         detail = error.public_message if default.status < 500 else message
+    accepted = request.headers.get(b"accept-language", b"").decode("latin-1")
     return {
         "status": default.status,
         "kind": _kind(error, default.status),
@@ -50,7 +50,7 @@ def error_details(
         "value": error.value if isinstance(error, SomaError) else None,
         "method": request.method,
         "path": request.path,
-        "languages": _languages(request),
+        "languages": accepted_languages(accepted),
     }
 
 
@@ -89,15 +89,6 @@ def _coded_problems(error: Exception, blamed: Sequence[FieldError]) -> list[Valu
     else:
         reasons = [(problem.path, problem.reason) for problem in blamed]
     return [{"path": list(path), **reason.as_value()} for path, reason in reasons]
-
-
-def _languages(request: Request) -> list[str]:
-    """Return the languages that the client accepts, the preferred one first (RFC 9110, 12.5.4)."""
-    entries = request.headers.get(b"accept-language", b"").decode("latin-1").split(",")
-    matches = (_LANGUAGE.fullmatch(entry.strip()) for entry in entries)
-    weights = {match[1]: float(match[2] or 1) for match in matches if match}
-    accepted = [language for language, weight in weights.items() if weight > 0]
-    return sorted(accepted, key=lambda language: -weights[language])
 
 
 def _message(error: Exception, default: Response) -> str:

@@ -133,7 +133,7 @@
 
   /** Return the name of a row, such as `lines[0]`, with which those of its controls begin. */
   function rowName(row) {
-    const named = row.querySelector("[name]:not([name=_remove]), .ui-lookup");
+    const named = row.querySelector("[name]:not([name=_remove], [name=_notation]), .ui-lookup");
     const name = named?.name ?? named?.dataset.name ?? "";
     return row.dataset.added ?? name.slice(0, name.indexOf("]", listName(row.parentNode).length) + 1);
   }
@@ -147,7 +147,7 @@
     const name = listName(list);
     const numbers = rowsOf(list).map(other => parseInt(rowName(other).slice(name.length + 1)) + 1 || 0);
     row.dataset.added = `${name}[${Math.max(FIRST_NEW_ROW, ...numbers)}]`;
-    for (const input of all("[name]", row)) input.name = nestedName(row.dataset.added, input.name);
+    for (const input of all("[name]:not([name=_notation])", row)) input.name = nestedName(row.dataset.added, input.name);
     for (const { dataset } of all(".ui-lookup", row)) dataset.name = nestedName(row.dataset.added, dataset.name);
     for (const input of all("[required]", row)) input.required = false; // a blank row is left out
     template.before(row);
@@ -295,6 +295,14 @@
     }
   }
 
+  function hideOwnZones() {
+    for (const time of all("time:has(abbr)")) {
+      const [, sign, hours, minutes] = time.dateTime.match(/([+-])(\d\d):(\d\d)$/) ?? [];
+      const offset = (sign === "-" ? -1 : 1) * (60 * hours + Number(minutes));
+      time.querySelector("abbr").hidden = offset === -new Date(time.dateTime).getTimezoneOffset();
+    }
+  }
+
   // The row's button may delete it, and its neighbour then gets the focus.
   on("click", ".ui-actions :is(a, button)", button => {
     const row = button.closest("tr");
@@ -319,6 +327,7 @@
   fillFromFragment();
   watchForms();
   labelCells();
+  hideOwnZones();
   addEventListener("hashchange", fillFromFragment);
   addEventListener("load", placeFocus); // a browser moves the focus when it scrolls to the anchor
 })();

@@ -1,0 +1,86 @@
+"""Gives the page's locale to the texts and values in its body.
+
+title "Lease {id}"          →   title "{translate("Lease {id}", _view)}"
+Ui.link("Help", "/help")    →   Ui.link(translate("Help", _view), "/help")
+role: display(m.role)       →   role: display(m.role, _view)
+"""
+
+from dataclasses import replace
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import rewrite, walk
+from ..workflows import syntax as s
+from .cell_pages import CellPages
+from .syntax import VIEW, interpolated, names_in, placed
+
+_OWN_VIEW = "view"
+"""The variable by which a page's own code has its `PageView`."""
+
+
+def localized(pages: CellPages, page: n.Page) -> n.Page:
+    """Return a page whose shown parts use its view. What it computes for a route stays neutral."""
+
+    def shown(node: n.Node) -> n.Node:
+        match node:
+            case n.Call("display", (value,)) if not pages.types.handler(node.name):
+                return placed(replace(node, args=(value, n.Name(VIEW))), node.span)
+            case n.Call(name, (n.Str() as text, *rest)) if name == pages.ui("link").name:
+                return replace(node, args=(_translated(text), *rest)) if _has_words(text) else node
+        return node
+
+    def part(node: n.Node) -> n.Node:
+        match node:
+            case n.Heading(n.Str() as text):
+                return replace(node, value=_as_template(text))
+            case n.Button(text):
+                return replace(node, text=_as_template(text))
+            case n.Column(value=None):
+                return node
+            case n.Heading() | n.Column():
+                return rewrite(node, shown)
+        return node
+
+    def block(statements: n.Block) -> n.Block:
+        return replace(statements, statements=tuple(map(statement, statements.statements)))
+
+    def statement[S: n.Node](node: S) -> S:
+        match node:
+            case n.ExprStmt():
+                return rewrite(node, shown)
+            case n.If(_, then, n.Block() as otherwise):
+                return replace(node, then=block(then), otherwise=block(otherwise))
+            case n.If(_, then, otherwise):
+                return replace(node, then=block(then), otherwise=otherwise and statement(otherwise))
+        return node
+
+    body = block(rewrite(page.body, part))
+    if _uses_view(pages, page):
+        binding = placed(s.let(_OWN_VIEW, VIEW), page.body.span)
+        body = replace(body, statements=(binding, *body.statements))
+    return replace(page, body=body)
+
+
+def _uses_view(pages: CellPages, page: n.Page) -> bool:
+    """Return whether a page uses the name `view` without declaring it."""
+    if _OWN_VIEW not in names_in([page.body]) or pages.types.slot(n.Name(_OWN_VIEW), {}):
+        return False
+    nodes = list(walk(page))
+    declared = {x.name for x in nodes if isinstance(x, n.Param | n.Let | n.Binding)}
+    declared |= {x.row.name for x in nodes if isinstance(x, n.PageRows)}
+    declared |= {x.param for x in nodes if isinstance(x, n.Lambda)}
+    return n.Name(_OWN_VIEW) in nodes and _OWN_VIEW not in declared
+
+
+def _has_words(text: n.Str) -> bool:
+    return any(letter.isalpha() for part in text.parts if isinstance(part, str) for letter in part)
+
+
+def _translated(text: n.Str) -> n.Call:
+    return placed(replace(s.call("translate", text, VIEW), is_builtin=True), text.span)
+
+
+def _as_template(text: n.Str) -> n.Str:
+    """The library translates a fixed text, but cannot find the template of a short one."""
+    if not (_has_words(text) and any(isinstance(part, n.Hole) for part in text.parts)):
+        return text
+    return placed(interpolated([_translated(text)]), text.span)

@@ -1,0 +1,60 @@
+"""The builtins that translate texts, and that choose a language (design/web-pages.md)."""
+
+from collections.abc import Mapping
+
+from ...base.pacing import walked
+from ...errors import invalid_value, type_error
+from ...model.catalogues import accepted_languages, fallbacks, filled
+from ...ops import text
+from ...values import Value
+from .display import shown
+from .page_locale import catalogues_for, matched_translation, translation
+
+_Values = Mapping[str, tuple[str, Value, Value]]
+"""The declared type, the currency and the value of each placeholder."""
+_LONGEST_HEADER = 1000
+
+
+def translate(english: Value, *rest: Value) -> Value:
+    """Evaluate `translate` for texts that are no literals. Raises SomaError."""
+    if type(english) is not str or len(rest) not in (1, 3):
+        raise type_error("translate(text, locale) takes a String and a language or a Map")
+    if rest[1:]:
+        plural, count, locale = rest
+        return _counted(english, text(plural), count, locale)
+    (locale,) = rest
+    if not locale:
+        return english
+    return translation(english, locale) or matched_translation(english, locale) or english
+
+
+def typed_translate(values: _Values, template: str, *rest: Value) -> Value:
+    """Evaluate `translate` for a literal, whose interpolations have become placeholders."""
+    locale = rest[-1]
+    if rest[1:]:
+        translated = _counted(template, rest[0], rest[1], locale)
+    else:
+        translated = translation(template, locale) or template
+    texts = {name: text(shown(*value, locale, names_zone=True)) for name, value in values.items()}
+    return filled(translated, texts)
+
+
+def _counted(singular: str, plural: str, count: Value, locale: Value) -> str:
+    if type(count) is not int:
+        raise type_error("translate(text, plural, count, locale) takes an Int as its count")
+    forms = (catalogue.form_for(singular, count) for catalogue in catalogues_for(locale))
+    english = singular if abs(count) == 1 else plural
+    return next(filter(None, forms), None) or translation(english, locale) or english
+
+
+def preferred_language(header: Value, offered: Value, *_: Value) -> Value:
+    """Return the one of the `offered` languages that suits an `Accept-Language` best."""
+    if type(offered) is not list or not offered:
+        raise invalid_value("preferred_language(header, offered) needs at least one language")
+    forms = [(language, fallbacks(text(language))) for language in walked(offered)]
+    for accepted in accepted_languages(text(header or "")[:_LONGEST_HEADER]):
+        for tag in fallbacks(accepted):
+            fitting = [(len(tags), language) for language, tags in forms if tag in tags]
+            if fitting:
+                return min(fitting, key=lambda pair: pair[0])[1]
+    return offered[0]
