@@ -1,7 +1,7 @@
-"""A list page, embedded and on PostgreSQL, beside Django's `ListView`. Requires Linux.
+"""A list page, embedded, in German and on PostgreSQL, beside Django's `ListView`.
 
-Times are CPU milliseconds per request of a server and its database, with one client. Exit status:
-1 if a request fails, or if the tables of the services differ.
+Times are CPU milliseconds per request of a server and its database, with one client. Requires
+Linux. Exit status: 1 if a request fails, or if the tables of the services differ.
 """
 
 import argparse
@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 from random import Random
 from statistics import median
+from tempfile import TemporaryDirectory
 
 HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent), str(HERE.parent / "starter")]
@@ -31,6 +32,40 @@ QUERIES = {
     "First pages": [f"page={number}" for number in range(1, 5)],
     "Search": [f"q={word}" for word in WORDS],
 }
+IN_GERMAN = {
+    "{ name, menu": '{ name, language: "de", menu',
+    "places(2)": 'places(2), currency("EUR")',
+}
+"""The edits of parts.cell that give its German version."""
+GERMAN_WORDS = {
+    "Parts": "Teile",
+    "Tracking": "Verfolgung",
+    "Price": "Preis",
+    "Stock": "Bestand",
+    "Edit": "Bearbeiten",
+    "Delete": "Löschen",
+    "Untracked": "Keine",
+    "Lot": "Charge",
+    "Serial": "Seriennummer",
+}
+
+
+def write_german_program(folder):
+    source = (HERE / "parts.cell").read_text("utf-8")
+    for old, new in IN_GERMAN.items():
+        source = source.replace(old, new)
+    entries = (f'msgid "{english}"\nmsgstr "{word}"\n' for english, word in GERMAN_WORDS.items())
+    (folder / "locale").mkdir()
+    (folder / "locale/de.po").write_text("\n".join(entries), "utf-8")
+    (folder / "parts.cell").write_text(source, "utf-8")
+    return folder / "parts.cell"
+
+
+def in_english(cell):
+    """Return the text that a cell of the German page has on the others."""
+    for english, word in GERMAN_WORDS.items():
+        cell = cell.replace(word.encode(), english.encode())
+    return re.sub(",([0-9]+)\N{NO-BREAK SPACE}€".encode(), rb".\1", cell)
 
 
 def parts_of(org, size):
@@ -76,7 +111,7 @@ def cells_of(page):
     cells = [re.sub(rb"<.*?>", b"", cell) for cell in re.findall(rb"<td.*?</td>", page)]
     if len(cells) != PAGE_SIZE * 6:
         sys.exit(f"a page is not full: {page}")
-    return cells
+    return list(map(in_english, cells))
 
 
 def measure(contenders, paths, rounds):
@@ -99,12 +134,16 @@ def summary(rounds, contender, baseline):
     return times if contender is baseline else f"{times} ({ratio:.2f}×)"
 
 
-def start_contenders(rig, sizes):
+def start_contenders(rig, sizes, german):
     url = rig.database("django")
     node = rig.node([sys.executable, HERE / "peer_django.py", url], url)
     yield Contender(rig, "Django", node, sizes)
-    for title, url in (("Soma, embedded", None), ("Soma on PostgreSQL", rig.database("soma"))):
-        yield Contender(rig, title, rig.serve(HERE / "parts.cell", url), sizes)
+    for title, program, url in (
+        ("Soma, embedded", HERE / "parts.cell", None),
+        ("The same in German", german, None),
+        ("Soma on PostgreSQL", HERE / "parts.cell", rig.database("soma")),
+    ):
+        yield Contender(rig, title, rig.serve(program, url), sizes)
 
 
 def main():
@@ -114,8 +153,8 @@ def main():
     parser.add_argument("--port", type=int, default=26600, help="the first port to try")
     options = parser.parse_args()
     sizes = SIZES[:1] if options.small else SIZES
-    with running_rig(options.port) as rig:
-        contenders = list(start_contenders(rig, sizes))
+    with running_rig(options.port) as rig, TemporaryDirectory() as folder:
+        contenders = list(start_contenders(rig, sizes, write_german_program(Path(folder))))
         print_row("Request", "Parts", *(each.service.title for each in contenders), header=True)
         for title, queries in QUERIES.items():
             for org, size in enumerate(sizes, 1):

@@ -47,6 +47,11 @@ def page_texts(program: Program) -> list[PageText]:
     return list(texts.values())
 
 
+def _has_title(rule: n.DataRule) -> bool:
+    """Return whether a rule is written as one, and is not made of a foreign key."""
+    return rule.span.text.startswith("rule")
+
+
 class _Collector:
     def __init__(self, program: Program) -> None:
         self._program, self._resolution = program, resolve(program)
@@ -65,7 +70,7 @@ class _Collector:
             if record := form_record(program, n.TypeRef(name)):
                 yield from self._form_labels(record.name)
         rules = (*stated_rules(cell) for cell in program.live if self._drawing)
-        yield from (PageText(rule.name, None, rule.span) for rule in rules if rule.enforced)
+        yield from (PageText(rule.name, None, rule.span) for rule in rules if _has_title(rule))
 
     def _of_call(self, body: Body, call: n.Call) -> Iterator[PageText]:
         if piece := library_handler(self._program, body, call):

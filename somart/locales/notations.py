@@ -48,6 +48,8 @@ class LocalNotation(Notation):
         sign = self.currency_sign(currency)
         before: str = self._amounts.prefix[is_negative]
         after: str = self._amounts.suffix[is_negative]
+        if "-" in after:  # a form cannot read it there, since Germans write `5,-` for 5
+            before, after = f"-{before}", after.replace("-", "")
         if before.endswith(_CURRENCY) and sign[-1:].isalpha():  # as in `CHF 5.00`
             before += _SPACE
         return (before + grouped + after).replace(_CURRENCY, sign)

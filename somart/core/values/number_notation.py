@@ -16,7 +16,8 @@ from ..base.lazy_pattern import lazy_pattern
 from .decimals import PATTERN
 
 _SAMPLE_DIGITS = "1234567.5"
-_SAMPLE = lazy_pattern(r"([0-9]+(?:([^0-9])[0-9]+){0,3})([.,])5(?: (.{1,10}))?")
+_DECIMAL_SIGNS = ".,\N{ARABIC DECIMAL SEPARATOR}"
+_SAMPLE = lazy_pattern(r"([0-9]+(?:([^0-9])[0-9]+){0,3})([^0-9])5(?: (.{1,10}))?")
 _NEUTRAL_NUMBER = lazy_pattern(PATTERN)
 _LONGEST_TEXT = 3 * limits.DECIMAL_DIGITS
 _SPACES = " \N{NO-BREAK SPACE}\N{NARROW NO-BREAK SPACE}\N{THIN SPACE}"
@@ -46,7 +47,7 @@ class NumberNotation(NamedTuple):
         if (match := _SAMPLE.fullmatch(sample)) is None:
             return NEUTRAL
         whole, group, decimal, currency_sign = match.groups("")
-        if group in ("", decimal):
+        if group in ("", decimal) or decimal not in _DECIMAL_SIGNS:
             return cls(currency_sign=currency_sign)
         sizes = [len(digits) for digits in whole.split(group)[1:]]
         return cls(decimal, group, sizes[-1], sizes[0], currency_sign)

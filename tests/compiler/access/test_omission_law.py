@@ -17,8 +17,9 @@ from tests.support.paths import ROOT
 pytestmark = pytest.mark.slow
 
 EXAMPLES = sorted(path.parent.name for path in (ROOT / "examples").glob("*/soma.toml"))
-PARTS = {"examples/shop": 4}
+PARTS = {"examples/shop": 4, "examples/rentals": 8}
 """The number of cases that share the omissions of a large project, to stay within the timeout."""
+IN_SOAK = ("examples/rentals",)
 
 
 def parts():
@@ -26,7 +27,8 @@ def parts():
         count = PARTS.get(name, 1)
         for first in range(count):
             label = f"{name}-{first}" if count > 1 else name
-            yield pytest.param(name, slice(first, None, count), id=label)
+            marks = pytest.mark.soak if name in IN_SOAK else ()
+            yield pytest.param(name, slice(first, None, count), id=label, marks=marks)
 
 
 @pytest.fixture

@@ -67,7 +67,6 @@ SAMPLES = {
     "qualified_slot": ["Shop.items"],
     "former_name": ["old", "Old", "Old.Inner"],
     "WAS_AHEAD": [""],
-    "CURRENCY_AHEAD": [""],
     "FIELD_AHEAD": [""],
     "RECORD_HERE": [""],
     "PYTHON_AHEAD": [""],
