@@ -47,7 +47,7 @@ from .syntax import (
 from .targets import VALUE, Target, branch_of, with_discards
 
 _FORM, _RESULT = "_form", "result"
-_OUTCOME, _REFUSAL = "opening_outcome", "_refusal"
+_OUTCOME, _REJECTION = "opening_outcome", "opening_rejection"
 _GUARDS = (USER, ROLE, SIGNED)
 _CREATED = 201
 _ROW_IS_GONE = "This no longer exists."
@@ -173,8 +173,8 @@ class LoweredButton:
             return []
         has_failed = s.is_present(s.field(_OUTCOME, "error"))
         after_fault = choice(has_failed, s.text(_IS_REFUSED), n.Unit())
-        refusal = s.let(_REFUSAL, self._refusal(opening, after_fault))
-        return [refusal, s.when(s.is_present(_REFUSAL), [s.reject(403, n.Name(_REFUSAL))])]
+        refusal = s.let(_REJECTION, self._refusal(opening, after_fault))
+        return [refusal, s.when(s.is_present(_REJECTION), [s.reject(403, n.Name(_REJECTION))])]
 
     def _for_roles(self, shown: n.Expr) -> n.Expr:
         roles = s.field(self._scope.request, "roles")
