@@ -6,7 +6,7 @@ _TEXTS = {"txt": "plain", "html": "html", "csv": "csv", "md": "markdown", "vtt":
 _TYPES = {
     **{name: f"text/{kind}; charset=utf-8" for name, kind in _TEXTS.items()},
     "css": "text/css",
-    "js": "application/javascript",
+    "js": "text/javascript",
     "mjs": "text/javascript",
     "json": "application/json",
     "map": "application/json",
