@@ -68,6 +68,7 @@ class Blame(NamedTuple):
     """An input that has caused a rejection. Its `path` has the program's names, and row numbers.
 
     `message` is for a form. `code`, `wanted` and `params` are for the `fields` of a JSON error.
+    A builtin knows no path, but the `source` that it has failed to read, such as a file.
     """
 
     path: tuple[str | int, ...]
@@ -75,6 +76,7 @@ class Blame(NamedTuple):
     message: str
     wanted: str = "another value"
     params: Mapping[str, Any] = {}
+    source: Any = None
 
 
 class SomaError(Exception):
@@ -146,6 +148,8 @@ class SomaError(Exception):
     def conceal(self) -> None:
         """Keep the message from clients, if the runtime wrote it and may have quoted a value."""
         self.is_concealed = self.value is None and self.kind in (TYPE, INTERNAL)
+        if self.is_concealed and any(blame.source is not None for blame in self.blamed):
+            self.sentence = ""  # the source may be encrypted data, and not the caller's upload
 
     def mask(self) -> None:
         """Remove the `secrets` from the message of a failure, before anybody logs it."""
@@ -209,6 +213,13 @@ def invalid_value(message: str, option: object = None) -> SomaError:
     error = SomaError(message)
     error.rejected_option = option
     error.status = 422
+    return error
+
+
+def unreadable_source(message: str, sentence: str, source: Any) -> SomaError:
+    """Return an `invalid_value`. A form that has sent the `source` shows the `sentence` there."""
+    error = invalid_value(message)
+    error.blamed = (Blame((), "invalid", sentence, source=source),)
     return error
 
 

@@ -68,6 +68,7 @@ class FormRecords:
         members = (
             *_members(span, value=value, fields=_type(fields, span), errors=_strings(span)),
             *_members(span, code=_optional("String", span), **{SUBMISSION: submission}),
+            _defaulted("error_pieces", _list("Any", span), n.ListLit((), span=span)),
             _defaulted(HIDDEN, _list("Any", span), n.ListLit((), span=span)),
         )
         self._forms.add(name := self._declared(f"{FORM}Of{record.name}", members, span))
@@ -97,6 +98,7 @@ class FormRecords:
             notation=_optional("String", span),
             currency=_optional("String", span),
             currency_sign=_optional("String", span),
+            zone=_optional("String", span),
         )
         members += (
             _defaulted("files", _list(self._file(span), span), n.ListLit((), span=span)),
@@ -105,6 +107,9 @@ class FormRecords:
             _defaulted("required", _type("Bool", span), n.Bool(False, span=span)),
             _defaulted("optional", _type("Bool", span), n.Bool(False, span=span)),
             _defaulted("multiple", _type("Bool", span), n.Bool(False, span=span)),
+            _defaulted("secret", _type("Bool", span), n.Bool(False, span=span)),
+            _defaulted("left_out", _type("Bool", span), n.Bool(False, span=span)),
+            _defaulted("error_pieces", _list("Any", span), n.ListLit((), span=span)),
             _defaulted("choices", _list(self.choice(span), span), n.ListLit((), span=span)),
             _defaulted("parts", _list("Any", span), n.ListLit((), span=span)),
         )

@@ -1,8 +1,11 @@
 """The builtin `from_json(text, T)`."""
 
+from json import JSONDecodeError
+
 from ..base.text_decoding import TextDecodingError, decode_text
-from ..errors import invalid_value
+from ..errors import invalid_value, unreadable_source
 from ..validation.codecs import current_codecs
+from ..validation.form_file_messages import NOT_JSON, WRONG_ENCODING, at_line
 from ..validation.mismatch import TypeMismatch
 from ..values import Value
 from ..values.json_codec import InvalidJSON, keeping_digits, parse_json
@@ -20,8 +23,17 @@ def typed_from_json(source: Value, declared: str, *_: Value) -> Value:
             return kind.decode(parse_json(content, exact=declared != "Any", may_pause=True))
         return kind.accept(content)
     except (InvalidJSON, TextDecodingError) as error:
-        raise invalid_value(f"from_json: not valid JSON: {error}") from None
+        message = f"from_json: not valid JSON: {error}"
+        raise unreadable_source(message, _sentence(error), source) from None
     except TypeMismatch as error:
         if type(source) is dict and list(source) == ["error"]:  # from `read_file`
             raise invalid_value(f"from_json: expected JSON, got {excerpt(source)}") from None
-        raise invalid_value(f"from_json: {error}") from None
+        raise unreadable_source(f"from_json: {error}", str(error), source) from None
+
+
+def _sentence(error: InvalidJSON | TextDecodingError) -> str:
+    if isinstance(error, TextDecodingError):
+        return at_line(error.line, WRONG_ENCODING)
+    if isinstance(cause := error.__cause__, JSONDecodeError):
+        return at_line(cause.lineno, NOT_JSON, str(cause.colno))
+    return NOT_JSON

@@ -4,8 +4,8 @@ A rejection knows names in the program, such as `lines[2].qty` or the `sku` of a
 last name selects the input, and the names before it decide between several.
 """
 
-from collections.abc import Container, Iterator, Sequence
-from itertools import takewhile
+from collections.abc import Iterator, Sequence
+from itertools import filterfalse, takewhile
 from typing import NamedTuple
 
 from ..errors import Blame
@@ -99,20 +99,18 @@ def blamed_inputs(blamed: Sequence[Blame], info: HandlerInfo, codecs: Codecs) ->
     return errors
 
 
-def with_rejection(
-    form: Value, kind: Type, blamed: Sequence[Blame], message: str, removed: Container[str]
-) -> Value:
-    """Return a form of type `kind` with a rejection at its fields, or else with `message`.
-
-    `removed` has the controls that the user has asked to remove.
-    """
+def with_rejection(form: Value, kind: Type, blamed: Sequence[Blame], message: str) -> Value:
+    """Return a form of type `kind` with a rejection at its fields, or else with `message`."""
     record = form_record(kind)
     assert record is not None
     inputs, marked = list(_inputs("", "", record)), dict[int, Blame]()
     for blame in blamed:
         located = _located(blame, inputs)
-        if located and is_control(control := _control(form, located[1:], removed)):
+        if located and is_control(control := _control(form, located[1:])):
             marked.setdefault(id(control), blame)
+        if blame.source is not None:
+            for control in _controls_with(blame.source, form["fields"], form["value"]):
+                marked.setdefault(id(control), blame)
     form = {**form, "value": None, "fields": _with_errors(form["fields"], marked)}
     if SUBMISSION in form:  # reading it again would drop the rejection
         form[SUBMISSION] = None
@@ -121,14 +119,13 @@ def with_rejection(
     return {**_with_code(form, "custom"), "errors": [*form["errors"], message]}
 
 
-def _control(form: Value, located: _Located, removed: Container[str]) -> Value:
+def _control(form: Value, located: _Located) -> Value:
     """Return the part of `form.fields` for an input, or None if that is not certain."""
     part, value = form["fields"], form["value"]
     for step, row in located:
         part, value = part[step.name], value and value.get(step.name)
         if step.has_rows:
-            # The page also shows the blank and the removed rows, which the value lacks.
-            rows = part if len(part) == len(value or ()) else _used_rows(part, removed)
+            rows = list(filterfalse(_is_left_out, part))
             row = 0 if row is None and len(rows) == 1 else row
             if row is None or len(rows) != len(value or ()) or not 0 <= row < len(rows):
                 return None
@@ -136,12 +133,28 @@ def _control(form: Value, located: _Located, removed: Container[str]) -> Value:
     return part
 
 
-def _used_rows(rows: list[Value], removed: Container[str]) -> list[Value]:
-    def is_filled(control: Value) -> bool:
-        row = control["name"].rpartition("[")[0]
-        return bool(control["text"].strip()) and row not in removed
+def _is_left_out(row: Value) -> bool:
+    return any(part.get("left_out") for part in row.values() if is_control(part))
 
-    return [row for row in rows if any(map(is_filled, filter(is_control, row.values())))]
+
+def _controls_with(source: Value, part: Value, value: Value) -> Iterator[Value]:
+    """Yield the controls in a `part` of `form.fields` whose `value` a builtin was reading."""
+    if is_control(part):
+        items = value if type(value) is list else [value]
+        if any(_is_content_of(source, item) for item in items):
+            yield part
+    elif type(part) is list:
+        for row, item in zip(filterfalse(_is_left_out, part), value or (), strict=False):
+            yield from _controls_with(source, row, item)
+    elif value:
+        yield from (*_controls_with(source, inner, value.get(name)) for name, inner in part.items())
+
+
+def _is_content_of(source: Value, item: Value) -> bool:
+    if type(item) is not dict or type(source) is dict:
+        return bool(item == source)
+    content = source.encode("utf-8", "replace") if type(source) is str else source
+    return bool(item.get("content") == content)
 
 
 def _with_errors(part: Value, marked: dict[int, Blame]) -> Value:

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime, tzinfo
 from decimal import Decimal
 from difflib import get_close_matches
@@ -57,15 +58,18 @@ def item_type(kind: Type) -> Type:
 class Conventions:
     """The zone and the notation of a form's texts. A handwritten form has no `numbers`."""
 
-    def __init__(self, zone_name: str = "UTC", numbers: NumberNotation | None = None) -> None:
-        self.zone_name = zone_name
+    def __init__(
+        self, stated_zone: str | None = None, numbers: NumberNotation | None = None
+    ) -> None:
+        self.stated_zone = stated_zone
+        self.zone_name = stated_zone or "UTC"
         self.numbers = numbers
 
     @classmethod
     def of(cls, form: Form) -> Conventions:
         """Return those that a submission names."""
         zone = form.get(ZONE_FIELD, [""])[-1]
-        zone_name = zone[:LONGEST_NAME] if zone and type(zone) is str else "UTC"
+        zone_name = zone[:LONGEST_NAME] if zone and type(zone) is str else None
         samples = dict.fromkeys(x for x in form.get(NOTATION_FIELD, ()) if type(x) is str)
         if not samples:
             return cls(zone_name)
@@ -106,14 +110,25 @@ def normalized(kind: Type, word: str, conventions: Conventions) -> str:
             str(int(number)) if number.adjusted() < _INT_DIGITS and number == int(number) else word
         )
     if kind.base.name == "DateTime" and _LOCAL_TIME.fullmatch(word):
-        try:
-            local = datetime.fromisoformat(word)
-            instant = instant_of(local, place := zone_of(conventions.zone_name))
-            is_skipped = instant.astimezone(place).replace(tzinfo=None) != local
-            return word if is_skipped else datetime_text(instant)
-        except ValueError, OverflowError:  # the codec rejects the word
-            return word
+        with suppress(ValueError, OverflowError):  # the codec rejects the word
+            instant = _instant(word, conventions)
+            return word if instant is None else datetime_text(instant)
     return word
+
+
+def _instant(word: str, conventions: Conventions) -> datetime | None:
+    """Read a local time, unless the clocks skip it. Raises ValueError and OverflowError."""
+    local = datetime.fromisoformat(word)
+    instant = instant_of(local, place := zone_of(conventions.zone_name))
+    return instant if instant.astimezone(place).replace(tzinfo=None) == local else None
+
+
+def is_skipped_time(kind: Type, word: str, conventions: Conventions) -> bool:
+    """Return whether a text is a local time that the clocks of the form's zone skip."""
+    if kind.base.name == "DateTime" and _LOCAL_TIME.fullmatch(word):
+        with suppress(ValueError, OverflowError):
+            return _instant(word, conventions) is None
+    return False
 
 
 def as_browsers_send(word: str) -> str:

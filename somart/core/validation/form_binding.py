@@ -8,8 +8,9 @@ from .browser_controls import Conventions, as_browsers_send, item_type, normaliz
 from .declared_types import BoolType, ListType, RecordType, is_file
 from .form_controls import Control, control_name, controls_of
 from .form_values import Fields, shown_texts, shown_values
-from .forms import Form, grouped
+from .forms import Form, grouped, listed_items
 from .list_versions import list_version, sent_versions, unversioned
+from .mismatch import TypeMismatch
 from .subforms import marker_of, subform_value
 from .sum_types import SumType
 
@@ -103,12 +104,24 @@ class Binding:
             if control.record is None:
                 is_same = self.is_untouched(control, sent, value)
             elif control.is_list:
-                is_same = not (nested_form(sent) or value)
+                is_same = self._are_rows_untouched(control, nested_form(sent), value or [])
             else:
                 is_same = self.is_record_untouched(control, nested_form(sent), value)
             if not is_same:
                 return False
         return True
+
+    def _are_rows_untouched(self, control: Control, form: Form, shown: list[Value]) -> bool:
+        """Return whether all `shown` rows were sent unchanged, and others as they were added."""
+        try:
+            rows = dict(listed_items(grouped(form)))
+        except TypeMismatch:
+            return False
+        old = dict(enumerate(shown))
+        return old.keys() <= rows.keys() and all(
+            self.is_record_untouched(control.row(at), nested_form(sent), old.get(at))
+            for at, sent in rows.items()
+        )
 
     def erases_secret(self, control: Control, sent: list[Value], stored: Value) -> bool:
         """Return whether a handwritten control for a Map or a variant has left a secret empty."""

@@ -30,7 +30,7 @@ def _described(record: RecordType, control: Control) -> dict[str, Value]:
     item = item_type(control.type)
     rules = _constraints(item)
     return {
-        "limit": int(rules["max_length"]) if "max_length" in rules else None,
+        "limit": max_length(item),
         "minimum": rules.get("ge") or rules.get("gt") or rules.get("min_length"),
         "maximum": rules.get("le") or rules.get("lt"),
         "step": _step(item),
@@ -38,6 +38,7 @@ def _described(record: RecordType, control: Control) -> dict[str, Value]:
         "currency_sign": None,
         "label": field_label(record, control.field),
         "kind": _kind(record, control),
+        "secret": control.is_write_only and control.type.plain,
         "required": _is_required(record, control),
         "optional": control.type.optional,
         "multiple": control.is_list,
@@ -50,6 +51,12 @@ def field_label(record: RecordType, field: str) -> str:
     if not field.isdigit():
         return record.types.label(record.full_name, field)
     return "Value" if len(record.fields) == 1 else f"Value {int(field) + 1}"
+
+
+def max_length(kind: Type) -> int | None:
+    """Return the most characters, items or keys that a type allows."""
+    limit = _constraints(kind).get("max_length")
+    return None if limit is None else int(limit)
 
 
 def _constraints(kind: Type) -> dict[str, str]:
@@ -71,14 +78,15 @@ def _kind(record: RecordType, control: Control) -> str:
         return "file"
     if not control.type.plain:
         return "parts" if control.subform else "none"
-    if control.is_write_only:
-        return "password"
+    is_multiline = f"{record.full_name}.{control.field}" in record.types.multiline
+    if control.is_write_only:  # a password's input would drop the line breaks
+        return "textarea" if is_multiline else "password"
     if isinstance(item.base, SumType | BoolType):
         return "checkbox" if unsent_control(control.type) is False else "select"
     if "email" in rules:
         return "email"
     is_long = int(rules.get("max_length", 0)) >= _LONG_TEXT and "pattern" not in rules
-    if is_long or f"{record.full_name}.{control.field}" in record.types.multiline:
+    if is_long or is_multiline:
         return "textarea"
     return _KINDS.get(item.base.name, "text")
 

@@ -18,9 +18,9 @@ from ..values import Value, text
 from .browser_controls import Conventions, as_browsers_send, item_type, normalized
 from .declared_types import RecordType
 from .form_binding import UNBOUND, Binding, is_sent_as_subform, nested_form, stored_field
+from .form_conflicts import conflict_with
 from .form_controls import Control, controls_of
-from .form_descriptions import description, field_label
-from .form_messages import FormError, conflict
+from .form_messages import FormError
 from .form_values import Fields, items_of, shown_texts, shown_values
 from .forms import Form, grouped, listed_items, unsent_control
 from .mismatch import TypeMismatch
@@ -94,8 +94,8 @@ class Merge:
         if mine == seen and not binding.removes_from(control):
             binding.forget_versions(control)
             return current
-        self.conflicts[control.name] = conflict(
-            _summary(record, control, stored, binding.conventions)
+        self.conflicts[control.name] = conflict_with(
+            record, control, stored, sent, binding.conventions
         )
         return sent
 
@@ -155,26 +155,3 @@ def _word(control: Control, value: Value, conventions: Conventions) -> str:
     with suppress(TypeMismatch):
         word = text(item.base.read(word)) if word else ""
     return "" if word == "false" and unsent_control(control.type) is False else word
-
-
-def _summary(record: RecordType, control: Control, value: Value, conventions: Conventions) -> str:
-    """Return a stored value for the message of a conflict."""
-    if control.subform:
-        values = subform_value(control.type, value) or {}
-        members = controls_of(control.subform, control.as_subform)
-        texts = (_summary(control.subform, x, values.get(x.field), conventions) for x in members)
-        return ", ".join(filter(None, texts))
-    if (inner := control.record) is None:
-        choices = description(record, control)["choices"]
-        labels = {choice["value"]: choice["label"] for choice in choices}
-        if type(value) is bool:
-            return "Yes" if value else "No"
-        return ", ".join(
-            labels.get(word, word) for word in shown_texts(control, value, conventions)
-        )
-    if control.is_list:
-        rows = enumerate(items_of(control, value))
-        return "; ".join(_summary(record, control.row(at), row, conventions) for at, row in rows)
-    fields = controls_of(inner, control) if type(value) is dict else ()
-    shown = ((x.field, _summary(inner, x, value.get(x.field), conventions)) for x in fields)
-    return ", ".join(f"{field_label(inner, x)} {part}" for x, part in shown if part)

@@ -5,29 +5,53 @@ None quotes what was entered. Each has at most one variable part, so that a page
 
 import json
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from ..values import Value
 from ..values.number_notation import NumberNotation
 from .browser_controls import constrained, is_readable, item_type
-from .constraints import size_limit, unconstrained
+from .constraints import ConstrainedType, size_limit, unconstrained
 from .declared_types import IntType, ListType, Type, is_binary
 from .forms import DISCARDED, read_field
 from .mismatch import TypeMismatch
 from .sum_types import SumType
+lazy from .pattern_examples import example_of
+
+
+class Piece(NamedTuple):
+    """A part of a message that quotes stored data. Its `kind` tells a page how to show it.
+
+    A date or a time has its stored `value`, and "passages" have the whole text there. The `field`
+    of a "value" may have a lookup, which gives it a label.
+    """
+
+    text: str
+    kind: Literal["text", "label", "date", "time", "value", "passages"] = "text"
+    value: str = ""
+    field: str = ""
 
 
 class FormError(NamedTuple):
-    """An error's `code`, by which a page can reword it, and its `message`."""
+    """An error's `code`, by which a page can reword it, and its `message`.
+
+    The message of a conflict consists of `pieces`.
+    """
 
     code: str
     message: str
+    pieces: Sequence[Piece] = ()
+
+    def with_label(self, label: str) -> FormError:
+        """Return this error as one of the whole form, which must name its field."""
+        pieces = [Piece(f"{label}: "), *self.pieces] if self.pieces else []
+        return FormError(self.code, f"{label}: {self.message}", pieces)
 
 
 REQUIRED = FormError("required", "This field is required.")
 INVALID = FormError("invalid", "Enter a valid value.")
 TOO_LARGE = FormError("max_size", "Choose a smaller file.")
 STALE = FormError("stale", "This list has changed since the page was loaded. Edit it again.")
+ROWS_DROPPED = FormError("max_length", "The last rows were not kept.")
 REPEATED_KEY = FormError("invalid", "Give each value a key of its own.")
 _BY_TYPE = {
     **dict.fromkeys(("Int", "BigInt"), "Enter a whole number."),
@@ -42,7 +66,6 @@ _BY_CONSTRAINT = {
     "le": "Enter {} or less.",
     "lt": "Enter less than {}.",
     "email": "Enter a valid e-mail address.",
-    "pattern": "Use the required format.",
 }
 _PLACES = {
     "0": _BY_TYPE["Int"],
@@ -108,6 +131,8 @@ def unmet_constraint(kind: Type, value: Value) -> FormError | None:
             return _size_error(argument)
         if name == "places":
             return _places_error(argument)
+        if name == "pattern":
+            return _pattern_error(rules, json.loads(argument))
         if name not in _LENGTHS:
             return FormError(name, _BY_CONSTRAINT[name].format(argument))
         verb, unit = _UNITS.get(kind.base.name, ("Choose", "item"))
@@ -116,12 +141,23 @@ def unmet_constraint(kind: Type, value: Value) -> FormError | None:
     return None
 
 
-def conflict(theirs: str) -> FormError:
+def _pattern_error(rules: ConstrainedType, pattern: str) -> FormError:
+    if example := example_of(rules):
+        return FormError("pattern", f'Use the required format, such as "{example}".')
+    return FormError("pattern", f'Use the format of the regular expression "{pattern}".')
+
+
+def skipped_time_error(zone: str) -> FormError:
+    return INVALID._replace(message=f"This time does not exist in {zone}, as the clocks skip it.")
+
+
+def conflict(theirs: Sequence[Piece]) -> FormError:
     """Describe the value that somebody else has stored while the user was changing it too."""
     if not theirs:
         return FormError("conflict", "Somebody else has cleared this. Save again to keep yours.")
     advice = "Somebody else has changed this. Save again to replace their version"
-    return FormError("conflict", f"{advice}: {theirs}")
+    pieces = [Piece(f"{advice}: "), *theirs]
+    return FormError("conflict", "".join(piece.text for piece in pieces), pieces)
 
 
 def _size_error(argument: str) -> FormError:

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from contextlib import suppress
 from decimal import Decimal
-from itertools import count
 from typing import NamedTuple
 
 from ..model.stored_types import SUBMISSION
@@ -14,6 +13,7 @@ from .browser_controls import (
     ZONE_FIELD,
     is_number,
     is_readable,
+    is_skipped_time,
     item_type,
     normalized,
 )
@@ -35,32 +35,38 @@ from .form_messages import (
     INVALID,
     REPEATED_KEY,
     REQUIRED,
+    ROWS_DROPPED,
     STALE,
     FormError,
     error_for,
     notation_error,
+    skipped_time_error,
     unmet_constraint,
 )
+from .form_rows import Page, RowSelection, first_rows, has_only_blanks, page_of
 from .form_values import (
     Fields,
     as_declared,
+    as_left_out,
     field_value,
     filled_form,
     filled_rows,
     form_value,
+    most_shown,
     shown_texts,
     with_parts,
     with_stored_parts,
 )
 from .forms import Form, grouped, listed_items, outer_name, read_field, unsent_control
-from .list_versions import list_version, unversioned_form
+from .list_versions import unversioned_form
 from .mismatch import TypeMismatch
 from .subforms import ENTRIES, from_entries, from_payload, subform_value
 from .sum_types import SumType
 from .work_budget import spend
 
 _FIELD_WORK = 3
-_MOST_STORED_ROWS = 10**9
+_LONGEST_SEEN, _MOST_REMOVALS = 100_000, 1000
+"""More than any page sends. The next page repeats these fields."""
 _SHOWN_AS_JSON = (bool, int, float, Decimal, list, dict)
 _OMITTED = sentinel("_OMITTED")
 """Stands for a field that gets its default, or stays absent from a patch."""
@@ -103,18 +109,20 @@ def bound_form(record: RecordType, form: Fields, stored: Fields) -> Fields:
 
 def _read_form(record: RecordType, form: Form, stored: Value, submission: Value) -> Fields:
     binding, plain = Binding(form), unversioned_form(form)
-    seen = next(reversed(_sent_strings(form, SEEN_FIELD)), "")
+    seen = next(reversed(_sent_strings(form, SEEN_FIELD)), "")[:_LONGEST_SEEN]
     merge = Merge(seen, binding)
     if seen and stored is not UNBOUND:
         plain = merge.form(record, plain, stored, None)
         # The next page shows every change or its conflict, so the user has then seen the row.
         seen = seen_digests(record, stored, binding.conventions)
-    reader = _SubmissionReader(binding, merge.conflicts, is_edit=bool(seen))
+    reader = _SubmissionReader(binding, merge.conflicts, page_of(record, seen, stored, binding))
     value, fields, is_valid = reader.record(record, plain, None, True, stored)
-    removals = _sent_strings(form, REMOVE_FIELD) if stored is UNBOUND else reader.removed_rows
+    removals = reader.selection.removed_rows
+    if stored is UNBOUND:
+        removals = _sent_strings(form, REMOVE_FIELD)[:_MOST_REMOVALS]
     hidden = [
         (SEEN_FIELD, seen),
-        *((ZONE_FIELD, zone) for zone in _sent_strings(form, ZONE_FIELD)[-1:]),
+        (ZONE_FIELD, binding.conventions.stated_zone or ""),
         *((REMOVE_FIELD, name) for name in removals),
     ]
     return form_value(value if is_valid else None, fields, reader.errors, submission, hidden)
@@ -128,16 +136,15 @@ class _SubmissionReader:
     """Reads one form. `errors` are those that belong to no control.
 
     Each `stored` is the part of the edited row that corresponds to what is read, or `UNBOUND`.
-    The next page has no controls for the `removed_rows`, and so must remove them again.
     """
 
-    def __init__(self, binding: Binding, conflicts: Mapping[str, FormError], is_edit: bool) -> None:
+    def __init__(self, binding: Binding, conflicts: Mapping[str, FormError], page: Page) -> None:
         self._conventions = binding.conventions
         self._binding = binding
         self._conflicts = conflicts
-        self._is_edit = is_edit
+        self._page = page
         self.errors: list[FormError] = []
-        self.removed_rows: list[str] = []
+        self.selection = RowSelection(binding, page)
 
     def record(
         self, record: RecordType, form: Form, parent: Control | None, is_used: bool, stored: Value
@@ -174,12 +181,14 @@ class _SubmissionReader:
             shows = with_stored_parts(outcome.shows, control, shown, self._conventions)
             return outcome._replace(shows=shows)
         if control.is_list:
-            label = field_label(record, control.field)
-            outcome = self._rows(control, label, nested_form(sent), is_read, stored)
+            outcome = self._rows(record, control.field, control, nested_form(sent), is_read, stored)
             if conflict := self._conflicts.get(control.name):
-                return self._rejected(label, conflict, outcome.shows)
+                return self._rejected(field_label(record, control.field), conflict, outcome.shows)
         else:
-            is_left_out = kind.optional and self._is_left_out(control, sent, stored)
+            has_default = record.defaults.get(control.field) is not None
+            is_left_out = kind.optional and self.selection.is_record_left_out(
+                control, sent, stored, has_default
+            )
             is_used = is_read and not is_left_out
             outcome = self.record(inner, nested_form(sent), control, is_used, stored)
         return outcome if is_read else outcome._replace(value=_OMITTED)
@@ -194,7 +203,7 @@ class _SubmissionReader:
             return _Outcome(None, shows, False)
         if is_read and stored is not UNBOUND:
             return self._edited(record, control, sent, stored)
-        value, error = self._control(record, control.field, sent) if is_read else (_OMITTED, None)
+        value, error = self._entered(record, control, sent, stored) if is_read else (_OMITTED, None)
         shows = field_value(record, control, texts, stored, self._conventions, error)
         return _Outcome(value, shows, error is None)
 
@@ -209,18 +218,20 @@ class _SubmissionReader:
         if isinstance(value, FormError):
             error = error or value
         field = field_value(record, control, [], None, self._conventions, error)
-        return _Outcome(value, with_parts(field, control, shows), is_valid and error is None)
+        return _Outcome(
+            value, with_parts(field, control, shows, self._conventions), is_valid and error is None
+        )
 
     def _entries(
         self, record: RecordType, control: Control, form: Form, is_used: bool, stored: Value
     ) -> _Outcome:
         """Read the rows of a Map or a List. If they do not fit together, the value is an error."""
         assert control.subform is not None
-        kind, label = control.type, field_label(record, control.field)
+        kind = control.type
         (rows,) = controls_of(control.subform, control.as_subform)
         old_rows = stored_field(subform_value(kind, stored), ENTRIES)
         sent = nested_form(form.get(ENTRIES, []))
-        entries, shown, is_valid = self._rows(rows, label, sent, is_used, old_rows)
+        entries, shown, is_valid = self._rows(record, control.field, rows, sent, is_used, old_rows)
         value = None if entries is None else from_entries(kind, entries)
         if kind.optional and not value and value != stored:
             value = None
@@ -252,46 +263,43 @@ class _SubmissionReader:
                 value = from_payload(value, outcome.value)
         if value is None and is_valid:
             value, error = self._control(record, control.field, [])
+            if value is _OMITTED and self._is_emptied(record, control, stored):
+                error = REQUIRED
             value = error or value
         return _Outcome(value, shows, is_valid)
 
-    def _is_left_out(self, control: Control, sent: list[Value], stored: Value) -> bool:
-        """Return whether an optional record, or a row, is no part of the value."""
-        if stored is UNBOUND:
-            return _is_blank(sent)
-        if control.name in self._binding.removed:
-            return True
-        if self._binding.is_record_untouched(control, nested_form(sent), stored):
-            return stored is None
-        return _is_blank(sent) and not self._binding.holds_unshown(control, stored)
-
     def _rows(
-        self, control: Control, label: str, form: Form, is_used: bool, stored: Value
+        self,
+        record: RecordType,
+        field: str,
+        control: Control,
+        form: Form,
+        is_used: bool,
+        stored: Value,
     ) -> _Outcome:
-        """Read a List of records. Blank rows are shown again, but are not part of the value."""
-        row = control.record
+        """Read the rows of a field: a List of records, or the entries of a subform.
+
+        Blank and untouched rows are shown again, but are not part of the value.
+        """
+        kind, label, row = record.fields[field], field_label(record, field), control.record
         assert row is not None
         if self._binding.is_stale(control, stored):
             current = filled_rows(control, row, stored, self._conventions)
             return self._rejected(label, STALE, current)
-        version = list_version(control, stored)
-        old_rows = dict(enumerate(stored)) if type(stored) is list else {}
-        stored_count = len(old_rows)
-        if stored is UNBOUND and self._is_edit:  # `bind_form` will find the rows by their names
-            version, stored_count = self._binding.sent_version(control), _MOST_STORED_ROWS
-        if (sent := _numbered_rows(form, stored_count)) is None:
+        has_default_rows = stored is UNBOUND and bool(record.defaults.get(field))
+        if (
+            sent := self.selection.sent_rows(control, form, stored, is_used, has_default_rows)
+        ) is None:
             return self._rejected(label, INVALID._replace(message="These rows cannot be read."), [])
-        for at, old in old_rows.items():
-            if at not in sent and control.row(at).name in self._binding.removed:
-                self.removed_rows.append(control.row(at, version).versioned_name)
-            elif self._binding.holds_unshown(control.row(at), old):  # it may send nothing
-                sent.setdefault(at, Form())
-        rows = []
-        for at, part in sorted(sent.items()):
-            own, old = control.row(at, version), old_rows.get(at, UNBOUND)
-            is_kept = is_used and not self._is_left_out(own, [part], old)
-            rows.append(self.record(row, part, own, is_kept, old))
-        shows = [outcome.shows for outcome in rows]
+        shown = first_rows(sent, most_shown(kind, stored))
+        rows = [self.record(row, x.form, x.control, x.is_kept, x.stored) for x in shown]
+        shows = [
+            outcome.shows if x.is_kept else as_left_out(outcome.shows)
+            for x, outcome in zip(shown, rows, strict=True)
+        ]
+        if len(kept := [x for x in sent if x.is_kept]) > len(shown):
+            self._rejected(label, unmet_constraint(kind, kept) or INVALID, shows)
+            return self._rejected(label, ROWS_DROPPED, shows)
         if not (is_used and all(outcome.is_valid for outcome in rows)):
             return _Outcome(None, shows, not is_used)
         values = [outcome.value for outcome in rows if outcome.value is not None]
@@ -301,7 +309,7 @@ class _SubmissionReader:
         return self._rejected(label, error, shows) if error else _Outcome(values, shows, True)
 
     def _rejected(self, label: str, error: FormError, shows: Value) -> _Outcome:
-        self.errors.append(error._replace(message=f"{label}: {error.message}"))
+        self.errors.append(error.with_label(label))
         return _Outcome(None, shows, False)
 
     def _edited(
@@ -328,24 +336,48 @@ class _SubmissionReader:
             if value is _OMITTED and record.partial:  # the patch would keep what was removed
                 error = REQUIRED
         else:
-            value, error = self._control(record, control.field, sent)
+            value, error = self._entered(record, control, sent, stored)
         shows = field_value(
             record, control, texts, stored, self._conventions, error, binding.removed
         )
         return _Outcome(value, shows, error is None)
 
+    def _entered(
+        self, record: RecordType, control: Control, sent: list[Value], stored: Value
+    ) -> _Reading:
+        """Return the value of a control, or its error."""
+        value, error = self._control(record, control.field, sent)
+        is_empty = value is _OMITTED and bool(sent) and control.can_prefill
+        if is_empty and self._is_emptied(record, control, stored):
+            return None, REQUIRED
+        return value, error
+
+    def _is_emptied(self, record: RecordType, control: Control, stored: Value) -> bool:
+        """Return whether an empty control of an edit form would store a value that it hides.
+
+        That is its default, or for a patch the stored value.
+        """
+        is_edit = self._page in (Page.UNBOUND_ROW, Page.BOUND_ROW)
+        has_stored = stored is not UNBOUND and stored is not None
+        return is_edit and (control.field in record.defaults or has_stored)
+
     def _control(self, record: RecordType, field: str, sent: list[Value]) -> _Reading:
         """Return the value of a field that is not a record, or its error."""
         kind = record.fields[field]
         item, is_list = item_type(kind), isinstance(kind.base, ListType)
-        if error := self._notation_error(item, _values(kind, sent) if is_list else sent[-1:]):
+        if error := self._local_error(item, _values(kind, sent) if is_list else sent[-1:]):
             return None, error
         entered = [
             normalized(item, value, self._conventions) if type(value) is str else value
             for value in _values(kind, sent)
         ]
         entered = [value for value in entered if value != ""] if is_list else entered
-        if is_string(kind) and entered and _is_blank(entered[-1]) and not is_readable(kind, ""):
+        if (
+            is_string(kind)
+            and entered
+            and has_only_blanks(entered[-1])
+            and not is_readable(kind, "")
+        ):
             entered = [""]  # spaces do not fill in a required text
         if entered[-1:] in ([], [""]):
             if kind.optional:
@@ -360,12 +392,15 @@ class _SubmissionReader:
         except TypeMismatch:
             return None, error_for(kind, entered)
 
-    def _notation_error(self, item: Type, sent: list[Value]) -> FormError | None:
-        numbers = self._conventions.numbers
-        if numbers is None or not is_number(item):
-            return None
+    def _local_error(self, item: Type, sent: list[Value]) -> FormError | None:
+        """Describe a number or a time that the page's notation or its zone does not have."""
         typed = (word for word in sent if type(word) is str and word.strip())
-        return next(filter(None, (notation_error(item, word, numbers) for word in typed)), None)
+        numbers = self._conventions.numbers
+        if numbers is not None and is_number(item):
+            return next(filter(None, (notation_error(item, word, numbers) for word in typed)), None)
+        if any(is_skipped_time(item, word, self._conventions) for word in typed):
+            return skipped_time_error(self._conventions.zone_name)
+        return None
 
 
 def _lacks_keys(value: Fields, entries: list[Fields], stored: Value) -> bool:
@@ -401,26 +436,6 @@ def _with_uploads(kind: Type, stored: list[Value], sent: list[Value]) -> _Readin
         return None, error_for(kind.base, uploads)
 
 
-def _numbered_rows(form: Form, stored_count: int) -> dict[int, Form] | None:
-    """Return the rows of a List by their numbers on the next page, or None if some are no rows.
-
-    A stored row keeps its number, by which the next submission finds it. New rows follow.
-    """
-    fields = grouped(form)
-    try:
-        items = listed_items(fields)
-    except TypeMismatch:
-        return None
-    rows: dict[int, Form] = {}
-    new_numbers = count(stored_count)
-    for number, (*_, row) in items:
-        if not isinstance(row, Form):
-            return None
-        is_stored = number < stored_count and str(number) in fields and number not in rows
-        rows[number if is_stored else next(new_numbers)] = row
-    return rows
-
-
 def _may_send_nothing(kind: Type) -> bool:
     """Return whether a field has only controls that a browser omits if the user clears them."""
     if type(record := kind.base) is RecordType and not kind.optional:
@@ -454,9 +469,3 @@ def _texts(kind: Type, sent: list[Value]) -> list[str]:
             with suppress(TypeMismatch):
                 texts[at] = text(item.read(word))
     return texts
-
-
-def _is_blank(sent: Value) -> bool:
-    if isinstance(sent, Form | list):
-        return all(map(_is_blank, sent.values() if isinstance(sent, Form) else sent))
-    return type(sent) is str and not sent.strip()

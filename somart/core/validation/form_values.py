@@ -8,18 +8,23 @@ from contextlib import suppress
 from datetime import datetime
 
 from ..model.stored_types import HIDDEN, SUBMISSION
+from ..txn.outcomes.form_outcomes import is_control
 from ..values import Value, text
 from ..values.dates import parse_datetime
-from .browser_controls import NEUTRAL_CONVENTIONS, Conventions, is_number, item_type
-from .declared_types import RESULT, WITHIN, BoolType, RecordType, Type, is_file
+from .browser_controls import NEUTRAL_CONVENTIONS, Conventions, is_number, is_readable, item_type
+from .declared_types import RESULT, WITHIN, BoolType, RecordType, Type, is_file, is_string
 from .form_controls import Control, control_name, controls_of, nested_record
-from .form_descriptions import description, field_label
+from .form_descriptions import description, field_label, max_length
 from .form_messages import FormError
 from .list_versions import list_version
 from .mismatch import TypeMismatch
 from .subforms import ENTRIES, subform_value
+from .sum_types import SumType
 
 Fields = dict[str, Value]
+
+_SPARE_ITEMS, _SPARE_CHARACTERS = 10, 100_000
+"""A person who has exceeded a `max_length` by up to this gets all back, to choose what to drop."""
 
 
 def form_record(kind: Type) -> RecordType | None:
@@ -43,9 +48,14 @@ def form_value(
         "fields": fields,
         "errors": [error.message for error in errors],
         "code": errors[0].code if errors else None,
+        "error_pieces": [_pieces(error) for error in errors if error.pieces],
         SUBMISSION: submission,
         HIDDEN: hidden_inputs(hidden),
     }
+
+
+def _pieces(error: FormError) -> list[Fields]:
+    return [piece._asdict() for piece in error.pieces]
 
 
 def hidden_inputs(pairs: Sequence[tuple[str, str]]) -> list[Fields]:
@@ -64,6 +74,7 @@ def field_value(
     """Return the `FormField` of a control, without the texts of a secret or a file."""
     if control.is_write_only:
         texts = []
+    texts = _within_limits(control, texts, stored, error)
     last = texts[-1] if texts else ""
     is_checked = control.is_write_only and control.name in removed
     if isinstance(control.type.base, BoolType):
@@ -73,17 +84,55 @@ def field_value(
     field: Fields = {"name": name, "text": last, "texts": texts, "checked": is_checked}
     field["error"] = error.message if error else None
     field["code"] = error.code if error else None
+    field["error_pieces"] = _pieces(error) if error else []
+    field["left_out"] = False
     field["files"] = list(_stored_files(control, stored, removed))
     field["parts"] = []
     field |= description(record, control)
     numbers = conventions.numbers if field["kind"] == "number" else None
     field["notation"] = numbers.sample if numbers else None
+    field["zone"] = conventions.stated_zone if field["kind"] == "datetime-local" else None
     is_kept_unshown = control.is_write_only and type(stored) in (str, bytes, dict, list) and stored
     if control.is_in_optional_group or is_kept_unshown:
         field["required"] = False
     if field["kind"] == "text" and any("\n" in word or "\r" in word for word in texts):
         field["kind"] = "textarea"  # an input would drop the line breaks
+    if field["kind"] == "password" and type(stored) is str and "\n" in stored:
+        field["kind"] = "textarea"
     return field
+
+
+def most_shown(kind: Type, stored: Value) -> int | None:
+    """Return how many items of a List or a Map a rejected form shows, or None for all."""
+    if (limit := max_length(kind)) is None:
+        return None
+    return max(limit, len(stored) if type(stored) in (list, dict) else 0) + _SPARE_ITEMS
+
+
+def _within_limits(
+    control: Control, texts: list[str], stored: Value, error: FormError | None
+) -> list[str]:
+    """Drop what a client has sent far beyond a type's limits, since a page would draw it all."""
+    if not control.is_list:
+        texts = texts[-_SPARE_ITEMS:]
+    elif len(texts) > _SPARE_ITEMS:
+        texts = [word for word in texts if word][: most_shown(control.type, stored)]
+    if error is None:
+        return texts
+    item = item_type(control.type)
+    if isinstance(item.base, SumType) and control.is_list:
+        unknown = [word for word in texts if not is_readable(item, word)]
+        dropped = set(unknown[_SPARE_ITEMS:])
+        texts = [word for word in texts if word not in dropped]
+    limit = max_length(item)
+    if limit is None and (is_string(item) or type(item.base) is Type):
+        return texts
+    return [word[: (limit or 0) + _SPARE_CHARACTERS] for word in texts]
+
+
+def as_left_out(shows: Fields) -> Fields:
+    """Return the fields of a row that is shown, but is no part of the form's value."""
+    return {name: x | {"left_out": True} if is_control(x) else x for name, x in shows.items()}
 
 
 def _stored_files(control: Control, stored: Value, removed: Container[str]) -> Iterator[Fields]:
@@ -153,16 +202,16 @@ def with_stored_parts(
     assert control.subform is not None
     values = subform_value(control.type, stored)
     shows = _filled_fields(control.subform, values, control.as_subform, conventions)
-    return with_parts(field, control, shows)
+    return with_parts(field, control, shows, conventions)
 
 
-def with_parts(field: Fields, control: Control, shows: Fields) -> Fields:
+def with_parts(field: Fields, control: Control, shows: Fields, conventions: Conventions) -> Fields:
     """Return the `FormField` of a control with its `parts`, whose own fields are in `shows`.
 
     These are a List of entries, or a selection and then the fields of each variant.
     """
     assert control.subform is not None
-    first, *payloads = _described_parts(control.subform, control.as_subform, shows)
+    first, *payloads = _described_parts(control.subform, control.as_subform, shows, conventions)
     if ENTRIES in shows:
         # Without entries, nothing else would tell that the page has this control.
         marker = {"kind": "hidden", "name": control_name(control.versioned_name, ENTRIES)}
@@ -175,20 +224,24 @@ def with_parts(field: Fields, control: Control, shows: Fields) -> Fields:
     return field | {"parts": [selection, *variants]}
 
 
-def _described_parts(record: RecordType, parent: Control | None, shows: Fields) -> list[Fields]:
+def _described_parts(
+    record: RecordType, parent: Control | None, shows: Fields, conventions: Conventions
+) -> list[Fields]:
     """Return the fields of a record in their order, so that a page can draw them without types."""
     parts = []
     for control in controls_of(record, parent):
         part = shows[control.field]
         label = field_label(record, control.field)
         if control.record and control.is_list:
-            rows = [_described_parts(control.record, control.row(0), row) for row in part]
-            unnamed = _filled_fields(control.record, None, None, NEUTRAL_CONVENTIONS)
-            blank = _described_parts(control.record, None, unnamed)
+            rows = [
+                _described_parts(control.record, control.row(0), row, conventions) for row in part
+            ]
+            unnamed = _filled_fields(control.record, None, None, conventions)
+            blank = _described_parts(control.record, None, unnamed, conventions)
             part = {"kind": "rows", "name": control.name_in_row, "label": label}
             part |= {"rows": rows, "blank": blank}
         elif control.record:
-            inner = _described_parts(control.record, control, part)
+            inner = _described_parts(control.record, control, part, conventions)
             part = {"kind": "group", "name": control.field, "label": label, "parts": inner}
         parts.append(part)
     return parts

@@ -193,6 +193,7 @@ SPEAKERS = (
     *("somac/pages/*.py", "somart/core/validation/form_*.py", "somart/core/rules/incremental.py"),
     *("somart/core/txn/outcomes/customer_messages.py", "somart/core/txn/slots/unique_fields.py"),
     *("somart/core/http/access/form_submits.py", "somart/core/http/servers/browser_errors.py"),
+    "somart/core/http/routes/rejection_pages.py",
 )
 """The modules whose sentences reach a page."""
 

@@ -1,4 +1,5 @@
-// The behaviour of the `ui` library's pages. Users' text only ever reaches `textContent` and `value`.
+// The behaviour of the `ui` library's pages. Users' text only ever reaches `textContent` and `value`,
+// and the only markup that it parses is a form's own (see `restoreDraft`).
 "use strict";
 (() => {
   const SEARCH_DELAY = 150;
@@ -6,16 +7,31 @@
   const FIRST_NEW_ROW = 1_000_000; // a lower number may be that of a stored row
   const CONTROLS = "input:not([type=hidden]), select, textarea";
 
-  const all = (selector, root = document) => [...root.querySelectorAll(selector)];
+  /** Return an element's own members. In a form, a control named `target` hides `form.target`. */
+  const own = node => new Proxy(Object.getPrototypeOf(node), {
+    get(members, name) {
+      const member = Reflect.get(members, name, node);
+      return typeof member === "function" ? member.bind(node) : member;
+    },
+    set: (members, name, value) => Reflect.set(members, name, value, node),
+  });
+
+  const all = (selector, root = document) => [...own(root).querySelectorAll(selector)];
+  const has = (root, selector) => own(root).querySelector(selector) !== null;
   const element = (tag, properties) => Object.assign(document.createElement(tag), properties);
   const on = (type, selector, handle) => document.addEventListener(type, event => {
-    const target = event.target.closest?.(selector);
+    const target = own(event.target).closest?.(selector);
     if (target) handle(target, event);
   });
 
+  const actionOf = form => new URL(own(form).action);
+
   // Values for this tab. A browser may refuse to store them.
   function remember(key, value) {
-    try { sessionStorage.setItem(key, JSON.stringify(value)); } catch { /* see above */ }
+    try {
+      sessionStorage.removeItem(key); // an older value must not outlast a refused one
+      sessionStorage.setItem(key, JSON.stringify(value));
+    } catch { /* see above */ }
   }
   function recall(key) {
     try { return JSON.parse(sessionStorage.getItem(key)); } catch { return null; }
@@ -184,14 +200,29 @@
   on("change", VARIANT, showChosenVariant);
   addEventListener("pageshow", () => all(VARIANT).forEach(showChosenVariant)); // it may be restored
 
+  // --- secrets -----------------------------------------------------------------------------------
+
+  // A password's input would drop the line breaks of a pasted key, and nobody would see that.
+  on("paste", ".ui-field input[type=password]", (input, event) => {
+    const text = event.clipboardData.getData("text/plain");
+    if (!/[\r\n]/.test(text.trim())) return;
+    const { name, required, value, ariaLabel, selectionStart, selectionEnd } = input;
+    const area = element("textarea", { name, required, value, ariaLabel, spellcheck: false });
+    area.dataset.secret = "";
+    area.setRangeText(text, selectionStart, selectionEnd, "end");
+    input.replaceWith(area);
+    area.focus();
+    event.preventDefault();
+  });
+
   // --- mailed tokens -----------------------------------------------------------------------------
 
   /** Move the address's fragment into its form. The tab keeps it while that form is rejected. */
   function fillFromFragment() {
     const form = document.querySelector("form[data-fragment]");
     if (!form) return remember("ui-fragment", null);
-    const action = new URL(form.getAttribute("action") ?? "", location.href).pathname;
-    const names = JSON.parse(form.dataset.fragment);
+    const action = actionOf(form).pathname;
+    const names = JSON.parse(own(form).dataset.fragment);
     let values = new URLSearchParams(location.hash.slice(1).replaceAll("+", "%2B"));
     if (names.some(name => values.has(name))) {
       remember("ui-fragment", { action, values: String(values) });
@@ -214,25 +245,123 @@
   /** Show at once that a link is used up. If this fails, the form's own route still tells. */
   async function checkFragment(form, values) {
     const alert = document.querySelector("[data-check]");
-    if (!alert || form.querySelector(".ui-errors")) return;
+    if (!alert || has(form, ".ui-errors")) return;
     const body = JSON.stringify(Object.fromEntries(values));
     const headers = { "Content-Type": "application/json", Accept: "application/json" };
     const response = await fetch(alert.dataset.check, { method: "POST", headers, body });
     const isRejected = response.status >= 400 && response.status < 500 && ![422, 429].includes(response.status);
     alert.textContent = isRejected ? (await response.json()).error : "";
     alert.hidden = !isRejected;
-    form.hidden = isRejected;
+    own(form).hidden = isRejected;
   }
 
   // A redirect keeps the fragment, so a mailed link survives the login that it leads to.
   on("submit", "form[method=post]", form => {
     if (!location.hash || !new URLSearchParams(location.search).has("back")) return;
-    form.setAttribute("action", new URL(location.hash, new URL(form.getAttribute("action") ?? "", location.href)));
+    own(form).action = new URL(location.hash, actionOf(form));
   });
+
+  // --- drafts: unsaved forms, which Back and a reload restore (docs/design/web-pages.md) ----------
+
+  const SECRETS = "[type=password], [type=file], [data-secret], [autocomplete^=cc-], [autocomplete=one-time-code]";
+  const MOST_DRAFTS = 10;
+  const { method, reader } = document.body.dataset;
+  const [arrival] = performance.getEntriesByType("navigation");
+  let isRevisitable = method === "GET"; // whether a GET of this address shows its forms
+
+  const isRejected = form => has(form, "[aria-invalid], .ui-errors, .ui-error") && has(form, CONTROLS);
+  const asksForPassword = form => has(form, "[autocomplete=current-password]");
+  const isLogin = form => asksForPassword(form) && !has(form, "textarea") && all(CONTROLS, form).length <= 2;
+  const draftForms = () => all("form[data-unsaved]:not([data-fragment])").filter(form => !isLogin(form));
+
+  /** Return an address without its transient parameters, such as `_back`. */
+  function placeOf({ pathname, search }) {
+    return `${pathname}?${new URLSearchParams([...new URLSearchParams(search)].filter(([name]) => name[0] !== "_"))}`;
+  }
+
+  /** Return what identifies a form. Handwritten ones may differ only in a hidden key. */
+  function draftKey(form) {
+    const keys = all(":scope > [type=hidden]:not([name^=_])", form).map(input => input.value);
+    return JSON.stringify([placeOf(location), placeOf(actionOf(form)), keys]);
+  }
+
+  const drafts = () => recall("ui-drafts") ?? [];
+  const draftOf = form => drafts().find(draft => draft.key === draftKey(form));
+  const dropDraft = key => remember("ui-drafts", drafts().filter(draft => draft.key !== key));
+
+  function saveDraft(form) {
+    const controls = all("input, select, textarea", form);
+    const draft = {
+      key: draftKey(form),
+      action: own(form).action,
+      markup: own(form).innerHTML,
+      states: controls.map(control => control.matches(SECRETS) ? null : stateOf(control)),
+      lacksSecrets: controls.some(control => control.matches(SECRETS) && control.value),
+    };
+    dropDraft(draft.key);
+    remember("ui-drafts", [...drafts(), draft].slice(-MOST_DRAFTS));
+  }
+
+  function stateOf(control) {
+    const chosen = control.options && [...control.options].map(option => option.selected);
+    const problem = control.validity.customError ? control.validationMessage : "";
+    return { value: control.value, checked: control.checked, chosen, problem };
+  }
+
+  /** Put back a form as it was, with its rows and its hidden fields, so that the server can merge. */
+  function restoreDraft(form, { action, markup, states, lacksSecrets }) {
+    Object.assign(own(form), { action, innerHTML: markup });
+    for (const [at, control] of all("input, select, textarea", form).entries()) {
+      if (!states[at]) continue;
+      const { value, checked, chosen, problem } = states[at];
+      if (chosen) chosen.forEach((selected, option) => { control.options[option].selected = selected; });
+      else Object.assign(control, { value, checked });
+      control.setCustomValidity(problem);
+    }
+    all(BOX, form).forEach(closeList);
+    const { restored, withheld, discard } = own(form).dataset;
+    const previous = own(form).querySelector(".ui-restored");
+    const notice = element("p", { className: "ui-notice ui-restored", role: "status" });
+    notice.append(
+      lacksSecrets ? `${restored} ${withheld}` : previous?.firstChild.textContent ?? restored,
+      element("button", { type: "button", textContent: discard }),
+    );
+    previous?.remove();
+    own(form).prepend(notice);
+  }
+
+  on("click", ".ui-restored button", button => {
+    dropDraft(draftKey(button.form));
+    loadedContent.delete(button.form);
+    location.reload();
+  });
+
+  /** Drop the drafts of another user, and that of a form which the server has just accepted. */
+  function settleDrafts() {
+    if (recall("ui-reader") !== reader) remember("ui-drafts", []);
+    remember("ui-reader", reader);
+    const sent = recall("ui-sent");
+    remember("ui-sent", null);
+    if (!sent) return;
+    const isResponse = method === "POST" && placeOf(location) === sent.action;
+    const redrawn = draftForms().find(form => placeOf(actionOf(form)) === sent.action && isRejected(form));
+    if (isResponse && redrawn) {
+      if (sent.page) takeAddress(sent.page);
+    } else if (isResponse ? arrival?.responseStatus < 300 : arrival?.redirectCount > 0 && document.referrer) {
+      dropDraft(sent.key);
+    }
+  }
+
+  /** Make a rejected form a visit of its own page, since a browser cannot go back to a POST. */
+  function takeAddress(page) {
+    for (const form of all("form")) own(form).action = actionOf(form);
+    history.replaceState(history.state, "", page);
+    isRevisitable = true;
+  }
 
   // --- unsaved text, and double submissions ------------------------------------------------------
 
-  const loadedContent = new Map();
+  const loadedContent = new Map(); // null for a form that was unsaved from the start
   let submitted = null;
   let unlocking;
 
@@ -241,45 +370,71 @@
   );
 
   function watchForms() {
-    // Nobody minds losing what they have typed to log in.
-    const watched = "form[data-unsaved]:not([data-fragment], :has([autocomplete=current-password]))";
-    for (const form of all(watched)) {
-      const isRejected = form.querySelector("[aria-invalid], .ui-errors, .ui-error") && form.querySelector(CONTROLS);
-      loadedContent.set(form, isRejected ? null : contentOf(form));
+    const isRevisit = method === "GET" && ["back_forward", "reload"].includes(arrival?.type);
+    for (const form of draftForms()) {
+      const draft = isRevisit && draftOf(form);
+      if (draft) restoreDraft(form, draft);
+      loadedContent.set(form, draft || isRejected(form) ? null : contentOf(form));
     }
   }
 
   const unsavedForms = () => [...loadedContent.keys()].filter(form => contentOf(form) !== loadedContent.get(form));
+  // A password manager changes a form that nobody has typed into.
+  const formsToWarnOf = () => unsavedForms().filter(form => !asksForPassword(form));
+
+  function saveDrafts() {
+    const unsaved = unsavedForms();
+    for (const form of loadedContent.keys()) {
+      if (unsaved.includes(form)) saveDraft(form);
+      else dropDraft(draftKey(form));
+    }
+  }
 
   function unlock() {
-    submitted?.removeAttribute("aria-busy");
+    if (submitted) own(submitted).ariaBusy = null;
     submitted = null;
     clearTimeout(unlocking);
   }
 
   on("submit", "form", (form, event) => {
-    if (event.defaultPrevented || form.target) return;
-    if (submitted === form && form.method === "post") return event.preventDefault();
-    const other = unsavedForms().find(unsaved => unsaved !== form);
-    if (other && !confirm(other.dataset.unsaved)) return event.preventDefault();
+    const isPost = own(form).method === "post";
+    if (event.defaultPrevented || own(form).target) return;
+    if (submitted === form && isPost) return event.preventDefault();
+    const other = formsToWarnOf().find(unsaved => unsaved !== form);
+    if (other && !confirm(own(other).dataset.unsaved)) return event.preventDefault();
     unlock();
     submitted = form;
-    form.ariaBusy = "true";
+    own(form).ariaBusy = "true";
     unlocking = setTimeout(unlock, LOCK_TIME);
+    if (isLogin(form)) remember("ui-drafts", []); // `reader` knows nothing of a program's own sessions
+    const page = isRevisitable ? location.href : null;
+    remember("ui-sent", loadedContent.has(form) ? { key: draftKey(form), action: placeOf(actionOf(form)), page } : null);
   });
 
   addEventListener("beforeunload", event => {
-    if (!submitted && unsavedForms().length > 0) event.preventDefault();
+    if (!submitted && formsToWarnOf().length > 0) event.preventDefault();
   });
 
-  // A restored page may show old rows or another user's, and its forms have used their keys.
-  let keepsText = false;
+  let hasLeft = false;
+  let unsentForms = [];
+  // A phone may discard a hidden tab without a `pagehide`.
+  document.addEventListener("visibilitychange", () => document.hidden && !hasLeft && saveDrafts());
   addEventListener("pagehide", () => {
-    keepsText = unsavedForms().some(form => form !== submitted);
+    hasLeft = true;
+    saveDrafts();
+    unsentForms = unsavedForms().filter(form => form !== submitted);
     unlock();
   });
+
+  // A page from the back/forward cache may show old rows or another user's, and its forms may have
+  // used their keys. One with unsaved text stays, since its draft lacks the secrets and the files.
   addEventListener("pageshow", event => {
-    if (!event.persisted || keepsText || document.body.dataset.method !== "GET") return;
+    if (!event.persisted) return;
+    hasLeft = false;
+    remember("ui-sent", null);
+    const isSameReader = (recall("ui-reader") ?? reader) === reader;
+    const isUnsaved = recall("ui-drafts") ? unsavedForms().some(draftOf) : unsentForms.length > 0;
+    if (!isRevisitable || (isSameReader && isUnsaved)) return;
     loadedContent.clear();
     document.body.hidden = true;
     location.reload();
@@ -322,9 +477,11 @@
     if (!target) return;
     if (target.tabIndex < 0) target.tabIndex = -1;
     target.focus();
+    target.closest(".ui-field")?.querySelector(".ui-error")?.scrollIntoView({ block: "nearest" });
   }
 
   fillFromFragment();
+  settleDrafts();
   watchForms();
   labelCells();
   hideOwnZones();

@@ -8,14 +8,15 @@ from base64 import b64decode
 from collections.abc import Callable, Sequence
 
 from ...base.text_decoding import TextDecodingError, codec_name
-from ...errors import invalid_value, type_error
+from ...errors import SomaError, invalid_value, type_error, unreadable_source
 from ...txn.slots.file_store import loaded
 from ...validation.codecs import current_codecs
+from ...validation.form_file_messages import NOT_TEXT, WRONG_ENCODING, at_line
 from ...values.string_format import excerpt
 from ...values.value_types import Value
 from .csv_records import SEPARATORS, CSVError
 lazy from .csv_reader import decode_csv, read_rows
-lazy from .csv_sheet import CSVOptions
+lazy from .csv_sheet import BinaryData, CSVOptions
 lazy from .csv_typed_rows import read_typed_rows, report_rows
 lazy from .csv_writer import Dialect, excel_dialect, write_rows
 
@@ -74,7 +75,19 @@ def from_csv(*args: Value) -> list[Value]:
     try:
         return read_rows(_content("from_csv", args[0], options)[0], options)
     except (CSVError, TextDecodingError) as error:
-        raise invalid_value(f"from_csv: {error}") from None
+        raise _unreadable(args[0], error) from None
+
+
+def _unreadable(source: Value, error: CSVError | TextDecodingError) -> SomaError:
+    if isinstance(error, CSVError):
+        sentence = "\n".join(error.sentences)
+    else:
+        sentence = (
+            NOT_TEXT if isinstance(error, BinaryData) else at_line(error.line, WRONG_ENCODING)
+        )
+    rejection = unreadable_source(f"from_csv: {error}", sentence, source)
+    rejection.sentence = sentence  # the program may have decoded or trimmed the upload
+    return rejection
 
 
 def _content(name: str, source: Value, options: CSVOptions) -> tuple[str, str]:
@@ -112,7 +125,7 @@ def typed_from_csv(source: Value, row: str, *rest: Value) -> list[Value]:
         content, _ = _content("from_csv", source, options)
         return read_typed_rows("from_csv", content, options, row_type)
     except (CSVError, TextDecodingError) as error:
-        raise invalid_value(f"from_csv: {error}") from None
+        raise _unreadable(source, error) from None
 
 
 def csv_report(_source: Value, _row: Value, *_: Value) -> Value:

@@ -12,6 +12,7 @@ from operator import itemgetter
 from ...base.text_decoding import TextDecodingError, decode_text
 from ...errors import invalid_value
 from ...txn.preempt import paced
+from ...validation.form_file_messages import REPEATED_COLUMN, SURPLUS_CELLS, at_line
 from ...values.numbers import parse_int
 from ...values.string_format import excerpt
 from ...values.value_types import Value
@@ -57,7 +58,9 @@ def read_rows(content: str, options: CSVOptions) -> list[Value]:
         return []
     for record in paced(records):
         if len(record.fields) > len(header.fields):
-            raise CSVError(record.line, surplus_problem(record, header))
+            raise CSVError(
+                record.line, surplus_problem(record, header), [at_line(record.line, SURPLUS_CELLS)]
+            )
     names = [unescape_formula(name) for name in header.fields]
     columns = _named_columns(names, [record.fields for record in paced(records)], header.line)
     values = [_column_values(name, column, options) for name, column in columns.items()]
@@ -105,7 +108,8 @@ def _named_columns(names: list[str], table: list[list[str]], line: int) -> dict[
     """Return the columns by name. One may be unnamed; unnamed ones without data are dropped."""
     for name, count in Counter(filter(None, names)).items():
         if count > 1:
-            raise CSVError(line, f"{count} columns have the name {excerpt(name)}; rename them")
+            reason = f"{count} columns have the name {excerpt(name)}; rename them"
+            raise CSVError(line, reason, [at_line(line, REPEATED_COLUMN, name)])
     columns: dict[str, list[str]] = {}
     unnamed_has_data = bool(names[0]) and not any(names[1:])  # then any data there means a title
     for number, name in enumerate(names if table else (), 1):

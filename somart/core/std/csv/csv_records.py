@@ -10,6 +10,7 @@ lazy import csv
 from ...base import limits
 from ...base.lazy_pattern import lazy_pattern
 from ...txn import preempt
+from ...validation.form_file_messages import OPEN_QUOTE, at_line
 from ..texts.strings import WHITE_SPACE
 
 SEPARATORS = ",;\t|"
@@ -22,10 +23,14 @@ _QUOTED_FIELD = lazy_pattern(rf'(?<![^{SEPARATORS}\r\n]) *+"[^"]*+(?>""[^"]*+)*+
 
 
 class CSVError(ValueError):
-    """The file is not well-formed CSV, or its columns are not the expected ones."""
+    """The file is not well-formed CSV, or its columns are not the expected ones.
 
-    def __init__(self, line: int, reason: str) -> None:
+    `sentences` say so in the words of a form, which a page can translate.
+    """
+
+    def __init__(self, line: int, reason: str, sentences: Sequence[str] = ()) -> None:
         super().__init__(f"line {line}: {reason}")
+        self.sentences = sentences or [at_line(line, f"{reason}.")]
 
 
 class Record(NamedTuple):
@@ -73,7 +78,9 @@ def records(
             row += 1
             consumed.clear()
     except csv.Error as error:
-        raise CSVError(line, f"{error}; a quote may not be closed") from None
+        raise CSVError(
+            line, f"{error}; a quote may not be closed", [at_line(line, OPEN_QUOTE)]
+        ) from None
 
 
 def bare_rows(lines: Iterable[str], separator: str) -> Iterator[list[str]]:
@@ -112,6 +119,7 @@ def _restore_spaces(
                 line,
                 f"the quote that opens field {position + 1} is not closed before a separator or a "
                 'line end; a quote inside a quoted field is written ""',
+                [at_line(line, OPEN_QUOTE, str(position + 1))],
             )
         quoted.append(position)
     return quoted

@@ -20,6 +20,13 @@ from ...validation.declared_types import (
     Type,
     is_string,
 )
+from ...validation.form_file_messages import (
+    MISSING_COLUMN,
+    MORE_ERRORS,
+    REPEATED_COLUMN,
+    SURPLUS_CELLS,
+    at_line,
+)
 from ...validation.form_messages import error_for, unmet_constraint
 from ...validation.mismatch import TypeMismatch, mismatch
 from ...values.dates import datetime_text
@@ -37,6 +44,7 @@ from .csv_writer import unescape_formula
 
 MAX_ERRORS = 20
 """The most invalid cells that one error lists."""
+_MOST_SENTENCES = 10
 
 Rewrite = Callable[[str], str]
 """Turns a cell into the notation that the codec of its type reads. Raises TypeMismatch."""
@@ -132,23 +140,29 @@ def read_typed_rows(name: str, content: str, options: CSVOptions, row_type: Type
 def _valid_rows(table: _TypedTable) -> list[Value]:
     rows: list[Value] = []
     errors: list[tuple[int, str]] = []
+    sentences: list[str] = []
     doubted: set[str] = set()
     for record, row, invalid in table.rows():
         if row is None:
             errors.append((record.line, surplus_problem(record, table.header)))
-        for column, _, error in invalid:
+            sentences.append(at_line(record.line, SURPLUS_CELLS))
+        for column, cell, error in invalid:
             if isinstance(error.problems[0], Doubt):
                 if column.field in doubted:  # the remedy is the same for the whole column
                     continue
                 doubted.add(column.field)
             errors.append((record.line, f"column {excerpt(column.field)}: {error}"))
+            title = _title(table.header, column)
+            sentences.append(at_line(record.line, _sentence(column, cell, error), title))
         rows.append(row)
         if len(errors) > MAX_ERRORS:
             break
     if errors:
         others = "".join(f"; line {line}: {what}" for line, what in errors[1:MAX_ERRORS])
         more = "; …" if len(errors) > MAX_ERRORS else ""
-        raise CSVError(errors[0][0], errors[0][1] + others + more)
+        if len(sentences) > _MOST_SENTENCES:
+            sentences[_MOST_SENTENCES:] = [MORE_ERRORS]
+        raise CSVError(errors[0][0], errors[0][1] + others + more, sentences)
     return rows
 
 
@@ -158,9 +172,9 @@ def report_rows(content: str, options: CSVOptions, row_type: Type) -> list[Value
     report: list[Value] = []
     with closing(_TypedTable("csv_report", content, options, row_type)) as table:
         for record, row, invalid in table.rows():
-            errors = [_form_message(table.header, *cell) for cell in invalid]
+            errors = [f"{_title(table.header, x.column)}: {_sentence(*x)}" for x in invalid]
             if row is None:
-                errors.append("This row has more cells than there are columns.")
+                errors.append(SURPLUS_CELLS)
             report.append({"row": record.row, "value": None if errors else row, "errors": errors})
     return report
 
@@ -169,16 +183,20 @@ def _accepts_empty(kind: Type) -> bool:
     return is_string(kind) and unmet_constraint(kind, "") is None
 
 
-def _form_message(header: Record, column: _Column, cell: str, error: TypeMismatch) -> str:
+def _title(header: Record, column: _Column) -> str:
     assert column.position is not None
-    title = header.fields[column.position]
+    return header.fields[column.position]
+
+
+def _sentence(column: _Column, cell: str, error: TypeMismatch) -> str:
+    """Describe an invalid cell in the words of forms."""
     if isinstance(error.problems[0], Doubt):
-        return f"{title}: {error}"
+        return str(error)
     try:
         cell = cell and column.rewrite(cell)
     except TypeMismatch:
         cell = "?"  # no number or date, whatever the codec would make of the cell
-    return f"{title}: {error_for(column.kind, [cell]).message}"
+    return error_for(column.kind, [cell]).message
 
 
 def _positions(header: Record, rows: list[Record], row_type: RecordType) -> dict[str, int | None]:
@@ -190,6 +208,7 @@ def _positions(header: Record, rows: list[Record], row_type: RecordType) -> dict
         at: folded_name(name) for at, name in enumerate(names) if name not in row_type.by_wire_name
     }
     positions, problems, missing = {}, [], []
+    sentences = []
     for wire, field in row_type.by_wire_name.items():
         found = [at for at, name in enumerate(names) if name == wire]
         if not found:
@@ -198,11 +217,14 @@ def _positions(header: Record, rows: list[Record], row_type: RecordType) -> dict
         if found[1:] or (not found and row_type.needs(field)):
             count = f"{len(found)} columns have" if found else "no column has"
             problems.append(f"{count} the name {excerpt(wire)}")
+            sentences.append(
+                at_line(header.line, REPEATED_COLUMN if found else MISSING_COLUMN, wire)
+            )
         if not found:
             missing.append(wire)
         positions[field] = found[0] if found else None
     if problems:
-        raise CSVError(header.line, f"{'; '.join(problems)}; found {excerpt(names)}")
+        raise CSVError(header.line, f"{'; '.join(problems)}; found {excerpt(names)}", sentences)
     used = set(positions.values())
     unknown = [
         names[at] or f"column {at + 1}"
