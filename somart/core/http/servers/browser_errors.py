@@ -10,7 +10,6 @@ from ...model.program_spec import HandlerInfo
 from ...txn.outcomes.customer_messages import customer_message, status_message
 from ...txn.outcomes.form_outcomes import InvalidForm
 from ...validation.blamed_fields import with_rejection
-from ...validation.form_binding import REMOVE_FIELD
 from ...validation.form_values import form_record
 from ...validation.handler_signature import HandlerContract, ValidationError
 from ...values import Value
@@ -18,7 +17,7 @@ from ...values.markup import is_markup
 from ..messages.body_parsing import parse_query
 from ..messages.browser_requests import is_from_browser, submitted_fields
 from ..messages.message import READING, Request, RequestRejected, Response
-from ..routes.rejection_pages import Submission, error_page
+from ..routes.rejection_pages import Submission, Wording, error_page
 from ..routes.response_builder import reply
 from ..routes.routing import HandlerRoute, path_of
 from ..routes.site_routing import NO_HANDLER, SiteRouting
@@ -98,7 +97,8 @@ class BrowserErrors:
         if page is None:
             submission = Submission.of(submitted_fields(exchange.request), info, self._codecs)
             login = request.root + self._login if needs_login else ""
-            page = error_page(message, submission, request.root, login)
+            wording = Wording.of(request, self._codecs)
+            page = error_page(message, submission, wording, request.root, login)
         headers = default.headers + page.headers
         return replace(default, body=page.body, content_type=page.content_type, headers=headers)
 
@@ -106,7 +106,8 @@ class BrowserErrors:
         """Return a page in place of the 404 for an address that no route has."""
         if default.status != 404 or exchange.handler is not NO_HANDLER:
             return default
-        page = error_page("There is no such page.", Submission([], True), exchange.request.root)
+        wording, root = Wording.of(exchange.request, self._codecs), exchange.request.root
+        page = error_page("There is no such page.", Submission([], True), wording, root)
         headers = default.headers + page.headers
         return replace(default, body=page.body, content_type=page.content_type, headers=headers)
 
@@ -178,8 +179,7 @@ class BrowserErrors:
                 continue
             values[name] = form = _latest_form(values[name], error)
             if not (isinstance(error, InvalidForm) and form is error.form):
-                removed = submitted_fields(request).get(REMOVE_FIELD, [])
-                values[name] = with_rejection(form, kind, blamed, message, removed)
+                values[name] = with_rejection(form, kind, blamed, message)
         return [values[name] for name in redraw.params]
 
 
