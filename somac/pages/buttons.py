@@ -204,7 +204,7 @@ class LoweredButton:
         question = (draw("text", text) for text in self._options.get("confirm", ()))
         form = draw(
             "form",
-            s.field(variable, "errors") if self._record else items(()),
+            controls.errors(variable) if self._record else items(()),
             s.call("hidden_fields", *([variable] if self._record else [])),
             items([*question, *drawn.items]),
             self._button.text if is_in_place or not self._is_saved() else s.text("Save"),

@@ -76,6 +76,18 @@ class Controls:
         chosen = lookup.chosen(pages.ui("keys_in", member))
         return pages.draw("lookup", member, self._choices(name), chosen, source)
 
+    def errors(self, form: s.Operand) -> n.Expr:
+        """Return a form's own errors. Rows in a conflict get the labels of the lookups so far."""
+        errors, pieces = s.field(form, "errors"), s.field(form, "error_pieces")
+        if not self._blank_rows:
+            return errors
+        pages = self._scope.pages
+        chosen = {
+            name: lookup.chosen(pages.ui("keys_among", pieces, s.text(name)))
+            for name, lookup in self._lookups.items()
+        }
+        return pages.draw("form_errors", errors, pieces, s.map_of(chosen))
+
     def _choices(self, field: str) -> str:
         return f"_{self._name}_{field}_choices"
 
