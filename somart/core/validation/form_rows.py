@@ -3,6 +3,7 @@
 A blank one is not, nor is one that still has the defaults with which its page has shown it.
 """
 
+from collections.abc import Iterable, Iterator
 from enum import Enum, auto
 from itertools import count
 from typing import NamedTuple
@@ -61,7 +62,7 @@ class RowSelection:
 
     def sent_rows(
         self, control: Control, form: Form, stored: Value, is_used: bool, has_default_rows: bool
-    ) -> list[SentRow] | None:
+    ) -> Iterator[SentRow] | None:
         """Return the rows of a List in their order, or None if some are no rows."""
         version = list_version(control, stored)
         old_rows = dict(enumerate(stored)) if type(stored) is list else {}
@@ -76,13 +77,15 @@ class RowSelection:
             elif self._binding.holds_unshown(control.row(at), old):  # it may send nothing
                 sent.setdefault(at, Form())
         knows_shown_rows = self._knows_shown_values and not has_default_rows
-        rows = []
-        for at, part in sorted(sent.items()):
+
+        def read(at: int) -> SentRow:
+            part = sent[at]
             own, old = control.row(at, version), old_rows.get(at, UNBOUND)
             is_added = knows_shown_rows or _FIRST_ADDED_ROW <= at < _MOST_STORED_ROWS
             is_kept = is_used and not self._is_left_out(own, [part], old, is_added)
-            rows.append(SentRow(own, part, old, is_kept))
-        return rows
+            return SentRow(own, part, old, is_kept)
+
+        return map(read, sorted(sent))
 
     def is_record_left_out(
         self, control: Control, sent: list[Value], stored: Value, has_default: bool
@@ -117,10 +120,20 @@ class RowSelection:
         return has_only_blanks(sent) and not self._binding.holds_unshown(control, stored)
 
 
-def first_rows(rows: list[SentRow], most: int | None) -> list[SentRow]:
-    """Return at most this many rows in their order. Those that are left out are dropped first."""
-    positions = sorted(range(len(rows)), key=lambda at: not rows[at].is_kept)[:most]
-    return [rows[at] for at in sorted(positions)]
+def first_rows(rows: Iterable[SentRow], most: int | None) -> tuple[list[SentRow], bool]:
+    """Return at most this many rows in their order, and whether they lack any that is kept.
+
+    Rows that are left out are dropped first.
+    """
+    read: list[SentRow] = []
+    kept_count = 0
+    for row in rows:
+        if row.is_kept and kept_count == most:
+            return [x for x in read if x.is_kept], True
+        kept_count += row.is_kept
+        read.append(row)
+    positions = sorted(range(len(read)), key=lambda at: not read[at].is_kept)[:most]
+    return [read[at] for at in sorted(positions)], False
 
 
 def _numbered_rows(form: Form, stored_count: int) -> dict[int, Form] | None:

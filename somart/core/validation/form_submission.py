@@ -291,14 +291,14 @@ class _SubmissionReader:
             sent := self.selection.sent_rows(control, form, stored, is_used, has_default_rows)
         ) is None:
             return self._rejected(label, INVALID._replace(message="These rows cannot be read."), [])
-        shown = first_rows(sent, most_shown(kind, stored))
+        shown, lacks_rows = first_rows(sent, most_shown(kind, stored))
         rows = [self.record(row, x.form, x.control, x.is_kept, x.stored) for x in shown]
         shows = [
             outcome.shows if x.is_kept else as_left_out(outcome.shows)
             for x, outcome in zip(shown, rows, strict=True)
         ]
-        if len(kept := [x for x in sent if x.is_kept]) > len(shown):
-            self._rejected(label, unmet_constraint(kind, kept) or INVALID, shows)
+        if lacks_rows:
+            self._rejected(label, unmet_constraint(kind, shown) or INVALID, shows)
             return self._rejected(label, ROWS_DROPPED, shows)
         if not (is_used and all(outcome.is_valid for outcome in rows)):
             return _Outcome(None, shows, not is_used)

@@ -115,8 +115,8 @@ def _within_limits(
     """Drop what a client has sent far beyond a type's limits, since a page would draw it all."""
     if not control.is_list:
         texts = texts[-_SPARE_ITEMS:]
-    elif len(texts) > _SPARE_ITEMS:
-        texts = [word for word in texts if word][: most_shown(control.type, stored)]
+    elif (most := most_shown(control.type, stored)) and len(texts) > most:
+        texts = [word for word in texts if word][:most]
     if error is None:
         return texts
     item = item_type(control.type)

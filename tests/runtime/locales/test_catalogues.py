@@ -1,6 +1,7 @@
 """`soma words`, the checks of catalogues, and the packages that need the locale library."""
 
 import ast
+import json
 import re
 import subprocess
 import sys
@@ -43,7 +44,7 @@ cell Bills [public, frame(german)] {
 TEXTS = {
     *("First reminder", "Last reminder", "Open", "Settled", "List cost", "Holder", "Start"),
     *("no bill is negative", "There is no holder {owner}.", "One day", "No bills", "Bills"),
-    *('New \\"bill\\"', "Really?", "Stage", "Twice"),
+    *('New "bill"', "Really?", "Stage", "Twice"),
 }
 
 
@@ -56,7 +57,7 @@ def catalogue(tmp_path, monkeypatch):
 
 
 def entries_of(path):
-    return re.findall(r'(?m)^msgid "(.+)"', path.read_text("utf-8"))
+    return map(json.loads, re.findall(r'(?m)^msgid (".+")', path.read_text("utf-8")))
 
 
 @pytest.mark.slow

@@ -166,7 +166,10 @@ def test_a_stored_time_merges_although_a_missing_one_is_suggested(user):
 @pytest.mark.parametrize("button", ["Walk-in", "Blank"])
 def test_a_suggested_time_can_be_changed_but_not_to_a_skipped_one(user, button):
     form = user.get("/").press(button)
-    assert form.press("Save", at="2027-03-28T02:30").errors["at"] == "Enter a valid date and time."
+    assert (
+        form.press("Save", at="2027-03-28T02:30").errors["at"]
+        == "This time does not exist in Europe/Berlin, as the clocks skip it."
+    )
     form.press("Save", at="2027-03-28T03:30")
     assert (stored(user)["name"], stored(user)["at"]) == ("Guest", "2027-03-28T01:30:00.000Z")
 

@@ -220,7 +220,7 @@ def test_a_browser_switches_variants_and_adds_nested_entries(tmp_path):
         added.get_by_role("combobox").select_option("Tagged")
         added.get_by_role("button", name="Add").click()
         page.keyboard.type("12")
-        added.get_by_role("textbox").fill("paw")
+        added.get_by_role("textbox").last.fill("paw")
         assert Axe().run(page).violations_count == 0
         with page.expect_navigation():
             page.get_by_role("button", name="Save").click()
