@@ -719,6 +719,8 @@ class Route(Node):
 
 
 PAGE, PAGE_PART, BUTTON_POST = "page", "part of a page", "post of a button"
+USERS_CHECKS = "checks of a route for users"
+"""A part of a page that even a public page calls only for a user."""
 
 
 class Handler(Node):
@@ -736,7 +738,7 @@ class Handler(Node):
     response: TypeRef | None = None  # `-> Response<T>`, for which loading makes `returns` the `T`
     inherited_login: str | None = None  # the rule of its cell that makes a webhook need a user
     page_role: str = field(default="", repr=False)
-    """`PAGE`, `PAGE_PART` or `BUTTON_POST`, if a page has been lowered to this handler."""
+    """`PAGE`, `PAGE_PART`, `BUTTON_POST` or `USERS_CHECKS`, for a handler made for a page."""
 
     @property
     def least(self) -> int:

@@ -25,9 +25,11 @@ from ..workflows import syntax as s
 from .columns import Cells
 from .controls import Controls
 from .declared_types import whole
+from .opening_checks import IS_REFUSED
 from .page_scope import PageScope, plain_param, queried
 from .rows import RowSource
 from .shown_values import ARGUMENTS, arguments_digest, stored_part
+from .statements import branch_of, with_discards
 from .syntax import (
     VIEW,
     InvalidPage,
@@ -44,15 +46,14 @@ from .syntax import (
     placed,
     texts,
 )
-from .targets import VALUE, Target, branch_of, with_discards
+from .targets import VALUE, Target
 
 _FORM, _RESULT = "_form", "result"
-_OUTCOME, _REJECTION = "opening_outcome", "opening_rejection"
+_OUTCOME, _OBSTACLE = "opening_outcome", "opening_obstacle"
 _GUARDS = (USER, ROLE, SIGNED)
 _CREATED = 201
 _ROW_IS_GONE = "This no longer exists."
 _BUTTON_IS_GONE = "This is no longer possible."
-_IS_REFUSED = "This is not possible."
 _HAS_CHANGED = "This has changed since the page was loaded. Check it, and try again."
 
 
@@ -119,13 +120,15 @@ class LoweredButton:
     def form_in_place(self) -> tuple[s.Lines, n.Expr]:
         """Return the code that prepares the form on the page, and then a List like `markup`."""
         variable = f"_{self.name}_form"
-        lines, form = self._form(variable, is_in_place=True)
+        controls = self._controls()
+        form = self._form(variable, controls)
+        lines = controls.preparation()
         if self._record:
             lines.insert(0, s.let(variable, self._new_form()))
         if (obstacle := self._obstacle()) is not None:
             lines.append(s.let(name := f"_{self.name}_obstacle", obstacle))
             form = choice(s.is_absent(name), form, self._link(n.Name(name)))
-        if self._button.row and (is_anonymous := self._lacks_login()) is not None:
+        if (is_anonymous := self._lacks_login()) is not None:
             form = choice(is_anonymous, self._link(None), form)
         return lines, self._for_roles(items([form]))
 
@@ -156,7 +159,7 @@ class LoweredButton:
         is_no_fault = s.binary(s.field(_OUTCOME, "status"), "<", n.Int(500))
         is_rejected = s.both(s.is_present(s.field(_OUTCOME, "error")), is_no_fault)
         is_secret = self._target.has_secret_messages
-        message = s.text(_IS_REFUSED) if is_secret else s.field(_OUTCOME, "message")
+        message = s.text(IS_REFUSED) if is_secret else s.field(_OUTCOME, "message")
         arm = n.Arm((n.Binding(_OUTCOME),), None, choice(is_rejected, message, otherwise))
         return n.Match(n.Try(opening), (arm,))
 
@@ -172,9 +175,9 @@ class LoweredButton:
         if (opening := self._target.opening()) is None:
             return []
         has_failed = s.is_present(s.field(_OUTCOME, "error"))
-        after_fault = choice(has_failed, s.text(_IS_REFUSED), n.Unit())
-        refusal = s.let(_REJECTION, self._refusal(opening, after_fault))
-        return [refusal, s.when(s.is_present(_REJECTION), [s.reject(403, n.Name(_REJECTION))])]
+        after_fault = choice(has_failed, s.text(IS_REFUSED), n.Unit())
+        refusal = s.let(_OBSTACLE, self._refusal(opening, after_fault))
+        return [refusal, s.when(s.is_present(_OBSTACLE), [s.reject(403, n.Name(_OBSTACLE))])]
 
     def _for_roles(self, shown: n.Expr) -> n.Expr:
         roles = s.field(self._scope.request, "roles")
@@ -190,19 +193,23 @@ class LoweredButton:
         assert self._record is not None
         return new_form(self._record, self._button.row or n.Unit())
 
-    def _form(self, variable: str, is_in_place: bool) -> tuple[s.Lines, n.Expr]:
-        """Return the code that prepares the form that is in `variable`, and its markup."""
-        scope, draw = self._scope, self._pages.draw
-        key = {name: name for name in (*(x.name for x in scope.queried), *self._keys)}
-        address = scope.address(self._suffix)
-        query: dict[str, s.Operand] = {**key}
+    def _query(self) -> dict[str, s.Operand]:
+        return {name: name for name in (*(x.name for x in self._scope.queried), *self._keys)}
+
+    def _controls(self) -> Controls:
+        address = self._scope.address(self._suffix)
+        return Controls(self._scope, self.name, address, self._query(), self._target.written_slots)
+
+    def _form(self, variable: str, controls: Controls) -> n.Expr:
+        """Return the markup of the form that is in `variable`."""
+        scope, draw, is_in_place = self._scope, self._pages.draw, self._button.is_form
+        address, query = scope.address(self._suffix), self._query()
         if self._digest:
             query[ARGUMENTS] = self._pages.ui("shown_digest", scope.request, self._digest)
         action = self._pages.ui("address", address, s.map_of(query)) if query else address
-        controls = Controls(scope, self.name, address, key, self._target.written_slots)
         drawn = controls.of(self._target.inputs, s.field(variable, "fields"))
         question = (draw("text", text) for text in self._options.get("confirm", ()))
-        form = draw(
+        return draw(
             "form",
             s.field(variable, "errors") if self._record else items(()),
             s.call("hidden_fields", *([variable] if self._record else [])),
@@ -213,7 +220,6 @@ class LoweredButton:
             n.Bool(self._is_deletion),
             texts(name.value for name in self._options.get("fragment", ())),
         )
-        return [*([] if is_in_place else controls.searches()), *controls.preparation()], form
 
     def _is_saved(self) -> bool:
         """Return whether the button's text, such as "Edit" or "New part", only opens the form."""
@@ -226,15 +232,17 @@ class LoweredButton:
     def _add_page(self) -> n.Annotation:
         """Add the route that shows the form alone. Return the annotation for its rejections."""
         scope = self._scope
-        lines, form = self._form("_filled", is_in_place=False)
+        controls = self._controls()
+        form = self._form("_filled", controls)
+        lines = [*controls.searches(), *controls.preparation()]
         title, links = self._surroundings()
         parts = items([*self._subject(), form, *links])
         lines.append(s.returning(self._pages.draw("page", title, parts)))
         if self._record:
             lines.insert(0, s.let("_filled", s.binary(_FORM, "??", self._new_form())))
         checks = self._opening_checks()
-        if checks and self._record:  # A rejected form has what was typed, and no stored value.
-            checks = [s.when(s.is_absent(_FORM), checks)]
+        if checks and self._record and not (controls.has_lookups or "confirm" in self._options):
+            checks = [s.when(s.is_absent(_FORM), checks)]  # once rejected, it has only typed text
         body = self._with_way([scope.view()], [*checks, *lines])
         redraw = scope.error_handler
         if self._record:

@@ -76,6 +76,11 @@ class Controls:
         chosen = lookup.chosen(pages.ui("keys_in", member))
         return pages.draw("lookup", member, self._choices(name), chosen, source)
 
+    @property
+    def has_lookups(self) -> bool:
+        """Whether the controls so far show stored rows as their choices."""
+        return bool(self._lookups)
+
     def _choices(self, field: str) -> str:
         return f"_{self._name}_{field}_choices"
 

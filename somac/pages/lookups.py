@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.program import REQUEST, sections
+from ..resolve.access.tenant_scopes import ALL_TENANTS
 from ..workflows import syntax as s
 from .cell_pages import CellPages
 from .declared_types import Variables
@@ -106,17 +107,18 @@ class Lookups:
             s.when(s.is_absent(_KEY), [s.returning()]),
             *labelled.row_with([_KEY if rows.fields else text], s.returning(text)),
         ]
+        scope_notes = (ALL_TENANTS,) if ALL_TENANTS in rows.options else ()
         handlers = (
             n.Handler(
                 f"_{lookup.field}_choices",
                 (*params, n.Param(_WORDS, s.STRING)),
-                ("scan",) if "scan" in rows.options else (),
+                ("scan", *scope_notes) if "scan" in rows.options else scope_notes,
                 s.block([s.do(_choices(rows, label))]),
             ),
             n.Handler(
                 f"_{lookup.field}_label",
                 (*params, n.Param(_KEY, s.optional(key) if rows.fields else s.ANY)),
-                (),
+                scope_notes,
                 s.block([*labelling, s.do(label)]),
                 s.optional(s.STRING),
             ),

@@ -27,6 +27,7 @@ from .buttons import LoweredButton
 from .columns import Cells
 from .page_scope import PageScope
 from .rows import RowSource
+from .statements import branch_of
 from .syntax import (
     VIEW,
     InvalidPage,
@@ -39,7 +40,6 @@ from .syntax import (
     without_notes,
 )
 from .tables import FILTERS, QUERY, LoweredTable
-from .targets import branch_of
 
 _TITLE, _PARTS = "_title", "_parts"
 

@@ -142,7 +142,11 @@ class RowSource:
     # --- tenants ---
 
     def _keep_to_tenant(self, pages: CellPages, variables: Variables, page: n.Page | None) -> None:
-        """Compare the tenant of a slot's rows with the page's, before any steps of a pipe."""
+        """Compare the tenant of a slot's rows with the page's, before any steps of a pipe.
+
+        The page hides other rows anyway. This test selects the index, and also applies to the
+        rows of a helper that leaves the tenant.
+        """
         read = self._all
         while type(read) is n.Call and read.args and not pages.types.handler(read.name):
             read = read.args[0]
@@ -188,7 +192,7 @@ class RowSource:
         if names_in(code).isdisjoint([pages.tenant, *in_path]) and (
             slot := pages.tenant_slot_in(code)
         ):
-            message = f"this would list the rows of '{slot.name}' of all the user's tenants"
+            message = f"this would read the rows of '{slot.name}' of all the user's tenants"
             fix = f"select them by `{pages.tenant}`, or write `[all_tenants]`"
             raise InvalidPage(message, self._rows.source, fix)
 

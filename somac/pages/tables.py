@@ -22,8 +22,8 @@ from .columns import Cells
 from .controls import Controls
 from .page_scope import PageScope
 from .rows import RowSource
+from .statements import branch_of
 from .syntax import InvalidPage, choice, is_any_of, items, noted, pipe, texts
-from .targets import branch_of
 
 FILTERS, QUERY = "_filters", "_query"
 """The variables with the form of all filters of a page, and with its value."""

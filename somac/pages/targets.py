@@ -6,7 +6,6 @@ from functools import cached_property
 from somart.core.model.stored_types import MAX_SUBFORM_DEPTH
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
 from ..frontend.base import limits
 from ..frontend.base.spelling import nearest
 from ..frontend.catalogue.builtins import Effect
@@ -14,18 +13,20 @@ from ..frontend.expansion.constant_defaults import as_argument
 from ..frontend.expansion.wire_notes import SOURCES, WIRE
 from ..frontend.syntax.printer import params_text
 from ..resolve.access.policies import BYPASS
+from ..resolve.access.tenant_scopes import ALL_TENANTS
+from ..resolve.annotations.access_control import ROLE, USER
 from ..resolve.annotations.rate_limits import rate_limit_notes
 from ..resolve.annotations.routes import COMMIT_ON_ERROR
 from ..resolve.code.bodies import handler_body
-from ..resolve.code.effects import combined, effects_of
+from ..resolve.code.effects import effects_of
 from ..workflows import syntax as s
 from .cell_pages import CellPages
 from .declared_types import whole
-from .syntax import InvalidPage, keyword_span, names_in, without_notes
+from .opening_checks import IS_REFUSED, OpeningChecks
+from .syntax import InvalidPage, annotated, annotations_of, keyword_span, without_notes
 
 VALUE = "_entered"
 """The variable with the valid input of the form."""
-_HARMLESS = Effect.REPEATABLE | Effect.INDIRECT_CALL
 
 
 class Target:
@@ -171,7 +172,7 @@ class Target:
         return BYPASS in self.handler.annotations or bool(rate_limit_notes(self.handler))
 
     def opening(self) -> n.Call | None:
-        """Return a call that fails as the route's first statements would, before any input.
+        """Return a call that fails as the route would for this caller, whatever the input.
 
         With secret messages, it is only worth trying for a form that shows a stored row.
         """
@@ -184,76 +185,23 @@ class Target:
 
     @cached_property
     def _opening_handler(self) -> n.Handler | None:
-        lines = self._opening_lines()
-        if not lines:
-            return None
-        used = [param for param in self.handler.params if param.name in names_in(lines)]
-        params = tuple(replace(x, type=s.plain(x.type), default=None) for x in used)
-        rights = (BYPASS,) if BYPASS in self.handler.annotations else ()
-        body = s.block([*with_discards(lines), s.returning()])
-        handler = n.Handler(f"_{self.handler.name}_opening", params, rights, body)
+        inputs = {param.name for param in self.handler.params} - self.given.keys()
+        checks = OpeningChecks(self._pages.program, self.cell, self.handler, inputs)
+        lines = checks.leading()
+        if self._button.row is not None and checks.has_later():
+            later = self._add(checks.handler(f"_{self.handler.name}_checks", checks.all()))
+            outcome = n.Try(s.call(later.name, *(param.name for param in later.params)))
+            lines.append(s.require(s.is_absent(s.field(outcome, "error")), 403, s.text(IS_REFUSED)))
+        return self._add(checks.handler(f"_{self.handler.name}_opening", lines)) if lines else None
+
+    def _add(self, handler: n.Handler) -> n.Handler:
+        if self._pages.tenant:  # hiding a row from the route's checks could switch them off
+            handler = annotated(handler, [n.Annotation(ALL_TENANTS, ())])
+        if annotations_of(self.handler, USER, ROLE):
+            handler = replace(handler, page_role=n.USERS_CHECKS)
         name = self._pages.output.add_handler(self.cell, handler, keyword_span(self.handler))
         return replace(handler, name=name)
-
-    def _opening_lines(self) -> s.Lines:
-        effects = effects_of(self._pages.program)
-        graph, body = effects.graph, handler_body(self.cell, self.handler)
-        inputs = {param.name for param in self.handler.params} - self.given.keys()
-        lines: s.Lines = []
-        end = 0
-        for line in self.handler.body.statements:
-            nodes = list(walk(line))
-            is_plain = isinstance(line, n.Let | n.Require | n.ExprStmt | n.If) and not any(
-                isinstance(node, n.Return | n.Propagate | n.Assign) for node in nodes
-            )
-            if not is_plain or combined(effects.within(body, nodes)) & ~_HARMLESS:
-                break
-            if names_in([line]) & inputs:
-                # A test of the input may guard what the later messages reveal.
-                if not (isinstance(line, n.Let) and _cannot_fail(line.value)):
-                    break
-                inputs.add(line.name)
-                continue
-            lines.append(line)
-            calls = (edge.callee for node in nodes for edge in graph.edges_at(body, node))
-            reached = (*walk(callee.root) for callee in graph.reachable(calls))
-            if any(isinstance(node, n.Require) for node in (*nodes, *reached)):
-                end = len(lines)
-        return lines[:end]
 
 
 def _named(argument: n.Node) -> tuple[str, n.Expr] | None:
     return (argument.name, argument.value) if isinstance(argument, n.NamedArgument) else None
-
-
-def with_discards(lines: s.Lines, later: frozenset[str] = frozenset()) -> s.Lines:
-    """Return copied statements without their unused values, which are still computed.
-
-    Computing one may fail, and so guard what follows. `later` has the names that this uses.
-    """
-    kept: s.Lines = []
-    for line in reversed(lines):
-        used = later | names_in(kept)
-        match line:
-            case n.ExprStmt(value):
-                line = n.Let("_", value, span=line.span)
-            case n.Let(name) if name not in used:
-                line = replace(line, name="_", type=None)
-            case n.If(_, then, otherwise):
-                branches = [then.statements, branch_of(otherwise)]
-                first, second = (with_discards([*branch], used) for branch in branches)
-                line = replace(s.when(line.condition, first, second or None), span=line.span)
-        if not (isinstance(line, n.Let) and line.name == "_" and _cannot_fail(line.value)):
-            kept.insert(0, line)
-    return kept
-
-
-def branch_of(otherwise: n.Block | n.If | None) -> tuple[n.Stmt, ...]:
-    """Return the statements of an `else`."""
-    if isinstance(otherwise, n.Block):
-        return otherwise.statements
-    return () if otherwise is None else (otherwise,)
-
-
-def _cannot_fail(value: n.Expr) -> bool:
-    return not any(type(node) is n.Call or isinstance(node, n.Require) for node in walk(value))

@@ -13,6 +13,7 @@ from ..frontend.program import Program
 from ..frontend.syntax.printer import expr_text
 from ..resolve.access.policies import bypasses, restricting
 from ..resolve.access.rights import rights_of
+from ..resolve.access.tenant_scopes import changes_scope
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import written_entries
 from ..resolve.code.effects import Operation, effects_of
@@ -94,8 +95,8 @@ class Code:
         if not isinstance(target, HandlerCall) or not target.body.takes(len(args)):
             return None, ()
         callee = target.body
-        if bypasses(callee):  # its reads would run with the rights of its caller
-            return None, ()
+        if bypasses(callee) or changes_scope(self.program, body, callee):
+            return None, ()  # its reads would run with the rights of its caller
         is_plain = not self.effects.summary(callee) & Effect.COMMIT
         return (callee, args) if is_plain and id(callee.root) not in self.recursive else (None, ())
 

@@ -7,6 +7,7 @@ from functools import cached_property
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.catalogue.builtins import Effect
+from ..resolve.access.tenant_scopes import scope_calls
 from ..resolve.code.bodies import Body
 from ..resolve.code.scopes import Var
 from .code import Code
@@ -108,7 +109,8 @@ class DataFlow:
         harmless = Effect.REPEATABLE | Effect.RANDOM | Effect.NEXT_ID
         harmless |= Effect.PRINT
         effects = (self._code.effects_at(self._body, node) for node in self.nodes)
-        return [at for at, found in enumerate(effects) if found not in harmless]
+        scopes = [self._position[id(x)] for x in scope_calls(self._code.program, self._body)]
+        return [at for at, found in enumerate(effects) if found not in harmless] + scopes
 
     def reaching(self, var: Var, use: n.Node) -> list[Write | None]:
         """Return the writes whose value a use may see. None is the argument of a parameter."""

@@ -89,4 +89,9 @@ class Signatures:
             is_called = routes or self.graph.callers(body) or has_policy_copy(body.cell, body.name)
             return not (needs_user(body.handler) or (self._is_helper(body) and is_called))
 
-        return {id(body.root) for body in self.graph.reachable(filter(is_open, self.graph.bodies))}
+        def callees(body: Body) -> list[Body]:
+            called = self.graph.callees(body)
+            return [x for x in called if not (x.handler and x.handler.page_role == n.USERS_CHECKS)]
+
+        reached = self.graph.reachable(filter(is_open, self.graph.bodies), callees)
+        return {id(body.root) for body in reached}

@@ -139,6 +139,7 @@ def test_check_imports_only_what_checking_needs(
         "somart.core.model",
         "somart.core.model.http_options",
         "somart.core.model.index_spec",
+        "somart.core.model.page_handlers",
         "somart.core.model.parameter_sources",
         "somart.core.model.path_template",
         "somart.core.model.query",

@@ -22,6 +22,7 @@ from ...frontend.syntax.printer import expr_text, params_text
 from ...plan.isolated_cells import plans_for
 from ...plan.pipelines import Instance
 from ...plan.read_tracing import EARLY_BUILTINS
+from ...resolve.access.tenant_scopes import tenant_scope
 from ...resolve.annotations.access_control import enforced_access, names_of
 from ...resolve.annotations.rate_limits import rate_limits_of
 from ...resolve.annotations.routes import (
@@ -523,6 +524,7 @@ class CellLowering:
             **self._serving_facts(handler, routine),
             "affinity": affinity_of(program, routine.source),
             "runs_as": runs_as(self._routines, routine.source),
+            "tenant_scope": tenant_scope(program, routine.source),
             "sources": {
                 name: source
                 for name, source in parameter_sources(program, handler).items()

@@ -61,6 +61,7 @@ def policy_specs(routines: Routines, cell: n.Cell) -> Iterator[PolicySpec]:
             clauses_of(program, policy),
             _is_fixed(graph, policy),
             _tenant_path(policy.slot),
+            (tenant := tenant_of(program)) is not None and tenant.slot is policy.slot,
         )
 
 

@@ -79,6 +79,9 @@ rate-limits#sharing-a-limit
 pages#frames
     frame(shop_frame)       CELL           gives the name, menu, words and zone of its pages
 
+pages#tenants
+    all_tenants             HANDLER        it leaves the tenant of the page that calls it
+
 routes#routes
     status(201)             ROUTE          the status of a success
     embed                   ROUTE          the body holds the arguments by name, even a single one

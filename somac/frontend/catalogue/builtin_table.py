@@ -460,6 +460,8 @@ sign_out(user: maybe String) -> Unit
     -     ----- --- SIGN_OUT late
 reset_rate_limit(owner: PlainString, keys: Map) -> Unit
     -     ----- --- RESET_LIMIT async late
+within_tenant(key: Any) -> Unit
+    -     ----- --- ENVIRONMENT late
 issue_token(user: maybe String, roles: maybe List<String> | String? = [],
             claims: maybe Map = {}) -> String
     -     ----- --- CLOCK ENVIRONMENT late sends polls-on-items

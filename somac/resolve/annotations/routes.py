@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from somart.core.base.byte_sizes import bytes_of
+from somart.core.model.page_handlers import OPENING_OF
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.annotations import (
@@ -70,7 +71,8 @@ def routes_rejected_to(program: Program, handler: n.Handler) -> list[n.Handler]:
 def _routes_by_redraw(program: Program) -> dict[int, list[n.Handler]]:
     routes: dict[int, list[n.Handler]] = {}
     for cell, route in routed_handlers(program):
-        if handler := redraw_handler(cell, route):
+        opening = handlers_of(cell).get(OPENING_OF + route.name)  # it runs before the other
+        for handler in filter(None, (redraw_handler(cell, route), opening)):
             routes.setdefault(id(handler.body), []).append(route)
     return routes
 

@@ -123,5 +123,18 @@ def partial_row(values: Mapping[str, Any]) -> tuple[Any, Any]:
 
 
 @cache
+def referring_path(column: str) -> tuple[str, ...]:
+    """Return a column as a `RuleSpec.referring_path`, or () if it is computed."""
+    match steps := _steps_of(column):
+        case []:
+            return ("_value",)
+        case [("key", position)]:
+            return (f"_key[{position}]",)
+        case [("key",)] | [("key",), ("int",)]:
+            return ("_key",)
+    return tuple(step[1] for step in steps) if all(step[0] == FIELD for step in steps) else ()
+
+
+@cache
 def _steps_of(column: str) -> tuple[Step, ...]:
     return parse_index(column).columns[0].steps

@@ -48,6 +48,7 @@ class PolicySpec(NamedTuple):
     * `fixed`: whether it restricts reading by the row and the user's name alone, so that its
       verdict on a row never changes.
     * `tenant`: where the slot's rows have their tenant, if they do, as a `RuleSpec.referring_path`.
+    * `of_tenants`: whether the slot is that of the `tenant` declaration.
     """
 
     name: str
@@ -69,3 +70,4 @@ class PolicySpec(NamedTuple):
     clauses: tuple[Clause, ...] = ()
     fixed: bool = False
     tenant: tuple[str, ...] = ()
+    of_tenants: bool = False

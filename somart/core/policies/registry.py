@@ -16,8 +16,9 @@ from ..context.call_context import (
     stored_fields,
     tenant_of,
 )
+from ..model.page_handlers import SETS_TENANT
 from ..model.policy_spec import AudienceSpec
-from ..model.program_spec import HandlerInfo, in_place_method
+from ..model.program_spec import STRAIGHT_METHOD, HandlerInfo, in_place_method
 from ..model.rule_spec import FOREIGN_KEY
 from ..ops import rejected
 from ..storage.fetching import gather
@@ -34,8 +35,9 @@ from .event_audiences import EventAudiences
 from .hidden_targets import HiddenTargets
 from .job_owners import JobOwners
 from .owned_keys import OwnedKeys
-from .rights import CHECKER, call_as, current_caller, is_restricted, running_as
+from .rights import CHECKER, call_as, current_caller, is_restricted, running_as, running_with
 from .slot_policy import TRACKED, Denial, SlotPolicy
+from .tenant_scopes import scope_changes
 
 
 class Policies(LoopExtension):
@@ -75,6 +77,10 @@ class Policies(LoopExtension):
             _grant(cell, CHECKER, cell.soma_invariants)
             for name in (name for path, name in recursive if path == cell.soma_path):
                 setattr(cell, name, MethodType(without_cycles(getattr(cell, name).__func__), cell))
+        declared = (*cell.soma_handlers.values() for cell in self._cells)
+        if any(info.tenant_scope == SETS_TENANT for info in declared):
+            for cell in self._cells:
+                _separate_scopes(cell)
 
     def bind(self) -> None:
         """Put the slots and state machines under their policies."""
@@ -183,6 +189,14 @@ def _methods_of(cell: Cell, info: HandlerInfo) -> list[str]:
     """Return the method of a handler, and those of its copies that the compiler has generated."""
     copies = (in_place_method(info.method, position) for position in range(len(info.params)))
     return [info.method, *(name for name in copies if hasattr(cell, name))]
+
+
+def _separate_scopes(cell: Cell) -> None:
+    """Have the handlers that enter or leave the tenant of a page do so only while they run."""
+    for info, rights in scope_changes(cell.soma_handlers.values()):
+        for name in (*_methods_of(cell, info), STRAIGHT_METHOD + info.method):
+            if method := getattr(cell, name, None):
+                setattr(cell, name, MethodType(running_with(rights, method.__func__), cell))
 
 
 def _grant(cell: Cell, identity: Identity, methods: Iterable[str]) -> None:

@@ -9,6 +9,9 @@ from typing import Any
 from ..context.call_context import SYSTEM, CallContext, CallerIdentity, Identity
 from ..txn.transaction import CURRENT
 
+Rights = Callable[[CallerIdentity], CallerIdentity]
+"""Returns the rights with which a handler runs, given those of its caller."""
+
 ANONYMOUS = Identity()
 CHECKER = Identity()
 """The system while it evaluates a condition, whose reads cannot reach the program."""
@@ -40,26 +43,36 @@ def call_as(
 
 def running_as(identity: Identity, function: Callable[..., Any]) -> Callable[..., Any]:
     """Return a function that always runs with other rights."""
+    return running_with(lambda _caller: identity, function)
+
+
+def running_with(rights: Rights, function: Callable[..., Any]) -> Callable[..., Any]:
+    """Return a function whose rights derive from its caller's, and end when it returns."""
 
     def run(*args: Any) -> Any:
-        return call_as(identity, CURRENT.get().cause, function, *args)
+        return call_as(rights(current_caller()), CURRENT.get().cause, function, *args)
 
     async def run_async(*args: Any) -> Any:
-        return await _resumed_as(identity, CURRENT.get().cause, function(*args))
+        return await _resumed_as(rights(current_caller()), CURRENT.get().cause, function(*args))
 
     return wraps(function)(run_async if iscoroutinefunction(function) else run)
 
 
 @coroutine
 def _resumed_as(
-    identity: Identity, cause: CallContext | None, running: Coroutine[Any, Any, Any]
+    identity: CallerIdentity, cause: CallContext | None, running: Coroutine[Any, Any, Any]
 ) -> Generator[Any, Any, Any]:
     """Await a coroutine. While it is suspended, other items of a batch run without its rights."""
     resume: Callable[[Any], Any] = running.send
     sent = None
+
+    def step() -> tuple[Any, CallerIdentity]:
+        awaited = resume(sent)  # which may call `within_tenant`
+        return awaited, (cause and cause.caller) or identity
+
     while True:
         try:
-            awaited = call_as(identity, cause, resume, sent)
+            awaited, identity = call_as(identity, cause, step)
         except StopIteration as end:
             return end.value
         try:

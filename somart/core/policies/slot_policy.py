@@ -1,6 +1,6 @@
 """Enforces the policies of one slot, and of the state machines that follow it."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import compress
 from operator import not_
@@ -24,7 +24,8 @@ from .denials import FAULT, HIDDEN, REJECTED, DenialLog
 from .predicate import Predicate
 from .rights import CHECKER, current_caller, is_restricted
 from .row_lifetime import RowLifetime
-from .tenant_predicate import WithinTenant
+from .tenant_predicate import WithinPage, WithinTenant
+from .tenant_scopes import ScopedCaller
 from .visible_rows import NO_VALUE, RowsWithoutValues, VisibleCursor, VisibleRows, without_values
 
 TRACKED = "tracked"
@@ -71,6 +72,10 @@ class SlotPolicy:
             for operation in spec.operations:
                 self._predicates.setdefault(operation, []).extend(own)
         self._within_tenant = [WithinTenant(slot, specs[0].tenant)] if specs[0].tenant else []
+        self._within_page = WithinPage(slot, specs[0].tenant) if specs[0].tenant else None
+        self._shown_by_page = None if specs[0].of_tenants else self._within_page
+        """A page may name and list its user's other tenants, but not show their rows."""
+        self._has_tenant_in_value = any(not x.startswith("_key") for x in specs[0].tenant)
         self._readers = self._predicates[READ]
         self.read_specs = [predicate.spec for predicate in self._readers]
         self.has_fixed_readers = all(spec.fixed for spec in self.read_specs)
@@ -80,7 +85,7 @@ class SlotPolicy:
         self._read_only = observers.read_only_handlers
         self._all_rows = slot.view
         slot.protect(self)
-        if self._readers:
+        if self._readers or self._shown_by_page:
             slot.view, slot.key_view = self._view, self._key_view
 
     def _tests(self, caller: CallerIdentity, operation: str) -> Sequence[Predicate]:
@@ -92,8 +97,17 @@ class SlotPolicy:
 
     # --- reading ----------------------------------------------------------------------------------
 
+    def _page_test(self, caller: CallerIdentity) -> WithinPage | None:
+        """Return what hides the rows of other tenants from a page."""
+        return self._shown_by_page if type(caller) is ScopedCaller and caller.hides_rows else None
+
     def hides_rows(self) -> bool:
-        return bool(self._readers) and is_restricted(current_caller())
+        caller = current_caller()
+        return is_restricted(caller) if self._readers else self._page_test(caller) is not None
+
+    def may_leave_page(self, equalities: Mapping[str, Value]) -> bool:
+        test = self._page_test(caller := current_caller())
+        return test is not None and not test.is_implied(caller, equalities)
 
     def needs_rows(self) -> bool:
         return self.hides_rows() or self.tracks_rows()
@@ -102,6 +116,7 @@ class SlotPolicy:
         uses_values = self._deletes_by_value if deletes else self._reads_by_value
         caller = current_caller()
         uses_values |= tenant_of(caller) is not None
+        uses_values |= self._has_tenant_in_value and type(caller) is ScopedCaller
         return (uses_values and is_restricted(caller)) or self.tracks_rows()
 
     def needs_every_row(self) -> bool:
@@ -140,6 +155,10 @@ class SlotPolicy:
     def visible(self, rows: list[Item]) -> list[Item]:
         if is_restricted(caller := current_caller()):
             rows = self.readable(caller, rows)
+        if (test := self._page_test(caller)) and not all(verdicts := test.verdicts(caller, rows)):
+            key, row = rows[verdicts.index(False)]
+            self._explain(caller, test, READ, key, row)
+            rows = list(compress(rows, verdicts))
         if self.tracks_rows():
             notes_of(CURRENT.get(), self).update({(key, id(row.value)): row for key, row in rows})
         return rows
@@ -327,11 +346,12 @@ class SlotPolicy:
     ) -> None:
         if operation not in self._predicates:  # a List slot that is used as a Map
             raise self._rejection("", operation, key)
-        for predicate in self._tests(current_caller(), operation):
-            if not self._passes(current_caller(), predicate, operation, key, (old, new)):
-                self._explain(
-                    current_caller(), predicate, operation, key, *filter(None, (old, new))
-                )
+        predicates = self._tests(caller := current_caller(), operation)
+        if self._within_page and type(caller) is ScopedCaller:
+            predicates = [*predicates, self._within_page]
+        for predicate in predicates:
+            if not self._passes(caller, predicate, operation, key, (old, new)):
+                self._explain(caller, predicate, operation, key, *filter(None, (old, new)))
                 raise self._rejection(predicate.spec.name, operation, key)
 
     def _passes(

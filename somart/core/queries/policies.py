@@ -108,7 +108,9 @@ def readable_rows(
     clauses = q.NEVER
     if caller.user is not None or all(policy.is_public for policy in filters):
         request = request_value("", fields_of(caller))
-        conditions = [_condition(slot, policy, request, equalities) for policy in filters]
+        equalities = _with_tenant(slot, filters, equalities)
+        evaluation.is_exact = not slot.policy.may_leave_page(equalities)
+        conditions = [_condition(policy, request, equalities) for policy in filters]
         no_wait, transaction.no_wait = transaction.no_wait, True
         try:
             clauses = call_as(CHECKER, transaction.cause, evaluation.of_policies, conditions)
@@ -129,14 +131,21 @@ def _may_be_logged(policy: RowGuard, evaluation: _Evaluation) -> bool:
     return evaluation.has_failed or policy.logs_hidden_rows() or not CURRENT.get().is_fetched
 
 
-def _condition(
-    slot: Slot, policy: PolicyFilter, request: Value, equalities: Mapping[str, Value]
-) -> PolicyCondition:
-    """Return the best condition of a policy for which the query fixes the columns."""
-    for key in policy.parents:
+def _with_tenant(
+    slot: Slot, filters: Sequence[PolicyFilter], equalities: Mapping[str, Value]
+) -> Mapping[str, Value]:
+    """Return the `equalities` of a query, with the tenant that a foreign key implies."""
+    for key in (*policy.parents for policy in filters):
         if equalities.get(key.tenant) is None and key.column in equalities:
             tenant = _tenant_of_parent(slot, key, equalities[key.column])
             equalities = {**equalities, key.tenant: tenant}
+    return equalities
+
+
+def _condition(
+    policy: PolicyFilter, request: Value, equalities: Mapping[str, Value]
+) -> PolicyCondition:
+    """Return the best condition of a policy for which the query fixes the columns."""
     for reading in policy.readings:
         values = {column: equalities.get(column) for column in reading.columns}
         if all(type(x) is _TYPES[column.rpartition(":")[2]] for column, x in values.items()):

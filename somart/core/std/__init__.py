@@ -20,6 +20,7 @@ Reading order, from the lowest layer up:
 from ..context.access_checks import end_access_check
 from ..model.plan_file import PlanFile
 from ..model.query import SEARCH_WORDS, Alternatives
+from ..policies.tenant_scopes import within_tenant
 from ..queries.aggregates import aggregated, aggregated_async
 from ..queries.conditions import unrecorded
 from ..queries.joins import Join

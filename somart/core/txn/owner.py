@@ -86,6 +86,9 @@ class RowGuard(Protocol):
     def hides_rows(self) -> bool:
         """Return whether any row may be hidden."""
 
+    def may_leave_page(self, equalities: Mapping[str, Value]) -> bool:
+        """Return whether rows with these values may be of a tenant that the running page hides."""
+
     def needs_rows(self) -> bool:
         """Return whether reads of keys and counts must pass their rows to `visible` too."""
 

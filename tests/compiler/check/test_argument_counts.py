@@ -120,7 +120,7 @@ LIBRARY = {
     and name
     not in NETWORK
     | DRAWN
-    | {"hand_over", "issue_token", "new_form", "reset_rate_limit"}  # they need an app
+    | {"hand_over", "issue_token", "new_form", "reset_rate_limit", "within_tenant"}  # need an app
 }
 
 

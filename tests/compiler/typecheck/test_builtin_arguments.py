@@ -131,6 +131,7 @@ def test_no_builtin_silently_turns_a_lambda_into_text():
         "from_json",
     }
     taking_any_value = {"to_string", "to_int", "to_float", "to_json", "type_of", "print"}
+    taking_any_value.add("within_tenant")  # which ignores what is no key
     assert silent - calling == passing_on | taking_any_value
 
 

@@ -151,7 +151,7 @@ def test_rows_that_may_be_of_any_tenant_are_an_error(rows, is_error):
         }
     }"""
     messages = [error.message for error in diagnostics(source.replace("$", rows))]
-    assert ("this would list the rows of 'docs' of all the user's tenants" in messages) == is_error
+    assert ("this would read the rows of 'docs' of all the user's tenants" in messages) == is_error
 
 
 def test_a_stored_time_merges_although_a_missing_one_is_suggested(user):

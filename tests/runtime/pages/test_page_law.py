@@ -15,8 +15,9 @@ from somac.cli import run_command
 from somac.formatter import format_text
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
-from somac.pages import buttons, lookups, rows
+from somac.pages import buttons, lookups, opening_checks, rows, tenant_scope
 from somac.pages.syntax import annotations_of
+from somac.typecheck.rules import calls
 from somart.core.http.auth import passwords
 from tests.runtime.pages.law import worlds
 from tests.runtime.pages.law.generator import generate
@@ -131,10 +132,14 @@ def label_of_any_row(source, key, otherwise, row_with=rows.RowSource.row_with):
 
 PLANTED_BUGS = {
     "guards are not copied": (buttons, "_GUARDS", ("user",), "the route refuses"),
-    "no tenant filter": (rows.RowSource, "_keep_to_tenant", lambda *_: None, "hidden"),
+    "no tenant scope": (tenant_scope, "_scoped_handlers", lambda *_: {}, "hidden texts"),
+    "no opening checks": (opening_checks.OpeningChecks, "_may_reject", lambda *_: False, "filled"),
+    "arguments are not validated": (calls, "_has_constrained_fields", lambda *_: False, "refuses"),
     "limits are not shared": (buttons.LoweredButton, "_target_limits", copied_limits, "429"),
     "a label ignores `where`": (rows.RowSource, "row_with", label_of_any_row, "hidden texts"),
 }
+FIRST_SEEDS = {"guards are not copied": 3}
+"""Where a search starts, if the earlier programs would only cost time."""
 
 
 @pytest.mark.parametrize("bug", PLANTED_BUGS)
@@ -143,7 +148,7 @@ def test_the_law_finds_a_planted_bug(tmp_path, monkeypatch, bug):
     monkeypatch.setattr(*patch)
 
     def search():
-        for seed in range(1, 9):
+        for seed in range(FIRST_SEEDS.get(bug, 1), 9):
             post_every_button(Trial(generated_project(tmp_path / str(seed), seed), seed), 4)
 
     with pytest.raises(Violation, match=message):

@@ -20,6 +20,8 @@ cell Staff {
     }
     on hire(name: String) [PUT "/hr/{name}", user] { hr.set(name, true) }
     on dismiss(name: String) [DELETE "/hr/{name}", user] { hr.delete(name) }
+    on _is_named(person: Person) -> Bool { person.name != "" }
+    on _is_user(name: String) -> Bool { name != "" }
     on edit(req: Request, id: Int, draft: Draft) [PUT "/api/people/{id}", user%s] {
         %s
         people.set(id, { id, ...draft })
@@ -36,6 +38,20 @@ REQUIRE = 'require hr.has(req.user) else 403 "Ask carla@example.com."'
 OPTIONS = {
     "plain": ("", REQUIRE),
     "if": ("", 'if !hr.has(req.user) { fail(403, "Ask carla@example.com.") }'),
+    "later": ("", f'require trim(draft.name) != "" else 422 "Enter a name."  {REQUIRE}'),
+    "narrowed": (
+        "",
+        f"""let old = people[id]
+        require old != () && draft.salary > 0 else 422 "No."
+        require _is_named(old) && _is_user(req.user) else 409 "Nameless."
+        require _is_user(req.user) else 403 "Who?"
+        {REQUIRE}""",
+    ),
+    "response": ("", 'if !hr.has(req.user) { return response(403, "Ask carla@example.com.") }'),
+    "else": (
+        "",
+        'if hr.has(req.user) { hr.set("edited", true) } else { fail(403, "carla@example.com") }',
+    ),
     "limited": (', rate_limit(99, "1h", user)', REQUIRE),
     "exempt": (", bypass_policies", REQUIRE),
 }
@@ -51,7 +67,9 @@ def visitor_of(served, name=None):
 
 @pytest.fixture(scope="module", params=OPTIONS)
 def staff(request):
-    served = Served(STAFF % OPTIONS[request.param])
+    source = STAFF % OPTIONS[request.param]
+    assert [x.message for x in diagnostics(source) if x.code in ("A371", "A370")] == []
+    served = Served(source)
     visitor_of(served).api("POST", "/seed")
     return request.param, served
 
@@ -87,12 +105,19 @@ def test_a_message_is_only_for_those_whom_the_route_admits(staff, address):
 CART = """
 cell type Line { id: Int, qty: Int [ge(1)] }
 cell type Order { lines: List<Line> }
+cell type Wish { variants { Wanted { line: Line } } }
 cell Shop [public] {
     memory { cart: Map<Int, Line>  ordered: Map<Int, Int> }
     on add(line: Line) [POST "/api/cart"] { cart.set(line.id, line) }
     on one(line: Line) [POST "/api/one"] { ordered.set(line.id, line.qty) }
     on many(lines: List<Line>) [POST "/api/many"] { for line in lines { one(line) } }
     on whole(order: Order) [POST "/api/whole"] { many(order.lines) }
+    on counted(id: Int, qty: Int [ge(1)]) [POST "/api/counted"] { ordered.set(id, qty) }
+    on listed(qtys: List<Int [ge(1)]>) [POST "/api/listed"] { ordered.set(0, sum(qtys)) }
+    on keyed(lines: Map<String, Line>) [POST "/api/keyed"] { many(lines.values) }
+    on maybe(line: Line?) [POST "/api/maybe"] { if line != () { one(line) } }
+    on wished(wish: Wish) [POST "/api/wished"] { match wish { Wanted { line } -> one(line) } }
+    on patched(change: Patch<Line>) [PATCH "/api/patched"] { ordered.set(0, change.qty ?? 0) }
     on total() [GET "/api/total"] { sum(ordered.values) }
     on _fewer(line: Line) -> Line { { ...line, qty: line.qty - 2 } }
     page list() [GET "/"] { table for l in cart { id  button "Order" %s } }
@@ -104,6 +129,13 @@ cell Shop [public] {
     [
         "one({ ...l, qty: l.qty - 2 })",
         "one(_fewer(l))",
+        "one(merge(l, { qty: l.qty - 2 }))",
+        "counted(l.id, l.qty - 2)",
+        "listed([l.qty - 2])",
+        "keyed({ a: _fewer(l) })",
+        "maybe(_fewer(l))",
+        "wished(Wanted { line: _fewer(l) })",
+        "patched({ qty: l.qty - 2 })",
         "many([l] |> map(x => _fewer(x)))",
         "whole({ lines: [_fewer(l)] })",
     ],
@@ -115,6 +147,101 @@ def test_computed_arguments_are_validated_as_the_route_does(call):
     statuses = [visitor.get("/").press("Order", row).status for row in ("1", "2")]
     assert statuses == [422, 200]
     assert visitor.api("GET", "/api/total").json == {"result": 3}
+
+
+PAYROLL = """
+cell type Pay { salary: Int }
+cell Payroll [user] {
+    memory { pay: Map<Int, Pay>  hr: Map<String, Bool> }
+    on login(name: String) [POST "/login/{name}", public] {
+        hr.set("ann", true)
+        pay.set(1, { salary: 91357 })
+        sign_in(name, [])
+    }
+    on pay_page(id: Int, error: Map) { markup("Now {pay[id]?.salary ?? 0}. {error.message}") }
+    on _check(user: String) { require hr.has(user) else "Only HR." }
+
+    on first(req: Request, id: Int, form: Form<Pay>) [POST "/first/{id}", rejected_to(pay_page)] {
+        _check(req.user)
+        pay.set(id, form?)
+    }
+    on second(req: Request, id: Int, form: Form<Pay>) [POST "/second/{id}", rejected_to(pay_page)] {
+        let entered = form?
+        require entered.salary > 0 else 422 "Too low."
+        _check(req.user)
+        pay.set(id, entered)
+    }
+    on plain(req: Request, id: Int, salary: Int) [POST "/plain/{id}", rejected_to(pay_page)] {
+        require salary > 0 else 422 "Too low."
+        if !hr.has(req.user) { return response(403, "Only HR.") }
+        pay.set(id, { salary })
+    }
+    on limited(req: Request, id: Int, form: Form<Pay>)
+        [POST "/limited/{id}", rate_limit(1, "1h", user), rejected_to(pay_page)]
+    {
+        _check(req.user)
+        pay.set(id, form?)
+    }
+}"""
+
+
+@pytest.fixture(scope="module")
+def payroll():
+    assert diagnostics(PAYROLL) == []
+    return Served(PAYROLL)
+
+
+@pytest.mark.parametrize("route", ["first", "second", "plain"])
+def test_rejected_to_shows_a_refused_caller_nothing(payroll, route):
+    ann, eve = visitor_of(payroll, "ann"), visitor_of(payroll, "eve")
+    assert "Now 91357." in ann.post(f"/{route}/1", {"salary": "much"}).source
+    for salary in ("much", "-1", "5"):
+        shown = eve.post(f"/{route}/1", {"salary": salary})
+        assert shown.status >= 400
+        assert "91357" not in shown.source
+
+
+def test_nor_does_it_after_a_rate_limit(payroll):
+    eve = visitor_of(payroll, "eve")
+    pages = [eve.post("/limited/1", {"salary": "5"}) for _ in range(2)]
+    assert [(x.status, "91357" in x.source) for x in pages] == [(409, False), (429, False)]
+
+
+DESK = """
+cell type Agent { id: Int, name: String }
+cell type Task { title: String [min_length(1)], agent: Int }
+cell Desk {
+    memory { agents: Map<Int, Agent>  tasks: Map<Int, Task> }
+    on login(name: String) [POST "/login/{name}", public] {
+        agents.set(1, { id: 1, name: "Smith" })
+        sign_in(name, [])
+    }
+    on add(req: Request, task: Task) [POST "/api/tasks", user, status(201)] {
+        require req.user == "ann" else 403 "Only Ann."
+        tasks.set(next_id(), task)
+    }
+    lookup agent [scan] for a in agents { a.name }
+    page home() [GET "/", public] { form "Create" add() }
+}"""
+
+
+@pytest.fixture(scope="module")
+def desk():
+    return Served(DESK)
+
+
+def test_a_refused_caller_gets_no_choices_even_by_sending_an_invalid_form(desk):
+    for name, is_shown in (("ann", True), ("eve", False), (None, False)):
+        visitor = visitor_of(desk, name)
+        pages = visitor.get("/"), visitor.get("/-/add"), visitor.post("/-/add", {"agent": "1"})
+        assert ["Smith" in page.source for page in pages] == [is_shown] * 3
+
+
+def test_a_form_in_place_keeps_its_buttons_after_a_rejection(desk):
+    page = visitor_of(desk, "ann").get("/")
+    rejected = page.press("Create")
+    assert rejected.status == 422
+    assert rejected.texts("form a, form button") == page.texts("form a, form button") == ["Create"]
 
 
 GARAGE = """

@@ -8,6 +8,7 @@ from fractions import Fraction
 from ....frontend import nodes as n
 from ....frontend.catalogue.builtins import HIGHER_ORDER, ROUND_PLACES, Builtin, Effect
 from ....frontend.declarations.settings import setting_read
+from ....resolve.access.tenant_scopes import WITHIN_TENANT
 from ....typecheck import infer
 from ....typecheck.rules.orders import named_fields
 from ..limits import PLACES
@@ -122,6 +123,10 @@ class Builtins:
         types = builtin.result_types or v.ANY
         if builtin.name == "slice" and args and tuple(args[0].cases) in ((STRING,), (LIST,)):
             types = tuple(args[0].cases)
+        # A page's own call hides rows from no write: its buttons' routes read those of all tenants.
+        handler = self._code.frame.body.handler
+        if builtin.name == WITHIN_TENANT and not (handler and handler.page_role):
+            raise Unmodelled(f"`{WITHIN_TENANT}`", node)
         if builtin.effects:
             self._run.may_fail(t.FALSE if builtin.never_fails else used)
             return self._run.unknown(types)

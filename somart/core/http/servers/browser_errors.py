@@ -1,11 +1,12 @@
 """What a browser gets in place of a JSON error: its form again, the login page, or a message."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import quote
 
 from ...errors import Blame, SomaError, as_soma_error
+from ...model.page_handlers import OPENING_OF
 from ...model.program_spec import HandlerInfo
 from ...txn.outcomes.customer_messages import customer_message, status_message
 from ...txn.outcomes.form_outcomes import InvalidForm
@@ -17,7 +18,7 @@ from ...values import Value
 from ...values.markup import is_markup
 from ..messages.body_parsing import parse_query
 from ..messages.browser_requests import is_from_browser, submitted_fields
-from ..messages.message import READING, Request, RequestRejected, Response
+from ..messages.message import READING, Caller, Request, RequestRejected, Response
 from ..routes.rejection_pages import Submission, error_page
 from ..routes.response_builder import reply
 from ..routes.routing import HandlerRoute, path_of
@@ -126,6 +127,10 @@ class BrowserErrors:
             return None
         gate, info, route = self._credentials.gate, exchange.handler.info, exchange.route
         assert isinstance(route, HandlerRoute)
+        opening = self._routing.handlers.get((route.cell, OPENING_OF + info.name))
+        if opening is not None and details["status"] == 429:
+            return None  # its checks would tell whether a guess is right
+        needed = {*redraw.params, *(opening.params if opening else ())}
         try:
             # No `[authenticate]` handler runs here: after a 429, that would test a password.
             await gate.verify_token(info, exchange)
@@ -133,11 +138,13 @@ class BrowserErrors:
             caller, request = gate.admit(info, exchange), exchange.request
             if redraw.route is not None:
                 gate.admit(redraw, exchange)
-            values = {ERROR: details, **self._arguments(route, info, redraw, request)}
-            for name in redraw.requests:
+            values = {ERROR: details, **self._arguments(route, info, needed, request)}
+            for name in {*info.requests, *redraw.requests}:
                 values[name] = gate.value(caller, request, path_of(request))
             args = self._with_errors(redraw, values, request, error, details["message"])
             self._queue.release(exchange.permit)  # else rejections could fill the queue
+            if opening is not None and not await self._passes(route.cell, opening, values, caller):
+                return None
             by = caller.user or ""
             page = reply(await self._calls.invoke_queued(route.cell, redraw.name, args, by, caller))
         except RequestRejected, ValidationError:
@@ -147,8 +154,19 @@ class BrowserErrors:
             return None
         return page if page.status < 300 and page.content_type.startswith("text/html") else None
 
+    async def _passes(
+        self, cell: str, opening: HandlerInfo, values: dict[str, Value], caller: Caller
+    ) -> bool:
+        """Return whether a caller passes the checks of a route that need none of its input."""
+        args = [values[name] for name in opening.params]
+        try:
+            await self._calls.invoke_queued(cell, opening.name, args, caller.user or "", caller)
+        except SomaError:
+            return False
+        return True
+
     def _arguments(
-        self, route: HandlerRoute, info: HandlerInfo, redraw: HandlerInfo, request: Request
+        self, route: HandlerRoute, info: HandlerInfo, names: Container[str], request: Request
     ) -> dict[str, Value]:
         """Return the route's arguments by name. If its body is invalid, the URL may suffice."""
         given, table = info.given, self._routing.table
@@ -157,7 +175,7 @@ class BrowserErrors:
         match = None if table is None else table.find(request.method, path_of(request))
         assert match is not None
         typed = zip(given.params, given.types, strict=False)
-        types = {name: declared for name, declared in typed if name in redraw.params}
+        types = {name: declared for name, declared in typed if name in names}
         needed = replace(given, params=tuple(types), types=tuple(types.values()))
         contract, query = HandlerContract(needed, self._codecs), parse_query(request.query)
         args = contract.route_arguments(match.variables, query, None, "")

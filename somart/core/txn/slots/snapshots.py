@@ -61,8 +61,11 @@ class SlotSnapshot:
         decoder = slot.decoder
         self._fetched = fetched = fetched_table(transaction, slot.table) if decoder else None
         self._rows = fetched.values(decoder) if fetched and decoder else {}
-        self._tested: dict[int, dict[str, Value]] = {}
-        """By the id of a caller, the rows that the policies have tested. A hidden row is None."""
+        self._tested: dict[int, tuple[object, dict[str, Value]]] = {}
+        """By its id, a caller and the rows that the policies have tested. A hidden row is None.
+
+        Holding the caller keeps a later one from getting its id.
+        """
         self._rights: object = self
         self._visible = self._rows
 
@@ -71,9 +74,9 @@ class SlotSnapshot:
         if self._rights is not self._cause.caller:
             self._rights = self._cause.caller
             is_tested = self._policy is not None and self._policy.needs_rows()
-            self._visible = (
-                self._tested.setdefault(id(self._rights), {}) if is_tested else self._rows
-            )
+            self._visible = self._rows
+            if is_tested:
+                _, self._visible = self._tested.setdefault(id(self._rights), (self._rights, {}))
         return self._visible
 
     def get(self, key: Value) -> Value:

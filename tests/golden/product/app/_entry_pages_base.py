@@ -45,9 +45,21 @@ class _EntryPagesBase(Cell):
     soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
     soma_handler_facts = {
         "entry_frame": {"inner": True, "changes": False},
-        "login_page": {"responses": ("200 text/html",), "requests": ("_req",), "changes": False},
-        "link_page": {"responses": ("200 text/html",), "requests": ("_req",), "changes": False},
-        "password_page": {"responses": ("200 text/html",), "requests": ("_req",), "changes": False},
+        "login_page": {
+            "responses": ("200 text/html", "500"),
+            "requests": ("_req",),
+            "changes": False,
+        },
+        "link_page": {
+            "responses": ("200 text/html", "500"),
+            "requests": ("_req",),
+            "changes": False,
+        },
+        "password_page": {
+            "responses": ("200 text/html", "500"),
+            "requests": ("_req",),
+            "changes": False,
+        },
         "_login_page_error": {
             "responses": ("200 text/html",),
             "requests": ("_req",),
@@ -55,13 +67,13 @@ class _EntryPagesBase(Cell):
             "changes": False,
         },
         "_login_page_login_form": {
-            "responses": ("200 text/html",),
+            "responses": ("200 text/html", "500"),
             "requests": ("_req",),
             "inner": True,
             "changes": False,
         },
         "login_page_login_get": {
-            "responses": ("200 text/html",),
+            "responses": ("200 text/html", "500"),
             "requests": ("_req",),
             "sources": {"back": ("query", "back")},
             "changes": False,
@@ -81,13 +93,13 @@ class _EntryPagesBase(Cell):
             "changes": False,
         },
         "_link_page_request_link_form": {
-            "responses": ("200 text/html",),
+            "responses": ("200 text/html", "500"),
             "requests": ("_req",),
             "inner": True,
             "changes": False,
         },
         "link_page_request_link_get": {
-            "responses": ("200 text/html",),
+            "responses": ("200 text/html", "500"),
             "requests": ("_req",),
             "changes": False,
         },
@@ -106,13 +118,13 @@ class _EntryPagesBase(Cell):
             "changes": False,
         },
         "_password_page_set_password_form": {
-            "responses": ("200 text/html",),
+            "responses": ("200 text/html", "500"),
             "requests": ("_req",),
             "inner": True,
             "changes": False,
         },
         "password_page_set_password_get": {
-            "responses": ("200 text/html",),
+            "responses": ("200 text/html", "500"),
             "requests": ("_req",),
             "changes": False,
         },
@@ -155,7 +167,9 @@ class _EntryPagesBase(Cell):
                 ops.typed([]),
             )
         ]
-        _parts = _parts + [self.app.Ui.link("Sign up, or reset your password", "/link")]
+        _parts = _parts + [
+            self.app.Ui.link(std.translate("Sign up, or reset your password", _view), "/link")
+        ]
         return self.app.Ui.page(_view, _title, _parts)
 
     @handler("link_page", "_req: Request", http_route="GET /link", page="get")
@@ -181,7 +195,7 @@ class _EntryPagesBase(Cell):
                 ops.typed([]),
             )
         ]
-        _parts = _parts + [self.app.Ui.link("Log in", "/login")]
+        _parts = _parts + [self.app.Ui.link(std.translate("Log in", _view), "/login")]
         return self.app.Ui.page(
             _view,
             _title,
@@ -227,7 +241,7 @@ class _EntryPagesBase(Cell):
                 ops.typed(["email", "token"]),
             )
         ]
-        _parts = _parts + [self.app.Ui.link("Get a new link", "/link")]
+        _parts = _parts + [self.app.Ui.link(std.translate("Get a new link", _view), "/link")]
         return self.app.Ui.page(_view, _title, _parts)
 
     @handler("_login_page_error", "_req: Request", "error: Map")
@@ -279,11 +293,13 @@ class _EntryPagesBase(Cell):
                         ),
                         "Log in",
                         self.app.Ui.address("/login/-/login", ops.typed({"back": back})),
-                        self.app.Ui.place(_view, "/login", ""),
+                        None,
                         False,
                         ops.typed([]),
                     ),
-                    self.app.Ui.link("Sign up, or reset your password", "/link"),
+                    self.app.Ui.link(
+                        std.translate("Sign up, or reset your password", _view), "/link"
+                    ),
                 ]
             ),
         )
@@ -317,8 +333,10 @@ class _EntryPagesBase(Cell):
         self: EntryPages, _req: Value, back: str, _form: FormOfLoginInput
     ) -> Value:
         """on login_page_login_post(_req: Request, back: String = "/", _form: FormOfLoginInput) — pages.cell"""
-        self.entry_frame()
-        _entered = self.soma_valid(_form)
+        _view = self.app.Ui.view(_req, self.entry_frame())
+        _entered = self.soma_valid(
+            self.soma_binding(std.typed_bind_form("FormOfLoginInput", _form, None, _view))
+        )
         result = await self.app.Accounts.login(
             _req,
             self.app.codecs.typed(
@@ -376,11 +394,11 @@ class _EntryPagesBase(Cell):
                         ops.typed([self.app.Ui.control(_view, _filled["fields"]["email"])]),
                         "Send me a link",
                         "/link/-/request_link",
-                        self.app.Ui.place(_view, "/link", ""),
+                        None,
                         False,
                         ops.typed([]),
                     ),
-                    self.app.Ui.link("Log in", "/login"),
+                    self.app.Ui.link(std.translate("Log in", _view), "/login"),
                 ]
             ),
         )
@@ -418,8 +436,10 @@ class _EntryPagesBase(Cell):
         self: EntryPages, _req: Value, _form: FormOfRequestLinkInput
     ) -> Value:
         """on link_page_request_link_post(_req: Request, _form: FormOfRequestLinkInput) — pages.cell"""
-        self.entry_frame()
-        _entered = self.soma_valid(_form)
+        _view = self.app.Ui.view(_req, self.entry_frame())
+        _entered = self.soma_valid(
+            self.soma_binding(std.typed_bind_form("FormOfRequestLinkInput", _form, None, _view))
+        )
         result = await self.app.Accounts.request_link(
             self.app.codecs.typed(
                 _entered["email"],
@@ -479,11 +499,11 @@ class _EntryPagesBase(Cell):
                         ),
                         "Save",
                         "/password/-/set_password",
-                        self.app.Ui.place(_view, "/password", ""),
+                        None,
                         False,
                         ops.typed(["email", "token"]),
                     ),
-                    self.app.Ui.link("Get a new link", "/link"),
+                    self.app.Ui.link(std.translate("Get a new link", _view), "/link"),
                 ]
             ),
         )
@@ -511,8 +531,10 @@ class _EntryPagesBase(Cell):
         self: EntryPages, _req: Value, _form: FormOfSetPasswordInput
     ) -> Value:
         """on password_page_set_password_post(_req: Request, _form: FormOfSetPasswordInput) — pages.cell"""
-        self.entry_frame()
-        _entered = self.soma_valid(_form)
+        _view = self.app.Ui.view(_req, self.entry_frame())
+        _entered = self.soma_valid(
+            self.soma_binding(std.typed_bind_form("FormOfSetPasswordInput", _form, None, _view))
+        )
         result = await self.app.Accounts.set_password(
             _req,
             self.app.codecs.typed(

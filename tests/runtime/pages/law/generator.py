@@ -78,6 +78,7 @@ cell Work [prefix: "/api", user] {
 
     on is_admin(org: Int, user: String) -> Bool { members[(org, user)]?.is_admin == true }
     on enter(user: String) [POST "/login", public] { sign_in(user) }
+    on box_of(name: String) -> Box { { width: 0, note: name } }
     on new_id() -> Int { next_id() }
     $routes
 }
@@ -130,7 +131,9 @@ _ROUTES = """
         items$n.set($key, item)
         item
     }
-    on edit$n($key_params, draft: $change) [$verb "/items$n$path"$guard] {
+    on edit$n(req: Request, $key_params, draft: $change) [$verb "/items$n$path"$guard] {
+        $input_test
+        require req.user != "cat" && req.user != "bob" else 403 "Others edit items."
         items$n.set($key, { ...item$n($names), ...draft })
     }
     on rank$n($key_params, rank: Int, name: Name?) [PUT "/items$n$path/rank"$guard] {
@@ -148,6 +151,9 @@ _ROUTES = """
         let item = item$n($names)
         items$n.set($key, { ...item, rank: item.rank + move.amount, name: move.reason })
     }
+    on resize$n($key_params, box: Box) [PUT "/items$n$path/size", embed] {
+        items$n.set($key, { ...item$n($names), rank: max(0, box.width) })
+    }
     on remove$n($key_params) [DELETE "/items$n$path"$guard] {
         require items$n.delete($key) else 404 "There is no such item."
     }
@@ -157,6 +163,7 @@ _PAGES = """
         let is_admin = Work.is_admin(org, req.user)
         title "Items of {orgs[org] ?? "nobody"}"
         if is_admin { Ui.link("Overview", "/{org}") }
+        $read_by_key
         $adding
         table $options for x in items$n $where {
             name: Ui.link(x.name, "/{org}/items$n$link")
@@ -167,13 +174,15 @@ _PAGES = """
     page detail$n(req: Request, org: Int, $own_key) [GET "/items$n$own_path"] {
         let x = Work.item$n($names)
         let is_admin = Work.is_admin(org, req.user)
-        require x.org == org else 404 "There is no such item."
+        $own_test
         title x.name
         show x { tag, $columns }
         if is_admin { Ui.link("Overview", "/{org}") }
         $page_buttons
     }
 """
+# Label 1 is of the first organisation, and label 4 of the second. Ann and Cat are members of both.
+_READ_BY_KEY = 'markup("<p>{labels[1]?.name ?? ""}</p><p>{labels[4]?.name ?? ""}</p>")'
 # Ann's first row meets all of these, so that each button is offered.
 _CONDITIONS = ("is_admin", "x.owner == req.user", "x.rank < 3", "!x.done")
 
@@ -258,6 +267,7 @@ class _Kind:
             reader=rng.choice([member, owner]),
             writer=rng.choice([member, owner]),
             change="Patch<Draft$n>" if is_patch else "Draft$n",
+            input_test=rng.choice(["", 'require draft.tag != 6 else 422 "Not that label."']),
             verb="PATCH" if is_patch else "PUT",
             new_params="" if is_drawn else "$own_key,",
             new_path="" if is_drawn else "$own_path",
@@ -280,6 +290,8 @@ class _Kind:
         kinds = ["button", "form"]
         return self.filled(
             _PAGES,
+            own_test="" if self._has_tenant else 'require x.org == org else 404 "It is elsewhere."',
+            read_by_key=_READ_BY_KEY if self._has_tenant else "",
             adding=f'{rng.choice(kinds)} "New" Work.add$n({rng.choice(["org", "org", ""])})',
             options=self._table_options(),
             where=f"where {' && '.join(tests)}" if tests else "",
@@ -311,6 +323,8 @@ class _Kind:
             f'"Rank" Work.rank$n({key}{rng.choice([") from x", ")", ", x.rank + 1)"])}',
             f'"Finish" Work.finish$n({key}) {rng.choice(["", "[confirm]"])}',
             f'"Move" Work.move$n({{ {record}{rng.choice(["", ", amount: 1"])} }})',
+            # The width is invalid for an item of rank 1.
+            f'"Resize" Work.resize$n({key}, {{ ...Work.box_of(x.name), width: 0 - x.rank % 2 }})',
             f'"Delete" Work.remove$n({key}) {afterwards}',
         ]
 

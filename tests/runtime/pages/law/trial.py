@@ -11,6 +11,7 @@ from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 
 from somac.frontend import nodes as n
+from somac.frontend.declarations.tenant_roles import tenant_declarations
 from somac.frontend.program import handlers_of
 from somac.manifest import load_manifest
 from tests.runtime.pages.law import sights
@@ -25,6 +26,8 @@ _HTML = {"accept": "text/html"}
 _FORM = _HTML | {"content-type": "application/x-www-form-urlencoded"}
 _ANONYMOUS = "anonymous"
 _LIMITED = 429
+_TURNED_AWAY = "Others edit items."
+"""The message of the generated check that depends only on the caller."""
 
 
 class World(NamedTuple):
@@ -73,6 +76,11 @@ class Project:
 
     def tenant_at(self, address):
         return self._patterns[self.page_at(address)].fullmatch(address).groupdict().get("org")
+
+    def leaves_tenant(self, address, values):
+        """Return whether a form has been given another tenant than that of its page."""
+        org = self.tenant_at(address)
+        return bool(tenant_declarations(self._program)) and not sights.is_of_tenant(values, org)
 
 
 class Trial:
@@ -231,13 +239,14 @@ class Trial:
         declared = self._project.route_of(*button.route)
         route = Route(self._openapi, declared.method, declared.path)
         address = place.below(f"/-/{button.name}?{urlencode(call['key'], quote_via=quote)}")
-        fields, values = await self._fill_in(place, address, route, call)
+        fields, values, is_filled = await self._fill_in(place, address, route, call)
         request = (self.counts["steps"], place.user, *route.request(values))
         if rng.random() < 0.15:
             await self._call_route(request)
         else:
-            is_offered = _query(call["key"]) in offered
-            await self._post(button, place, (address, fields), request, is_offered)
+            leaves_tenant = self._project.leaves_tenant(place.address, values)
+            is_offered = _query(call["key"]) in offered and not leaves_tenant
+            await self._post(button, place, (address, fields), request, is_offered, is_filled)
         ours, theirs = [await twin.state(place.user) for twin in (self._forms, self._routes)]
         if ours != theirs:
             raise Violation(f"{button} and {request} store different data: {_diff(ours, theirs)}")
@@ -245,7 +254,9 @@ class Trial:
             await self._log_in(place.user)  # a button has ended the session
 
     async def _fill_in(self, place, address, route, call):
-        """Return the fields of a form's post, and the same arguments for its route."""
+        """Return the fields of a form's post, the same arguments for its route, and whether the
+        form has shown a stored row.
+        """
         given = route.flattened(call["given"])
         opened = await self._show(place, address)
         form = opened.document.select_one("form.ui-form")
@@ -264,7 +275,7 @@ class Trial:
                 values[name] = self._typist.value(name, schema)
                 fields = {x: y for x, y in fields.items() if x.partition("[")[0] != name}
                 fields |= controls(name, schema, values[name])
-        return fields, values
+        return fields, values, bool(kept)
 
     async def _call_route(self, request):
         """Send both twins the route's request, which uses up the limits that it shares."""
@@ -274,7 +285,7 @@ class Trial:
             require(status == other, f"{request} gets {status} after forms, and else {other}")
         self.counts["route requests"] += 1
 
-    async def _post(self, button, place, post, request, is_offered):
+    async def _post(self, button, place, post, request, is_offered, is_filled):
         """Post a form, and send the other twin the route's request unless only the page objects.
 
         A post that the page rejects may count against a limit, so this twin reaches it first.
@@ -283,6 +294,10 @@ class Trial:
         is_accepted = shown.status == 303 and not shown.headers["location"].startswith("/login?")
         self.counts[f"{'offered' if is_offered else 'forged'} posts"] += 1
         self.counts[f"status {shown.status}"] += 1
+        require(
+            not (is_filled and _TURNED_AWAY in shown.source),
+            f"{place} gets a filled form at {post[0]}, although its route turns them away",
+        )
         if is_accepted or (is_offered and shown.status != _LIMITED):
             response = await self._routes.change(*request)
             errors = shown.texts(".ui-error, .ui-errors")

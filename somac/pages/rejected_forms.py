@@ -1,0 +1,58 @@
+"""Gives each route with a handwritten `rejected_to` a handler with its opening checks.
+
+Invalid input or a rate limit rejects a request before the route's `require` has run. The server
+calls this handler first, so that the page shows nothing to a caller whom the route would refuse.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from somart.core.model import parameter_sources as sources
+from somart.core.model.page_handlers import OPENING_OF
+
+from ..frontend import nodes as n
+from ..frontend.catalogue.builtins import Effect
+from ..frontend.expansion.form_records import BUILT_IN_FORM, FORM
+from ..frontend.program import Program, handlers_of
+from ..resolve.annotations.routes import redraw_handler
+from ..resolve.annotations.wire_options import parameter_sources
+from ..resolve.code.bodies import handler_body
+from ..resolve.code.effects import effects_of
+from .opening_checks import OpeningChecks
+from .syntax import keyword_span, placed
+
+_REVEALS_NOTHING = Effect.CLOCK | Effect.RANDOM | Effect.PRINT | Effect.INDIRECT_CALL
+
+
+def with_opening_handlers(program: Program) -> Program:
+    """Return the program with the handlers that guard its `rejected_to` handlers."""
+
+    def extended(cell: n.Cell) -> n.Cell:
+        added = tuple(_opening_handlers(program, cell))
+        return replace(cell, sections=(*cell.sections, *added)) if added else cell
+
+    return program.with_cells(tuple(map(extended, program.cells)))
+
+
+def _opening_handlers(program: Program, cell: n.Cell) -> Iterator[n.Handler]:
+    for route in handlers_of(cell).values():
+        redraw, name = redraw_handler(cell, route), OPENING_OF + route.name
+        if redraw is None or redraw.page_role or name in handlers_of(cell):
+            continue
+        if not effects_of(program).summary(handler_body(cell, redraw)) & ~_REVEALS_NOTHING:
+            continue  # it can only show the request and its rejection
+        checks = OpeningChecks(program, cell, route, *_entered(program, route, redraw))
+        if lines := checks.all():
+            handler = replace(checks.handler(name, lines), page_role=n.PAGE_PART)
+            yield placed(handler, keyword_span(route))
+
+
+def _entered(program: Program, route: n.Handler, redraw: n.Handler) -> tuple[set[str], set[str]]:
+    """Return the parameters in the body that may be invalid, and those that `redraw` gets."""
+    form_types = {FORM, BUILT_IN_FORM} - program.records.keys()
+    if forms := {param.name for param in route.params if param.type.name in form_types}:
+        return forms, set()
+    found = parameter_sources(program, route)
+    in_body = {name for name, (source, _) in found.items() if source not in sources.OUTSIDE_BODY}
+    passed = in_body.intersection(param.name for param in redraw.params)
+    return in_body - passed, passed
