@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from ..frontend import nodes as n
+from ..frontend.catalogue.builtins import builtins_marked
 from ..frontend.program import Program, handlers_of, per_program
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import literal_string
@@ -11,7 +12,7 @@ from ..resolve.code.name_resolution import HandlerCall, resolve
 from ..typecheck import infer
 
 _LANGUAGE = "language"
-_TAKE_A_LOCALE = ("display", "display_cell", "localize_field", "translate")
+_TAKE_A_LOCALE = builtins_marked("localizes")
 
 
 @per_program

@@ -11,6 +11,7 @@ from somart.core import values as runtime
 from ..frontend import nodes as n
 from ..frontend.declarations.foreign_keys import VALUE
 from ..frontend.declarations.policies import CALLER_FIELDS
+from ..frontend.expansion.form_records import data_fields
 from ..frontend.program import Program
 from . import values as v
 from .values import Origin, Row, Value
@@ -112,7 +113,7 @@ def _sent(
             program, declared, whole, lambda x: Origin(None, f"{path}.{x}".rstrip("."))
         )
     fields = {}
-    for part in record.fields:
+    for part in data_fields(record):
         inner = v.apply(f".{part.name}", source, default)
         outers = (*outer, declared.name)
         fields[part.name] = _sent(program, part, inner, f"{path}.{part.name}", outers)
@@ -143,7 +144,7 @@ def _declared_parts(
     if declared.name in outer:
         return
     record = program.records.get(declared.name)
-    parts = [(f".{part.name}", part.type) for part in record.fields] if record else []
+    parts = [(f".{part.name}", part.type) for part in data_fields(record)] if record else []
     for variant in program.sums.get(declared.name, {}).values():
         parts += ((f".{name}", part) for name, part in variant.fields)
         parts += ((f"<{at}>", part) for at, part in enumerate(variant.types))
@@ -181,7 +182,7 @@ def _expanded(
         names = {re.sub(r"<\d+>", "", x).removeprefix(".") for x in paths}
         return v.from_origin(whole, *map(origin_at, {path, *names}))
     fields = {}
-    for part in record.fields:
+    for part in data_fields(record):
         inner_path = f"{path}.{part.name}" if path else part.name
         inner = v.field(whole, part.name)
         fields[part.name] = _expanded(

@@ -6,6 +6,7 @@ from ..formatter import format_text
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
 from ..frontend.expansion.form_records import FORM, FORM_ROUTE, NEW_FORM, form_record
+from ..frontend.expansion.wire_notes import CURRENCY
 from ..frontend.program import Program, bare_name, sections
 from ..frontend.source import Source, Span
 from ..frontend.syntax.printer import ExpressionPrinter, param_text, signature_text
@@ -68,7 +69,7 @@ def _as_written(program: Program, node: n.Node) -> n.Node:
         case n.TypeRef() if record := form_record(program, node):
             return replace(node, name=FORM, args=(record,))
         case n.TypeRef(notes=(_, *_) as notes):
-            words = (n.Property(word, (n.Str(arg),) if arg else ()) for word, arg in notes)
+            words = (_as_property(word, arg) for word, arg in notes)
             return replace(node, constraints=(*node.constraints, *words), notes=())
         case n.Call(name, (values, n.Str(type=n.TypeRef(args=(record,))), *rest)):
             if name == NEW_FORM:
@@ -76,3 +77,9 @@ def _as_written(program: Program, node: n.Node) -> n.Node:
         case n.MapLit() if not node.sugar:
             return replace(node, span=_BRACE)
     return node
+
+
+def _as_property(word: str, argument: str) -> n.Property:
+    if word == CURRENCY and argument.startswith("."):
+        return n.Property(f"{word}({argument[1:]})", ())  # the name of a field has no quotes
+    return n.Property(word, (n.Str(argument),) if argument else ())

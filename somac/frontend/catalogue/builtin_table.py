@@ -362,14 +362,14 @@ hidden_fields(form: Map?) -> Any
     -     ----- --- RANDOM late escapes picks
 display(value: Any, zone: PlainString? = "UTC", words: Map?) -> Any
 display(value: Any, locale: Map) -> Any
-    -     ----- --- late passes-files polls-on-items
+    -     ----- --- late localizes passes-files polls-on-items
 display_cell(value: Any, locale: Map) -> Any
-    -     ----- --- late passes-files polls-on-items
+    -     ----- --- late localizes passes-files polls-on-items
 localize_field(field: Map, locale: Map) -> Map
-    -     ----- --- late picks
+    -     ----- --- late localizes picks
 translate(text: String, locale: PlainString | Map | ()) -> String
 translate(text: String, plural: String, count: Int, locale: PlainString | Map | ()) -> String
-    -     ----- --- late joins
+    -     ----- --- late localizes joins
 preferred_language(header: String | (), offered: List<String>) -> String
     -     --C-- --- late polls
 

@@ -9,6 +9,7 @@ Trait = Literal[
     "keeps",
     # A builtin must have each of these that applies, or an analysis misses what it does.
     "copies-fields",  # the result has the fields of the arguments, but may not have their type
+    "localizes",  # its last argument may be a locale, for which a package needs the library
     "orders",  # it may tell ids apart by their order or their characters
     "polls",  # it lets other requests run while it loops over a long input
     "polls-on-items",  # the same, but only over the Lists and Maps in its arguments

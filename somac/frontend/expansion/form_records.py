@@ -22,6 +22,8 @@ BUILT_IN_FORM = "the Form"
 """The `Form` of `new_form`, which a program's own type cannot hide. No program can write it."""
 _SUBMITTED = "submitted"
 """The note of the field `value`, which marks its record as a form."""
+_FOR_DRAWING = "for_drawing"
+"""The note of a member that only says how a form looks. Access files ignore it."""
 
 Members = tuple[n.Param, ...]
 
@@ -36,6 +38,11 @@ def form_record(program: Program, declared: n.TypeRef) -> n.TypeRef | None:
     if not (record and record.fields) or note_of(record.fields[0].type, _SUBMITTED) is None:
         return None
     return n.TypeRef(record.fields[0].type.name, span=declared.span)
+
+
+def data_fields(record: n.RecordFields) -> Members:
+    """Return the fields of a record, without those that only say how a form looks."""
+    return tuple(part for part in record.fields if note_of(part.type, _FOR_DRAWING) is None)
 
 
 def takes_form(program: Program, handler: n.Handler) -> bool:
@@ -94,9 +101,9 @@ class FormRecords:
             minimum=_optional("String", span),
             maximum=_optional("String", span),
             step=_optional("String", span),
-            notation=_optional("String", span),
-            currency=_optional("String", span),
-            currency_sign=_optional("String", span),
+            notation=_for_drawing(_optional("String", span)),
+            currency=_for_drawing(_optional("String", span)),
+            currency_sign=_for_drawing(_optional("String", span)),
         )
         members += (
             _defaulted("files", _list(self._file(span), span), n.ListLit((), span=span)),
@@ -146,6 +153,10 @@ class FormRecords:
         if name not in self._names:
             self._names[name] = self._declare(name.replace(".", ""), members, span)
         return self._names[name]
+
+
+def _for_drawing(declared: n.TypeRef) -> n.TypeRef:
+    return replace(declared, notes=((_FOR_DRAWING, ""),))
 
 
 def _type(name: str, span: Span) -> n.TypeRef:

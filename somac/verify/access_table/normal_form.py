@@ -4,6 +4,7 @@
 a || b,  if a { true } else { b }           !(!a && !b)
 a <= b                                      !(b < a)
 row?.owner                                  row.owner
+translate("Help", view)                     "Help"
 if ok { work() } else { fail(403, "No") }   require ok else 403 "No";  work()
 """
 
@@ -64,7 +65,10 @@ class NormalEvaluator(Evaluator):
         return result
 
     def _unconverted(self, node: n.Node) -> Value:
-        value = _folded(super()._unconverted(node))
+        match node:
+            case n.Str(parts=(n.Hole(expr=n.Call("translate", is_builtin=True) as text),)):
+                return self.value(text)  # a title that a page has wrapped in order to translate it
+        value = _in_any_language(_folded(super()._unconverted(node)))
         if self._keeps_order:
             return value
         match node, value.operator, value.operands:
@@ -170,6 +174,20 @@ def _folded(value: Value) -> Value:
             return number(a * b)
         case "/", [a, b] if b and a % b == 0:  # Any other quotient is rounded.
             return number(a / b)
+    return value
+
+
+def _in_any_language(value: Value) -> Value:
+    """Return what a page shows without its language, which changes nobody's access."""
+    match value.operator, value.operands:
+        case "translate", (text, Value(operator="ui view")):
+            return text if text.literal is None else v.string(text.literal)
+        case "bind_form", (form, Value(operator="()"), Value(operator="ui view")):
+            return form
+        case "display", (shown, Value(operator="ui view")):
+            return v.apply("display", shown)
+        case "display_cell", (shown, view):
+            return v.apply("display", shown, v.field(view, "zone"), v.field(view, "words"))
     return value
 
 

@@ -106,7 +106,9 @@ class SlotPolicy:
         return is_restricted(caller) if self._readers else self._page_test(caller) is not None
 
     def may_leave_page(self, equalities: Mapping[str, Value]) -> bool:
-        test = self._page_test(caller := current_caller())
+        if type(caller := current_caller()) is not ScopedCaller:
+            return False
+        test = self._page_test(caller)
         return test is not None and not test.is_implied(caller, equalities)
 
     def needs_rows(self) -> bool:
@@ -152,13 +154,19 @@ class SlotPolicy:
             return self.visible(without_values(key for key, _ in rows))
         return self.slot.translated(rows, table)
 
+    def _of_page(self, caller: ScopedCaller, rows: list[Item]) -> list[Item]:
+        """Return the rows without those of the tenants that the running page hides."""
+        test = self._page_test(caller)
+        if test is None or all(verdicts := test.verdicts(caller, rows)):
+            return rows
+        self._explain(caller, test, READ, *rows[verdicts.index(False)])
+        return list(compress(rows, verdicts))
+
     def visible(self, rows: list[Item]) -> list[Item]:
         if is_restricted(caller := current_caller()):
             rows = self.readable(caller, rows)
-        if (test := self._page_test(caller)) and not all(verdicts := test.verdicts(caller, rows)):
-            key, row = rows[verdicts.index(False)]
-            self._explain(caller, test, READ, key, row)
-            rows = list(compress(rows, verdicts))
+        if type(caller) is ScopedCaller:
+            rows = self._of_page(caller, rows)
         if self.tracks_rows():
             notes_of(CURRENT.get(), self).update({(key, id(row.value)): row for key, row in rows})
         return rows

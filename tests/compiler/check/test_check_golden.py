@@ -35,6 +35,7 @@ NOT_IN_A_TEXT |= {"W447"}  # see tests/compiler/cli/test_test_helpers.py
 NOT_IN_A_TEXT |= {"A493"}  # see test_constant_defaults.py
 NOT_IN_A_TEXT |= {"E630", "E631"}  # see test_page_errors.py
 NOT_IN_A_TEXT |= {"W128", "W134"}  # see tests/runtime/policies/test_caller_warnings.py
+NOT_IN_A_TEXT |= {"E654", "W655"}  # see tests/runtime/locales/test_catalogues.py
 # These have no golden file. `test_documented_examples_trigger_their_code` covers them.
 ONLY_IN_AN_EXAMPLE = {
     *("E126", "W127", "W135", "W136", "W137", "E209", "E265", "E266", "E267", "A268"),

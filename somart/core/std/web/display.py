@@ -153,7 +153,7 @@ def localize_field(field: Value, locale: Value, *_: Value) -> Value:
     numbers = numbers_of(locale, field.get("currency"))
     texts = [_rewritten(text(word), typed_in, numbers) for word in field["texts"]]
     error = field.get("error")
-    if error and (bound := field.get(_BOUNDS.get(field.get("code"), ""))):
+    if error and (bound := field.get(_BOUNDS.get(field.get("code") or "", ""))):
         error = error.replace(bound, numbers.written(bound))
     return field | {
         "text": texts[-1] if texts else "",
