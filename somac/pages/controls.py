@@ -88,6 +88,11 @@ class Controls:
         }
         return pages.draw("form_errors", errors, pieces, s.map_of(chosen))
 
+    @property
+    def has_lookups(self) -> bool:
+        """Whether the controls so far show stored rows as their choices."""
+        return bool(self._lookups)
+
     def _choices(self, field: str) -> str:
         return f"_{self._name}_{field}_choices"
 

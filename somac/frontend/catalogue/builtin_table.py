@@ -362,14 +362,14 @@ hidden_fields(form: Map?) -> Any
     -     ----- --- RANDOM late escapes picks
 display(value: Any, zone: PlainString? = "UTC", words: Map?) -> Any
 display(value: Any, locale: Map) -> Any
-    -     ----- --- late passes-files polls-on-items
+    -     ----- --- late localizes passes-files polls-on-items
 display_cell(value: Any, locale: Map) -> Any
-    -     ----- --- late passes-files polls-on-items
+    -     ----- --- late localizes passes-files polls-on-items
 localize_field(field: Map, locale: Map) -> Map
-    -     ----- --- late picks
+    -     ----- --- late localizes picks
 translate(text: String, locale: PlainString | Map | ()) -> String
 translate(text: String, plural: String, count: Int, locale: PlainString | Map | ()) -> String
-    -     ----- --- late joins
+    -     ----- --- late localizes joins
 preferred_language(header: String | (), offered: List<String>) -> String
     -     --C-- --- late polls
 
@@ -460,6 +460,8 @@ sign_out(user: maybe String) -> Unit
     -     ----- --- SIGN_OUT late
 reset_rate_limit(owner: PlainString, keys: Map) -> Unit
     -     ----- --- RESET_LIMIT async late
+within_tenant(key: Any) -> Unit
+    -     ----- --- ENVIRONMENT late
 issue_token(user: maybe String, roles: maybe List<String> | String? = [],
             claims: maybe Map = {}) -> String
     -     ----- --- CLOCK ENVIRONMENT late sends polls-on-items
