@@ -78,15 +78,15 @@ class Controls:
 
     def errors(self, form: s.Operand) -> n.Expr:
         """Return a form's own errors. Rows in a conflict get the labels of the lookups so far."""
-        errors, pieces = s.field(form, "errors"), s.field(form, "error_pieces")
+        errors, segments = s.field(form, "errors"), s.field(form, "error_segments")
         if not self._blank_rows:
             return errors
         pages = self._scope.pages
         chosen = {
-            name: lookup.chosen(pages.ui("keys_among", pieces, s.text(name)))
+            name: lookup.chosen(pages.ui("keys_among", segments, s.text(name)))
             for name, lookup in self._lookups.items()
         }
-        return pages.draw("form_errors", errors, pieces, s.map_of(chosen))
+        return pages.draw("form_errors", errors, segments, s.map_of(chosen))
 
     @property
     def has_lookups(self) -> bool:

@@ -75,7 +75,9 @@ class FormRecords:
         members = (
             *_members(span, value=value, fields=_type(fields, span), errors=_strings(span)),
             *_members(span, code=_optional("String", span), **{SUBMISSION: submission}),
-            _defaulted("error_pieces", _for_drawing(_list("Any", span)), n.ListLit((), span=span)),
+            _defaulted(
+                "error_segments", _for_drawing(_list("Any", span)), n.ListLit((), span=span)
+            ),
             _defaulted(HIDDEN, _list("Any", span), n.ListLit((), span=span)),
         )
         self._forms.add(name := self._declared(f"{FORM}Of{record.name}", members, span))
@@ -116,7 +118,9 @@ class FormRecords:
             _defaulted("multiple", _type("Bool", span), n.Bool(False, span=span)),
             _defaulted("secret", _for_drawing(_type("Bool", span)), n.Bool(False, span=span)),
             _defaulted("left_out", _for_drawing(_type("Bool", span)), n.Bool(False, span=span)),
-            _defaulted("error_pieces", _for_drawing(_list("Any", span)), n.ListLit((), span=span)),
+            _defaulted(
+                "error_segments", _for_drawing(_list("Any", span)), n.ListLit((), span=span)
+            ),
             _defaulted("choices", _list(self.choice(span), span), n.ListLit((), span=span)),
             _defaulted("parts", _list("Any", span), n.ListLit((), span=span)),
         )

@@ -1,8 +1,8 @@
-"""Describes the stored value in a conflict, in pieces that a page can translate and look up.
+"""Describes the stored value in a conflict, in segments that a page can translate and look up.
 
     lines: [{ part: 7, due: "2027-03-01" }]   →   "Part", " ", "7", ", ", "Due", " ", "2027-03-01"
 
-Joined, the pieces are the English text. A page shows "Teil Schraube, Fällig 01.03.2027".
+Joined, the segments are the English text. A page shows "Teil Schraube, Fällig 01.03.2027".
 """
 
 from collections.abc import Iterable, Iterator
@@ -12,7 +12,7 @@ from .browser_controls import Conventions, is_readable, item_type
 from .declared_types import RecordType
 from .form_controls import Control, controls_of
 from .form_descriptions import description, field_label
-from .form_messages import FormError, Piece, conflict
+from .form_messages import FormError, Segment, conflict
 from .form_values import items_of, shown_texts
 from .forms import Form
 from .subforms import subform_value
@@ -41,7 +41,7 @@ class _TheirVersion:
     def __init__(self, mine: str, conventions: Conventions) -> None:
         self._mine, self._conventions = mine, conventions
 
-    def of(self, record: RecordType, control: Control, value: Value) -> list[Piece]:
+    def of(self, record: RecordType, control: Control, value: Value) -> list[Segment]:
         if control.subform:
             values = subform_value(control.type, value) or {}
             members = controls_of(control.subform, control.as_subform)
@@ -64,23 +64,23 @@ class _TheirVersion:
             ", ", (self._labelled(control.record, x, value.get(x.field)) for x in members)
         )
 
-    def _labelled(self, record: RecordType, control: Control, value: Value) -> list[Piece]:
-        if not (pieces := self.of(record, control, value)):
+    def _labelled(self, record: RecordType, control: Control, value: Value) -> list[Segment]:
+        if not (segments := self.of(record, control, value)):
             return []
-        return [Piece(field_label(record, control.field), "label"), Piece(" "), *pieces]
+        return [Segment(field_label(record, control.field), "label"), Segment(" "), *segments]
 
-    def _item(self, record: RecordType, control: Control, item: Value, shown: str) -> Piece:
+    def _item(self, record: RecordType, control: Control, item: Value, shown: str) -> Segment:
         described = description(record, control)
         if type(item) is bool:
-            return Piece("Yes" if item else "No", "label")
+            return Segment("Yes" if item else "No", "label")
         if choice := next((x for x in described["choices"] if x["value"] == shown), None):
-            return Piece(choice["label"], "label")
+            return Segment(choice["label"], "label")
         base = item_type(control.type).base
         if base.name in ("Date", "DateTime") and is_readable(base, text(item)):
-            return Piece(shown, "date" if base.name == "Date" else "time", text(item))
+            return Segment(shown, "date" if base.name == "Date" else "time", text(item))
         passages = differing_passages(shown, self._mine)
-        return Piece(passages, "value" if passages == shown else "passages", shown, control.field)
+        return Segment(passages, "value" if passages == shown else "passages", shown, control.field)
 
 
-def _joined(separator: str, groups: Iterable[list[Piece]]) -> list[Piece]:
-    return [*[Piece(separator), *group] for group in groups if group][1:]
+def _joined(separator: str, groups: Iterable[list[Segment]]) -> list[Segment]:
+    return [*[Segment(separator), *group] for group in groups if group][1:]

@@ -18,7 +18,7 @@ from .sum_types import SumType
 lazy from .pattern_examples import example_of
 
 
-class Piece(NamedTuple):
+class Segment(NamedTuple):
     """A part of a message that quotes stored data. Its `kind` tells a page how to show it.
 
     A date or a time has its stored `value`, and "passages" have the whole text there. The `field`
@@ -34,17 +34,17 @@ class Piece(NamedTuple):
 class FormError(NamedTuple):
     """An error's `code`, by which a page can reword it, and its `message`.
 
-    The message of a conflict consists of `pieces`.
+    The message of a conflict consists of `segments`.
     """
 
     code: str
     message: str
-    pieces: Sequence[Piece] = ()
+    segments: Sequence[Segment] = ()
 
     def with_label(self, label: str) -> FormError:
         """Return this error as one of the whole form, which must name its field."""
-        pieces = [Piece(f"{label}: "), *self.pieces] if self.pieces else []
-        return FormError(self.code, f"{label}: {self.message}", pieces)
+        segments = [Segment(f"{label}: "), *self.segments] if self.segments else []
+        return FormError(self.code, f"{label}: {self.message}", segments)
 
 
 REQUIRED = FormError("required", "This field is required.")
@@ -151,13 +151,13 @@ def skipped_time_error(zone: str) -> FormError:
     return INVALID._replace(message=f"This time does not exist in {zone}, as the clocks skip it.")
 
 
-def conflict(theirs: Sequence[Piece]) -> FormError:
+def conflict(theirs: Sequence[Segment]) -> FormError:
     """Describe the value that somebody else has stored while the user was changing it too."""
     if not theirs:
         return FormError("conflict", "Somebody else has cleared this. Save again to keep yours.")
     advice = "Somebody else has changed this. Save again to replace their version"
-    pieces = [Piece(f"{advice}: "), *theirs]
-    return FormError("conflict", "".join(piece.text for piece in pieces), pieces)
+    segments = [Segment(f"{advice}: "), *theirs]
+    return FormError("conflict", "".join(segment.text for segment in segments), segments)
 
 
 def _size_error(argument: str) -> FormError:

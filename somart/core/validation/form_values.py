@@ -48,14 +48,14 @@ def form_value(
         "fields": fields,
         "errors": [error.message for error in errors],
         "code": errors[0].code if errors else None,
-        "error_pieces": [_pieces(error) for error in errors if error.pieces],
+        "error_segments": [_segments(error) for error in errors if error.segments],
         SUBMISSION: submission,
         HIDDEN: hidden_inputs(hidden),
     }
 
 
-def _pieces(error: FormError) -> list[Fields]:
-    return [piece._asdict() for piece in error.pieces]
+def _segments(error: FormError) -> list[Fields]:
+    return [segment._asdict() for segment in error.segments]
 
 
 def hidden_inputs(pairs: Sequence[tuple[str, str]]) -> list[Fields]:
@@ -84,7 +84,7 @@ def field_value(
     field: Fields = {"name": name, "text": last, "texts": texts, "checked": is_checked}
     field["error"] = error.message if error else None
     field["code"] = error.code if error else None
-    field["error_pieces"] = _pieces(error) if error else []
+    field["error_segments"] = _segments(error) if error else []
     field["left_out"] = False
     field["files"] = list(_stored_files(control, stored, removed))
     field["parts"] = []
