@@ -8,6 +8,7 @@ from somart.core.base.lazy_dataclass import Frozen
 
 from ..analyses.rule_checks import impossibilities, rules_kept_by_proof
 from ..analyses.stated_languages import states_language
+from ..analyses.typed_messages import typed_messages
 from ..frontend import nodes as n
 from ..frontend.declarations.cell_guards import HEADER, MAIN
 from ..frontend.declarations.identity_handlers import (
@@ -45,7 +46,7 @@ lazy from .reuse.cell_cache import CellCache
 lazy from .typed_client import client_module
 
 _SCHEMA = "_schema.json"
-_CATALOGUES = "_catalogues.json"
+_CATALOGUES, _MESSAGES = "_catalogues.json", "_messages.json"
 
 
 class GeneratedProgram(Frozen):
@@ -89,6 +90,7 @@ def generate(
             x.tag: {"messages": x.messages, "plural": x.plural} for x in program.translations
         }
         data_files[_CATALOGUES] = json.dumps(catalogues)
+        data_files[_MESSAGES] = json.dumps(typed_messages(program))
     if parameters.types.cells:  # first, as modules are loaded into memory in this order
         text = parameters.types.module(file_name(program.source), runtime)
         modules.insert(0, GeneratedModule(f"{MODULE}.py", text))
@@ -156,6 +158,7 @@ def _program_module(
         tests=[one.class_name for one in names if one.cell.kind == "test"],
         schema_file=_SCHEMA,
         catalogue_file=_CATALOGUES if states_language(program) else "",
+        message_file=_MESSAGES,
         comments=api_comments(program) if manifest.serve.docs else {},
         states_edition=manifest.states_edition,
         exposure=_exposure(program, manifest),

@@ -8,6 +8,7 @@ from ..frontend import nodes as n
 from ..frontend.expansion.form_records import FORM, FORM_FIELD, NEW_FORM, form_record
 from ..frontend.program import Program
 
+_FOR_THE_LIBRARY = (SUBMISSION, HIDDEN, "error_segments", "left_out", "currency_sign")
 _PATH = re.compile(r"(?<![\w.])(\w+)((?:\??\.\w+)*)\??\.\w*$")
 
 
@@ -19,7 +20,7 @@ def form_members(program: Program | None, cell: str) -> tuple[n.Param, ...]:
     fields = _fields(program, _declared_type(program, cell, path[1]))
     for name in re.findall(r"\w+", path[2]):
         fields = _fields(program, next((f.type.name for f in fields if f.name == name), ""))
-    return tuple(field for field in fields if field.name not in (SUBMISSION, HIDDEN))
+    return tuple(field for field in fields if field.name not in _FOR_THE_LIBRARY)
 
 
 def _declared_type(program: Program, cell: str, variable: str) -> str:

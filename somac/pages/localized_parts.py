@@ -6,6 +6,7 @@ role: display(m.role)       →   role: display(m.role, _view)
 """
 
 from dataclasses import replace
+from typing import Any
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
@@ -25,7 +26,8 @@ def localized(pages: CellPages, page: n.Page) -> n.Page:
             case n.Call("display", (value,)) if not pages.types.handler(node.name):
                 return placed(replace(node, args=(value, n.Name(VIEW))), node.span)
             case n.Call(name, (n.Str() as text, *rest)) if name == pages.ui("link").name:
-                return replace(node, args=(_translated(text), *rest)) if _has_words(text) else node
+                is_local = _has_words(text) or _has_holes(text)
+                return replace(node, args=(_translated(text), *rest)) if is_local else node
         return node
 
     def part(node: n.Node) -> n.Node:
@@ -34,9 +36,11 @@ def localized(pages: CellPages, page: n.Page) -> n.Page:
                 return replace(node, value=_as_template(text))
             case n.Button(text):
                 return replace(node, text=_as_template(text))
-            case n.Column(value=None):
-                return node
-            case n.Heading() | n.Column():
+            case n.PageOption("confirm" | "notice", texts):
+                return replace(node, args=tuple(map(_as_template, texts)))
+            case n.Column(value=value) if value is not None:
+                return rewrite(replace(node, value=_with_local_values(value)), shown)
+            case n.Heading():
                 return rewrite(node, shown)
         return node
 
@@ -46,7 +50,7 @@ def localized(pages: CellPages, page: n.Page) -> n.Page:
     def statement[S: n.Node](node: S) -> S:
         match node:
             case n.ExprStmt():
-                return rewrite(node, shown)
+                return rewrite(_with_local_values(node), shown)
             case n.If(_, then, n.Block() as otherwise):
                 return replace(node, then=block(then), otherwise=block(otherwise))
             case n.If(_, then, otherwise):
@@ -75,12 +79,33 @@ def _has_words(text: n.Str) -> bool:
     return any(letter.isalpha() for part in text.parts if isinstance(part, str) for letter in part)
 
 
+def _has_holes(text: n.Str) -> bool:
+    return any(isinstance(part, n.Hole) for part in text.parts)
+
+
+def _with_local_values(shown: Any) -> Any:
+    """Return a shown value whose interpolations, as in "{kilos} kg", have the page's notation."""
+    match shown:
+        case n.Str():
+            return _as_template(shown)
+        case n.If(_, then, otherwise):
+            then, otherwise = map(_with_local_values, (then, otherwise))
+            return replace(shown, then=then, otherwise=otherwise)
+        case n.Block((*earlier, last)):
+            return replace(shown, statements=(*earlier, _with_local_values(last)))
+        case n.Match(_, arms):
+            return replace(
+                shown, arms=tuple(replace(x, body=_with_local_values(x.body)) for x in arms)
+            )
+        case n.ExprStmt(value):
+            return replace(shown, value=_with_local_values(value))
+    return shown
+
+
 def _translated(text: n.Str) -> n.Call:
     return placed(replace(s.call("translate", text, VIEW), is_builtin=True), text.span)
 
 
 def _as_template(text: n.Str) -> n.Str:
-    """The library translates a fixed text, but cannot find the template of a short one."""
-    if not (_has_words(text) and any(isinstance(part, n.Hole) for part in text.parts)):
-        return text
-    return placed(interpolated([_translated(text)]), text.span)
+    """The library translates a fixed text, but cannot know the types of interpolated values."""
+    return placed(interpolated([_translated(text)]), text.span) if _has_holes(text) else text

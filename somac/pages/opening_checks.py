@@ -4,22 +4,24 @@
         let person = people[id] ?? fail(404, "Nobody.")     // a leading check
         require draft.salary > 0 else 422 "Too low."        // a test of the input
         require hr.has(req.user) else 403 "Only HR."        // a later check
-        people.set(id, { ...person, ...draft })             // the first change ends them
+        people.set(id, { ...person, ...draft })
     }
 
 They are copied to a read-only handler, which runs before a form shows anything that is stored.
+Other statements are left out, and so is each check that depends on one of them.
 """
 
-from collections.abc import Collection, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass, replace
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtins import Effect
 from ..frontend.program import Program
 from ..resolve.access.policies import BYPASS
-from ..resolve.code.bodies import handler_body
-from ..resolve.code.effects import combined, effects_of
+from ..resolve.code.bodies import Body
+from ..resolve.code.effects import Operation, combined, effects_of
+from ..resolve.code.name_resolution import HandlerCall, resolve
 from ..workflows import syntax as s
 from .statements import branch_of, cannot_fail, with_discards
 from .syntax import names_in
@@ -30,26 +32,54 @@ _COPIED = (BYPASS, "scan")
 _HARMLESS = Effect.REPEATABLE | Effect.INDIRECT_CALL
 _WITHOUT_TRACE = _HARMLESS | Effect.NEXT_ID | Effect.RANDOM | Effect.PRINT | Effect.WORKER
 """The effects of a statement that can be left out without changing what the later ones read."""
+_HELPER_DEPTH = 4
+AddHandler = Callable[[n.Cell, n.Handler], str]
+"""Adds a handler to a cell, and returns the name that it has got."""
+
+
+@dataclass
+class _Unknown:
+    """The `names` whose values depend on the input, and the `effects` of the code left out."""
+
+    names: set[str]
+    effects: Effect = Effect.NONE
+
+    def copy(self) -> _Unknown:
+        return _Unknown(set(self.names), self.effects)
+
+    def include(self, other: _Unknown) -> None:
+        self.names |= other.names
+        self.effects |= other.effects
+
+    @property
+    def has_changes(self) -> bool:
+        return bool(self.effects & ~_WITHOUT_TRACE)
 
 
 class OpeningChecks:
     """The checks of a route that need none of the parameters in `inputs`.
 
     The `fields` are available, but a statement that tests nothing else is a test of the input.
+    `add` gets the checks of the helpers that the route calls, and these have its `callers`.
     """
 
     def __init__(
         self,
         program: Program,
-        cell: n.Cell,
-        route: n.Handler,
+        body: Body,
+        add: AddHandler,
         inputs: Collection[str],
         fields: Collection[str] = (),
+        callers: Sequence[Body] = (),
     ) -> None:
-        self._route, self._inputs, self._fields = route, frozenset(inputs), frozenset(fields)
-        self._effects, self._body = effects_of(program), handler_body(cell, route)
-        lets = (node.name for node in walk(route.body) if isinstance(node, n.Let))
-        self._variables = {*lets, *(param.name for param in route.params)}
+        assert body.handler is not None
+        self._program, self._body, self._route = program, body, body.handler
+        self._add, self._callers = add, callers
+        self._inputs, self._fields = frozenset(inputs), frozenset(fields)
+        self._effects = effects_of(program)
+        lets = (node.name for node in walk(body.root) if isinstance(node, n.Let))
+        self._variables = {*lets, *(param.name for param in self._route.params)}
+        self._helper_calls: set[str] = set()
 
     def leading(self) -> s.Lines:
         """Return the checks before any test of the input, which may guard later messages."""
@@ -68,11 +98,9 @@ class OpeningChecks:
 
     def all(self) -> s.Lines:
         """Return the leading and the later checks, whose messages the caller must not see."""
-        lines, _ = self._checks(self._route.body.statements, set(self._inputs), is_branch=False)
+        unknown = _Unknown(set(self._inputs))
+        lines, _ = self._checks(self._route.body.statements, unknown, is_branch=False)
         return self._up_to_last_check(lines)
-
-    def has_later(self) -> bool:
-        return len(self.all()) > len(self.leading())
 
     def handler(self, name: str, lines: s.Lines) -> n.Handler:
         """Return a handler that runs some of the checks with the rights of the route."""
@@ -82,52 +110,116 @@ class OpeningChecks:
         return n.Handler(name, params, rights, s.block([*with_discards(lines), s.returning()]))
 
     def _checks(
-        self, written: Sequence[n.Stmt], inputs: set[str], is_branch: bool = True
+        self, written: Sequence[n.Stmt], unknown: _Unknown, is_branch: bool = True
     ) -> tuple[s.Lines, bool]:
-        """Return the checks among some statements, and whether those after them can be made too."""
+        """Return the checks among some statements, and whether those after them apply too."""
         lines: s.Lines = []
         for line in written:
-            if isinstance(line, n.If) and self._is_check(line.condition, inputs):
-                branches = line.then.statements, branch_of(line.otherwise)
-                (then, goes_on), (otherwise, other_goes_on) = (
-                    self._checks(branch, set(inputs)) for branch in branches
-                )
-                if goes_on != other_goes_on:
-                    (otherwise if goes_on else then).append(s.returning())
-                lines.append(s.when(line.condition, then, otherwise))
-                if not (goes_on or other_goes_on):
-                    return lines, False
-            elif is_branch and self._turns_away(line, inputs):
+            if copied := self._with_checked_branches(line, unknown):
+                lines.append(copied)
+            elif is_branch and self._turns_away(line, unknown):
                 return [*lines, s.reject(403, s.text(IS_REFUSED))], True
-            elif self._is_check(line, inputs):
+            elif self._is_check(line, unknown):
                 lines.append(line)
-            elif not self._is_plain(line, _WITHOUT_TRACE):
-                return lines, False
-            elif isinstance(line, n.Let):
-                inputs.add(line.name)
             else:
-                inputs |= _tested_for_presence(line, inputs)
+                lines += self._checks_of_helper(line, unknown)
+                self._leave_out(line, unknown)
+                if self._may_finish(line, unknown):
+                    return lines, False
         return lines, True
 
-    def _turns_away(self, line: n.Stmt, inputs: set[str]) -> bool:
+    def _with_checked_branches(self, line: n.Stmt, unknown: _Unknown) -> n.Stmt | None:
+        """Return an `if` or a `match` whose choice is known, with the checks of each branch."""
+        before = unknown.copy()
+
+        def checks(written: Sequence[n.Stmt]) -> s.Lines:
+            lines, goes_on = self._checks(written, own := before.copy())
+            unknown.include(own)
+            return lines if goes_on else [*lines, s.returning()]
+
+        match line:
+            case n.If(test, then, otherwise) if self._is_check(test, unknown):
+                return s.when(test, checks(then.statements), checks(branch_of(otherwise)))
+            case n.ExprStmt(n.Match(subject, arms) as choice):
+                tests = filter(None, (subject, *(arm.guard for arm in arms)))
+                if all(self._is_check(test, unknown) for test in tests):
+                    bodies = ([*checks(_statements(x.body)), s.do(n.Unit())] for x in arms)
+                    pairs = zip(arms, bodies, strict=True)
+                    copies = tuple(replace(arm, body=s.block(body)) for arm, body in pairs)
+                    return s.do(replace(choice, arms=copies))
+        return None
+
+    def _checks_of_helper(self, line: n.Stmt, unknown: _Unknown) -> s.Lines:
+        """Return a call of the checks of a helper that cannot be called whole."""
+        call = getattr(line, "value", None)
+        if type(call) is not n.Call or unknown.has_changes:
+            return []
+        target = resolve(self._program).function(self._body, call)
+        callers = [*self._callers, self._body]
+        if not isinstance(target, HandlerCall) or len(callers) > _HELPER_DEPTH:
+            return []
+        helper = target.body
+        if helper.handler is None or not self._may_reject(line):
+            return []
+        pairs = zip(helper.handler.params, call.args, strict=False)
+        known = {param.name: value for param, value in pairs if self._is_check(value, unknown)}
+        inputs = {param.name for param in helper.handler.params} - known.keys()
+        checks = OpeningChecks(self._program, helper, self._add, inputs, callers=callers)
+        if not (lines := checks.all()):
+            return []
+        handler = checks.handler(f"_{helper.handler.name.lstrip('_')}_checks", lines)
+        name = f"{helper.cell.name}.{self._add(helper.cell, handler)}"
+        self._helper_calls.add(name)
+        return [s.do(s.call(name, *(known[param.name] for param in handler.params)))]
+
+    def _leave_out(self, line: n.Stmt, unknown: _Unknown) -> None:
+        assigned = (node.name for node in walk(line) if isinstance(node, n.Assign))
+        declared = [line.name] if isinstance(line, n.Let) else []
+        unknown.names |= {*assigned, *declared, *_tested_for_presence(line, unknown.names)}
+        unknown.effects |= combined(self._operations(line))
+
+    def _may_finish(self, line: n.Stmt, unknown: _Unknown) -> bool:
+        """Return whether the handler may have done its work here, without the later checks."""
+        if isinstance(line, n.Return) or unknown.effects & Effect.COMMIT:
+            return True
+        results = (node.value for node in walk(line) if isinstance(node, n.Return))
+        may_succeed = not all(map(_is_error_response, results))
+        return may_succeed and (unknown.has_changes or bool(self._callers))
+
+    def _turns_away(self, line: n.Stmt, unknown: _Unknown) -> bool:
         """Return whether a branch ends the route without having used the input."""
         match line:
+            case _ if self._callers:  # its caller may go on
+                return False
+            case n.Return(value) | n.ExprStmt(value) if _is_error_response(value):
+                return True
             case n.Return(value):
-                return self._is_check(value, inputs)
-            case n.ExprStmt(n.Call("response" | "html", (n.Int(status), *_))):
-                return status >= 400
+                return not unknown.has_changes and self._is_check(value, unknown)
         return False
 
-    def _is_check(self, node: n.Node, inputs: set[str]) -> bool:
+    def _is_check(self, node: n.Node, unknown: _Unknown) -> bool:
         names = names_in([node])
         used = names & self._variables
         tests_fields = bool(used) and used <= self._fields and not isinstance(node, n.Let)
-        if names & inputs or tests_fields or _has(node, n.Propagate):
+        if names & unknown.names or tests_fields or _has(node, n.Propagate):
             return False
-        return self._is_plain(node, _HARMLESS)
+        if unknown.has_changes and self._reads_changes(node):
+            return False
+        return self._is_plain(node.value if isinstance(node, n.Assign) else node, _HARMLESS)
+
+    def _reads_changes(self, node: n.Node) -> bool:
+        """Return whether some code reads anything that the route may have changed."""
+        changes = self._operations(self._body.root, Effect.WRITE_SLOT)
+        changes += (*self._effects.cascades(change) for change in tuple(changes))
+        changed = {id(change.slot[1]) for change in changes if change.slot}
+        reads = self._operations(node, Effect.READ_SLOT | Effect.READ_STATE)
+        return any(read.slot is None or id(read.slot[1]) in changed for read in reads)
+
+    def _operations(self, node: n.Node, wanted: Effect = Effect.ANY) -> list[Operation]:
+        return [x for x in self._effects.within(self._body, walk(node)) if x.effects & wanted]
 
     def _is_plain(self, node: n.Node, allowed: Effect) -> bool:
-        has_other_effects = combined(self._effects.within(self._body, walk(node))) & ~allowed
+        has_other_effects = combined(self._operations(node)) & ~allowed
         return not (has_other_effects or _has(node, n.Return, n.Assign, n.While))
 
     def _up_to_last_check(self, lines: s.Lines) -> s.Lines:
@@ -139,7 +231,22 @@ class OpeningChecks:
         graph = self._effects.graph
         calls = (edge.callee for node in walk(line) for edge in graph.edges_at(self._body, node))
         code = (line, *(callee.root for callee in graph.reachable(calls)))
-        return any(_has(root, n.Require) for root in code)
+        has_helper = not self._helper_calls.isdisjoint(names_in([line]))
+        return has_helper or any(_has(root, n.Require) for root in code)
+
+
+def _statements(body: n.Node) -> Sequence[n.Stmt]:
+    """Return the statements of the arm of a `match`."""
+    if isinstance(body, n.Block):
+        return body.statements
+    return [body if isinstance(body, n.Require | n.If) else n.ExprStmt(body, span=body.span)]
+
+
+def _is_error_response(value: n.Node) -> bool:
+    match value:
+        case n.Call("response" | "html", (n.Int(status), *_)):
+            return status >= 400
+    return False
 
 
 def _tested_for_presence(line: n.Stmt, inputs: set[str]) -> set[str]:

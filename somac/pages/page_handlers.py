@@ -17,8 +17,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from somart.core.values.scalars import NUMBERS
-
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.expansion.wire_notes import SOURCES, label_of
@@ -29,7 +27,6 @@ from .page_scope import PageScope
 from .rows import RowSource
 from .statements import branch_of
 from .syntax import (
-    VIEW,
     InvalidPage,
     form_of,
     items,
@@ -65,9 +62,6 @@ class LoweredPage:
         if self._tables:
             record = self._add_query_record()
             params.append(n.Param(FILTERS, form_of(record)))
-            if any(x.type.name in NUMBERS for x in self._filters()):
-                bound = s.call("bind_form", FILTERS, n.Unit(), VIEW)
-                lines.append(n.Assign(FILTERS, "=", bound))
             valid = s.binary(s.field(FILTERS, "value"), "??", s.record(record.name, {}))
             lines.append(s.let(QUERY, valid))
             lines += (n.Let(x.name, s.field(QUERY, x.name), span=x.span) for x in self._own_filters)
@@ -83,9 +77,6 @@ class LoweredPage:
         )
         handler = replace(scope.with_error_page(handler), page_role=n.PAGE, span=page.span)
         return placed(handler, keyword_span(page))
-
-    def _filters(self) -> list[n.Param]:
-        return [*self._own_filters, *(*table.controls for table in self._tables.values())]
 
     def _add_query_record(self) -> n.TypeRef:
         page = self._scope.page

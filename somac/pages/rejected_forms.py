@@ -4,7 +4,6 @@ Invalid input or a rate limit rejects a request before the route's `require` has
 calls this handler first, so that the page shows nothing to a caller whom the route would refuse.
 """
 
-from collections.abc import Iterator
 from dataclasses import replace
 
 from somart.core.model import parameter_sources as sources
@@ -18,33 +17,41 @@ from ..resolve.annotations.routes import redraw_handler
 from ..resolve.annotations.wire_options import parameter_sources
 from ..resolve.code.bodies import handler_body
 from ..resolve.code.effects import effects_of
+from .cell_pages import Output
 from .opening_checks import OpeningChecks
-from .syntax import keyword_span, placed
+from .syntax import keyword_span
 
 _REVEALS_NOTHING = Effect.CLOCK | Effect.RANDOM | Effect.PRINT | Effect.INDIRECT_CALL
 
 
 def with_opening_handlers(program: Program) -> Program:
     """Return the program with the handlers that guard its `rejected_to` handlers."""
+    output = Output(program)
+    for cell in program.cells:
+        for route in handlers_of(cell).values():
+            _add_opening_handler(output, cell, route)
 
     def extended(cell: n.Cell) -> n.Cell:
-        added = tuple(_opening_handlers(program, cell))
+        added = output.handlers.get(cell.name)
         return replace(cell, sections=(*cell.sections, *added)) if added else cell
 
     return program.with_cells(tuple(map(extended, program.cells)))
 
 
-def _opening_handlers(program: Program, cell: n.Cell) -> Iterator[n.Handler]:
-    for route in handlers_of(cell).values():
-        redraw, name = redraw_handler(cell, route), OPENING_OF + route.name
-        if redraw is None or redraw.page_role or name in handlers_of(cell):
-            continue
-        if not effects_of(program).summary(handler_body(cell, redraw)) & ~_REVEALS_NOTHING:
-            continue  # it can only show the request and its rejection
-        checks = OpeningChecks(program, cell, route, *_entered(program, route, redraw))
-        if lines := checks.all():
-            handler = replace(checks.handler(name, lines), page_role=n.PAGE_PART)
-            yield placed(handler, keyword_span(route))
+def _add_opening_handler(output: Output, cell: n.Cell, route: n.Handler) -> None:
+    program, redraw, name = output.program, redraw_handler(cell, route), OPENING_OF + route.name
+    if redraw is None or redraw.page_role or name in handlers_of(cell):
+        return
+    if not effects_of(program).summary(handler_body(cell, redraw)) & ~_REVEALS_NOTHING:
+        return  # it can only show the request and its rejection
+
+    def add(owner: n.Cell, handler: n.Handler) -> str:
+        return output.add_handler(owner, handler, keyword_span(route))
+
+    body = handler_body(cell, route)
+    checks = OpeningChecks(program, body, add, *_entered(program, route, redraw))
+    if lines := checks.all():
+        add(cell, checks.handler(name, lines))
 
 
 def _entered(program: Program, route: n.Handler, redraw: n.Handler) -> tuple[set[str], set[str]]:

@@ -55,10 +55,10 @@ class LoweredTable:
         if self._filtered and not rows.fields:
             message = "a filter needs the type of the rows, and nothing declares it"
             raise InvalidPage(message, table.rows.source, "declare the result type of its handler")
-        self.controls = [*map(self._filter_field, self._filtered)]
+        self._controls = [*map(self._filter_field, self._filtered)]
         if "search" in rows.options:
             words = noted(s.STRING, "max_length", n.Int(_LONGEST_SEARCH))
-            self.controls.insert(0, self._param("q", words, s.text("")))
+            self._controls.insert(0, self._param("q", words, s.text("")))
 
     def _param(self, name: str, declared: n.TypeRef, default: n.Expr | None = None) -> n.Param:
         return n.Param(self.rows.prefix + name, declared, default)
@@ -77,7 +77,7 @@ class LoweredTable:
     def query_fields(self) -> list[n.Param]:
         """Return the table's part of the page's query."""
         number = noted(noted(s.INT, "ge", n.Int(1)), "le", n.Int(_LAST_PAGE))
-        fields = [*self.controls, self._param("page", number, n.Int(1))]
+        fields = [*self._controls, self._param("page", number, n.Int(1))]
         if self._sorted:
             order = self.rows.options["sort"][0].value.partition(" ")[2] or _ORDERS[0]
             fields.append(self._param("sort", s.STRING, s.text(self._sorted[0])))
@@ -93,12 +93,12 @@ class LoweredTable:
         """
         pages, prefix = self._scope.pages, s.text(self.rows.prefix)
         rows, page = self._local("rows"), self._local("page")
-        lines, parts = self._filter_form([*self.controls, *own_filters])
+        lines, parts = self._filter_form([*self._controls, *own_filters])
         lines += [s.let(f"_{x.name}", s.field(QUERY, x.name)) for x in self.query_fields()]
         lines += self._reading()
         is_past_end = s.both(s.equal(rows, items(())), s.binary(page, ">", n.Int(1)))
         lines.append(s.when(is_past_end, [s.returning(pages.draw("earlier_page", prefix, page))]))
-        parts.append(self._markup(button, [*self.controls, *own_filters]))
+        parts.append(self._markup(button, [*self._controls, *own_filters]))
         has_more = s.binary(s.call("len", rows), ">", n.Int(_PAGE_SIZE))
         total = [s.call("len", self._local("matches"))] if "count" in self.rows.options else []
         return lines, [*parts, pages.draw("pager", prefix, page, has_more, *total)]

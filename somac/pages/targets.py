@@ -186,21 +186,25 @@ class Target:
     @cached_property
     def _opening_handler(self) -> n.Handler | None:
         inputs = {param.name for param in self.handler.params} - self.given.keys()
-        checks = OpeningChecks(self._pages.program, self.cell, self.handler, inputs)
+        body = handler_body(self.cell, self.handler)
+        checks = OpeningChecks(self._pages.program, body, self._add_to, inputs)
         lines = checks.leading()
-        if self._button.row is not None and checks.has_later():
-            later = self._add(checks.handler(f"_{self.handler.name}_checks", checks.all()))
+        every = checks.all() if self._button.row is not None else []
+        if len(every) > len(lines):
+            later = self._add(checks.handler(f"_{self.handler.name}_checks", every))
             outcome = n.Try(s.call(later.name, *(param.name for param in later.params)))
             lines.append(s.require(s.is_absent(s.field(outcome, "error")), 403, s.text(IS_REFUSED)))
         return self._add(checks.handler(f"_{self.handler.name}_opening", lines)) if lines else None
 
     def _add(self, handler: n.Handler) -> n.Handler:
+        return replace(handler, name=self._add_to(self.cell, handler))
+
+    def _add_to(self, cell: n.Cell, handler: n.Handler) -> str:
         if self._pages.tenant:  # hiding a row from the route's checks could switch them off
             handler = annotated(handler, [n.Annotation(ALL_TENANTS, ())])
         if annotations_of(self.handler, USER, ROLE):
             handler = replace(handler, page_role=n.USERS_CHECKS)
-        name = self._pages.output.add_handler(self.cell, handler, keyword_span(self.handler))
-        return replace(handler, name=name)
+        return self._pages.output.add_handler(cell, handler, keyword_span(self.handler))
 
 
 def _named(argument: n.Node) -> tuple[str, n.Expr] | None:

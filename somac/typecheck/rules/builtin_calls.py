@@ -752,6 +752,7 @@ _RULES: dict[str, Callable[[Call], Type]] = {
     "bind_form": lambda call: forms.bind_form(call.context, call.args),
     "error_code": lambda call: forms.error_code(call.context, call.args),
     "with_error": lambda call: forms.with_error(call.context, call.args),
+    "localize_field": lambda call: forms.localize_field(call.context, call.args),
     "hidden_fields": lambda call: forms.hidden_fields(call.context, call.args),
     "file_info": _file_info,
     "join_files": _join_files,

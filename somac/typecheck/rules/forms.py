@@ -72,16 +72,26 @@ def with_error(context: BodyContext, args: Sequence[n.Expr]) -> Type:
     """Type `with_error`. The result has the declared type, as it has lost its `value`."""
     declarations, form = context.declarations, context.type(args[0]).present
     for field in args[2:3]:
-        kind = context.type(field)
-        if not kind.dynamic and "texts" not in (declarations.fields(kind.present) or {}):
-            message = f"argument 3 of `with_error`: expected a FormField, got {kind}"
-            context.reject(field, message, "pass a field such as `form.fields.name`")
+        _require_field(context, field, "argument 3 of `with_error`")
     if form.kind == "Record" and form_record(declarations.program, n.TypeRef(form.name)):
         return declarations.type(n.TypeRef(form.name))
     if not form.dynamic:
         message = f"argument 1 of `with_error`: expected a Form, got {form}"
         context.reject(args[0], message, "pass a `Form<T>` parameter, or the result of `new_form`")
     return t.ANY
+
+
+def localize_field(context: BodyContext, args: Sequence[n.Expr]) -> Type:
+    """Type `localize_field`."""
+    _require_field(context, args[0], "argument 1 of `localize_field`")
+    return context.type(args[0]).present
+
+
+def _require_field(context: BodyContext, field: n.Expr, place: str) -> None:
+    kind = context.type(field)
+    if not kind.dynamic and "texts" not in (context.declarations.fields(kind.present) or {}):
+        message = f"{place}: expected a FormField, got {kind}"
+        context.reject(field, message, "pass a field such as `form.fields.name`")
 
 
 def hidden_fields(context: BodyContext, args: Sequence[n.Expr]) -> Type:

@@ -182,8 +182,6 @@ def _in_any_language(value: Value) -> Value:
     match value.operator, value.operands:
         case "translate", (text, Value(operator="ui view")):
             return text if text.literal is None else v.string(text.literal)
-        case "bind_form", (form, Value(operator="()"), Value(operator="ui view")):
-            return form
         case "display", (shown, Value(operator="ui view")):
             return v.apply("display", shown)
         case "display_cell", (shown, view):

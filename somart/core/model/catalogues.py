@@ -54,7 +54,7 @@ class Template:
         self.names = placeholders(text)
         self.parts = filled(text, dict.fromkeys(self.names, "\0")).split("\0")
 
-    @property
+    @cached_property
     def is_sentence(self) -> bool:
         words = re.findall(r"\w+", " ".join(self.parts))
         return len(words) >= (1 if self.text.endswith((".", "!", "?")) else _SENTENCE_WORDS)

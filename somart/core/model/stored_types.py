@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import field
 from functools import cache
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from ..base.lazy_dataclass import Frozen
 from ..values.scalars import JSON_NATIVE, SPELLINGS, Scalar
-lazy from .catalogues import Catalogue
+lazy from .catalogues import Catalogue, Template
 
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _WORD = re.compile(rf'[A-Za-z_][\w.]*|[<>(),?]|\[(?:{_STRING}|[^\]"])*\]')
@@ -218,7 +218,8 @@ class StoredTypes(Frozen):
     The `unchecked_sums` of such a schema were only documentation.
 
     `labels`, `multiline` and `currencies` describe members on a page, by `Type.member`, and the
-    `catalogues` translate them, by language tag. No schema stores these.
+    `catalogues` translate them, by language tag. `typed_messages` have the types of their
+    placeholders. No schema stores these.
     """
 
     records: Mapping[str, StoredRecord] = field(default_factory=dict)
@@ -232,6 +233,7 @@ class StoredTypes(Frozen):
     multiline: tuple[str, ...] = field(default=(), compare=False)
     currencies: Mapping[str, str] = field(default_factory=dict, compare=False)
     catalogues: Mapping[str, Catalogue] = field(default_factory=dict, compare=False)
+    typed_messages: Sequence[tuple[Template, Mapping[str, Any]]] = field(default=(), compare=False)
 
     @property
     def streams_files(self) -> bool:

@@ -27,7 +27,7 @@ from ..model.stored_types import (
 from ..model.wire_form import WireForm
 from .slots.file_store import loaded
 from .stored_callers import StoredCallers
-lazy from ..model.catalogues import Catalogue
+lazy from ..model.catalogues import Catalogue, Template
 lazy from .cell import Cell
 
 
@@ -75,6 +75,8 @@ class ProgramSpec:
     """The doc comments for OpenAPI, by `Cell`, `Cell.handler`, `Type` and `Type.field`."""
     catalogues: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """The arguments of each `Catalogue`, by its language tag in lower case."""
+    typed_messages: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    """The declared type and the currency of the amounts and times in each message's template."""
     has_external_calls: bool = False
     """Whether it has anything that a test double can replace."""
     state_rules: tuple[tuple[str, str, tuple[str, ...]], ...] = ()
@@ -129,6 +131,7 @@ class ProgramSpec:
             multiline=facts.multiline,
             currencies=facts.currencies,
             catalogues={tag: Catalogue(**content) for tag, content in self.catalogues.items()},
+            typed_messages=[(Template(x), kinds) for x, kinds in self.typed_messages.items()],
         )
 
     def _fields(self, record: str, fields: tuple[tuple[str, str], ...]) -> tuple[StoredField, ...]:

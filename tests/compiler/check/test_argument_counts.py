@@ -65,6 +65,7 @@ FULL = {
     "parse_time": ("12:30", "Asia/Tokyo", "%H:%M"),
     "from_csv": ("a,b\n1,2", ";"),
     "display": (True, "UTC", {"Yes": "Ja"}),
+    "translate": ("One", "Some", 2, None),
     "error_code": ({"code": "ge"},),
     "with_error": ({"fields": {"a": {"name": "a"}}, "errors": []}, "taken", {"name": "a"}),
     "decimal": ("1.25", 1, "down"),
@@ -120,7 +121,8 @@ LIBRARY = {
     and name
     not in NETWORK
     | DRAWN
-    | {"hand_over", "issue_token", "new_form", "reset_rate_limit", "within_tenant"}  # need an app
+    | {"hand_over", "issue_token", "reset_rate_limit", "within_tenant"}  # need an app
+    | {"bind_form", "new_form"}  # need the types of a program
 }
 
 

@@ -116,8 +116,8 @@ def test_a_cell_completes_to_its_handlers_slots_and_constants(tmp_path):
         ("form.fields.", "title rank"),
         (
             "form.fields.rank.",
-            "name text texts checked error code limit minimum maximum step files label kind"
-            " required optional multiple choices parts",
+            "name text texts checked error code limit minimum maximum step notation currency zone"
+            " files label kind required optional multiple secret choices parts",
         ),
     ],
 )

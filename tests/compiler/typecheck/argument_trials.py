@@ -72,7 +72,7 @@ VALID = {
     "join_files.parts": '[{ name: "a", content_type: "a/b", content: bytes("tea") }]',
     # Untyped, since it depends on its value whether typed rows accept a computed field name.
     **dict.fromkeys(("rows", "left", "right"), "[from_json(to_json({ id: 1 }))]"),
-    **dict.fromkeys(("texts", "roles"), '["a"]'),
+    **dict.fromkeys(("texts", "roles", "offered"), '["a"]'),
     **dict.fromkeys(("path", "folder"), '"rows.csv"'),
     **dict.fromkeys(("write_file.path", "write_csv.path"), '"written"'),
     **dict.fromkeys(("options", "row_or_options"), "{}"),
@@ -95,6 +95,7 @@ VALID = {
     "normalize.form": '"NFC"',
     "bind_form.form": "new_form(Row)",
     "bind_form.row": "()",
+    "localize_field.field": "new_form(Row).fields.name",
     "error_code.field": "new_form(Row).fields.name",
     "hidden_fields.form": "new_form(Row)",
     "with_error.form": "new_form(Row)",

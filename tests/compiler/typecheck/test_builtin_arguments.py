@@ -124,6 +124,7 @@ def test_no_builtin_silently_turns_a_lambda_into_text():
     calling = {*HIGHER_ORDER, *KEYED}
     passing_on = {
         "display",
+        "display_cell",
         "redirect_after",
         "push",
         "delegate",

@@ -185,7 +185,7 @@ def test_words_precede_a_region_and_that_its_language(served):
         ({"rent": "0,25"}, {"rent": "Geben Sie mindestens 0,5 ein."}),
         ({"rent": "5 $"}, {"rent": "Geben Sie eine Zahl wie 1.234,50 ein."}),
         ({"rent": "5", "rooms": "1,000"}, {"rooms": "Geben Sie eine ganze Zahl ein."}),
-        ({"rent": "5", "rooms": "7"}, {"": "Für 5 sind 7 Zimmer zu viel."}),
+        ({"rent": "5", "rooms": "7"}, {"": "Für 5,00\xa0€ sind 7 Zimmer zu viel."}),
         ({"rent": "5", "rooms": "10"}, {"": "Höchstens neun Zimmer."}),
     ],
 )
@@ -239,8 +239,48 @@ def test_an_edit_merges_across_languages(served):
 def test_a_filter_reads_the_notation_of_its_page(served):
     visitor = visitor_in(served, "de")
     assert len(visitor.get("/").press("Filtern", rent="1.234,5").column()) == 1
-    assert len(visitor.get("/?rent=1234,50").column()) == 1
-    assert visitor.get("/?rent=1234,6").column() == []
+    assert visitor.get("/").press("Filtern", rent="1234,6").column() == []
+
+
+def test_a_link_to_a_filter_is_neutral(served):
+    page = visitor_in(served, "de").get("/?rent=1234.500")
+    assert len(page.column()) == 1
+    assert len(page.press("Filtern").column()) == 1
+    assert visitor_in(served, "de").get("/?rent=1.2345").column() == []
+
+
+LOTS = """
+cell type Lot { id: Int, kilos: Decimal, price: Decimal [currency("EUR")], due: Date, code: String }
+cell Lots [public, frame(german)] {
+    memory { lots: Map<Int, Lot> }
+    on german() -> Frame { { language: "de" } }
+    on put(lot: Lot) [PUT "/api/lot"] { lots.set(lot.id, lot) }
+    on ship(id: Int, kilos: Decimal) [POST "/api/{id}/ship"] {
+        let l = lots[id] ?? fail(404, "No lot.")
+        require kilos <= l.kilos else 409 "{l.code} has {l.kilos} kg for {l.price} until {l.due}."
+    }
+    page home() [GET "/"] {
+        table for l in lots {
+            "Text": if l.id > 0 { "{l.kilos} kg" } else { "" }
+            "Link": Ui.link("{l.kilos}", "/")
+            button "Ship" ship(l.id) [confirm("At most {l.kilos} kg.")]
+        }
+    }
+}"""
+
+
+def test_a_value_in_a_sentence_has_the_notation_of_its_page():
+    visitor = Visitor(Served(LOTS))
+    lot = {"id": 1, "kilos": "1.125", "price": "1234.5", "due": "2027-03-01", "code": "7.500"}
+    visitor.api("PUT", "/api/lot", lot)
+    page = visitor.get("/")
+    assert page.texts("tbody td")[:2] == ["1,125 kg", "1,125"]
+    form = page.press("Ship")
+    assert "At most 1,125 kg." in form.source
+    rejected = form.press("Ship", kilos="2")
+    assert "7.500 has 1,125 kg for 1.234,50\xa0€ until 01.03.2027." in rejected.source
+    refusal = visitor.api("POST", "/api/1/ship", {"kilos": "2"}).json["error"]
+    assert refusal == "7.500 has 1.125 kg for 1234.5 until 2027-03-01."
 
 
 def test_json_and_handwritten_forms_are_neutral(served):

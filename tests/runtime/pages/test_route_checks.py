@@ -22,6 +22,10 @@ cell Staff {
     on dismiss(name: String) [DELETE "/hr/{name}", user] { hr.delete(name) }
     on _is_named(person: Person) -> Bool { person.name != "" }
     on _is_user(name: String) -> Bool { name != "" }
+    on _save(user: String, id: Int, draft: Draft) {
+        require hr.has(user) else 403 "Ask carla@example.com."
+        people.set(id, { id, ...draft })
+    }
     on edit(req: Request, id: Int, draft: Draft) [PUT "/api/people/{id}", user%s] {
         %s
         people.set(id, { id, ...draft })
@@ -52,6 +56,18 @@ OPTIONS = {
         "",
         'if hr.has(req.user) { hr.set("edited", true) } else { fail(403, "carla@example.com") }',
     ),
+    "early return": ("", f'if draft.salary < 1 {{ return response(422, "No.") }}  {REQUIRE}'),
+    "assignment": ("", f"let name = draft.name  name += draft.name  {REQUIRE}"),
+    "flag": (
+        "",
+        'let ok = false  if hr.has(req.user) { ok = true }  require ok else "carla@example.com"',
+    ),
+    "match": (
+        "",
+        'match hr.has(req.user) { true -> people.delete(9)  _ -> fail(403, "carla@example.com") }',
+    ),
+    "helper": ("", "_save(req.user, id, draft)"),
+    "after a write": ("", f"people.set(id, {{ id, ...draft }})  {REQUIRE}"),
     "limited": (', rate_limit(99, "1h", user)', REQUIRE),
     "exempt": (", bypass_policies", REQUIRE),
 }
@@ -129,7 +145,6 @@ cell Shop [public] {
     [
         "one({ ...l, qty: l.qty - 2 })",
         "one(_fewer(l))",
-        "one(merge(l, { qty: l.qty - 2 }))",
         "counted(l.id, l.qty - 2)",
         "listed([l.qty - 2])",
         "keyed({ a: _fewer(l) })",
@@ -176,6 +191,16 @@ cell Payroll [user] {
         if !hr.has(req.user) { return response(403, "Only HR.") }
         pay.set(id, { salary })
     }
+    on _store(user: String, id: Int, entered: Pay) {
+        _check(user)
+        pay.set(id, entered)
+    }
+    on inner(req: Request, id: Int, form: Form<Pay>) [POST "/inner/{id}", rejected_to(pay_page)] {
+        let row = pay[id] ?? fail(404, "Nobody.")
+        let entered = form?
+        row = { salary: max(row.salary, entered.salary) }
+        _store(req.user, id, row)
+    }
     on limited(req: Request, id: Int, form: Form<Pay>)
         [POST "/limited/{id}", rate_limit(1, "1h", user), rejected_to(pay_page)]
     {
@@ -191,7 +216,7 @@ def payroll():
     return Served(PAYROLL)
 
 
-@pytest.mark.parametrize("route", ["first", "second", "plain"])
+@pytest.mark.parametrize("route", ["first", "second", "plain", "inner"])
 def test_rejected_to_shows_a_refused_caller_nothing(payroll, route):
     ann, eve = visitor_of(payroll, "ann"), visitor_of(payroll, "eve")
     assert "Now 91357." in ann.post(f"/{route}/1", {"salary": "much"}).source

@@ -100,6 +100,10 @@ ARGUMENTS = {
         "to_csv": ROWS,
         "hidden_fields": '{ hidden: [{ name: "_seen", value: "a" }] }',
         "display": '[true, false], "UTC"',
+        "display_cell": "true, {}",
+        "localize_field": '{ kind: "text", texts: [] }, {}',
+        "translate": '"Tea", {} ; "One", "Some", 2, {}',
+        "preferred_language": '"de-CH", ["en", "de"]',
         "error_code": '{ code: "ge", errors: [] }',
         "with_error": '{ value: 1, fields: {}, errors: [] }, "taken"',
         "to_uuid": '"0F8FAD5B-D9CB-469F-A165-70867728950E" ; "x"',
@@ -176,8 +180,9 @@ def test_the_compiler_gets_the_result_of_the_runtime_or_none(name, args):
 @pytest.mark.slow
 def test_each_pure_builtin_gives_a_default_the_value_that_it_has_in_a_handler():
     pure = [f"{name}({args})" for name, args in CALLS if not BUILTINS[name].effects]
-    # `display` needs the labels of the compiled program, so it is no constant.
-    constants = [call for call in pure if "=>" not in call and not call.startswith("display(")]
+    # These need the labels and the catalogues of the compiled program, so they are no constants.
+    local = tuple(f"{name}(" for name in builtins_marked("localizes"))
+    constants = [call for call in pure if "=>" not in call and not call.startswith(local)]
     source = "\n".join(
         f"""const C{at} = [{call}]
         setting S{at}: List = C{at}

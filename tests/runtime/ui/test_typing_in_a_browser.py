@@ -161,6 +161,16 @@ def test_an_emptied_field_and_an_untouched_row_store_no_default(node, page):
     assert stored(node) == [before | {"tax": "7"}]
 
 
+def test_back_after_a_failed_first_save_has_the_text(node, page):
+    follow(page, "New")
+    type_into(page, title="Door", price="2")
+    save_offline(page)
+    go_back(page)
+    expect(control(page, "title")).to_have_value("Door")
+    save(page)
+    assert [x["title"] for x in stored(node)[1:]] == ["Door"]
+
+
 def test_a_new_text_outlasts_a_rejection_a_failed_save_and_a_reload(node, page):
     follow(page, "New")
     type_into(page, title="Door", price="x")

@@ -390,6 +390,14 @@
     }
   }
 
+  /** A post to the page's own address would replace it in the history, even with an error page. */
+  function keepInHistory(form) {
+    const action = actionOf(form);
+    if (!isRevisitable || action.pathname + action.search !== location.pathname + location.search) return;
+    action.search += `${action.search && "&"}_posted=`;
+    own(form).action = action;
+  }
+
   function unlock() {
     if (submitted) own(submitted).ariaBusy = null;
     submitted = null;
@@ -407,6 +415,7 @@
     own(form).ariaBusy = "true";
     unlocking = setTimeout(unlock, LOCK_TIME);
     if (isLogin(form)) remember("ui-drafts", []); // `reader` knows nothing of a program's own sessions
+    if (loadedContent.has(form)) keepInHistory(form);
     const page = isRevisitable ? location.href : null;
     remember("ui-sent", loadedContent.has(form) ? { key: draftKey(form), action: placeOf(actionOf(form)), page } : null);
   });

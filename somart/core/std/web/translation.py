@@ -1,31 +1,51 @@
 """The builtins that translate texts, and that choose a language (design/web-pages.md)."""
 
 from collections.abc import Mapping
+from decimal import Decimal
 
+from ...base.lazy_pattern import lazy_pattern
 from ...base.pacing import walked
 from ...errors import invalid_value, type_error
 from ...model.catalogues import accepted_languages, fallbacks, filled
 from ...ops import text
+from ...validation.codecs import current_codecs
 from ...values import Value
 from .display import shown
-from .page_locale import catalogues_for, matched_translation, translation
+from .page_locale import catalogues_for, language_in, matched_translation, translation
 
 _Values = Mapping[str, tuple[str, Value, Value]]
 """The declared type, the currency and the value of each placeholder."""
 _LONGEST_HEADER = 1000
+_NEUTRAL_NUMBER = lazy_pattern(r"-?[0-9]+(\.[0-9]+)?")
 
 
 def translate(english: Value, *rest: Value) -> Value:
     """Evaluate `translate` for texts that are no literals. Raises SomaError."""
-    if type(english) is not str or len(rest) not in (1, 3):
+    if type(english) is not str or len(rest) in (0, 2):
         raise type_error("translate(text, locale) takes a String and a language or a Map")
     if rest[1:]:
-        plural, count, locale = rest
+        plural, count, locale, *_ = rest
         return _counted(english, text(plural), count, locale)
     (locale,) = rest
     if not locale:
         return english
-    return translation(english, locale) or matched_translation(english, locale) or english
+    known = translation(english, locale) or _typed_message(english, locale)
+    return known or matched_translation(english, locale) or english
+
+
+def _typed_message(message: str, locale: Value) -> str | None:
+    """Translate a message of the program, with its amounts and times in the locale's notation."""
+    if language_in(locale) is None:
+        return None
+    for template, formats in current_codecs().types.typed_messages:
+        if template.is_sentence and (values := template.values_in(message)) is not None:
+            for name, (declared, currency) in formats.items():
+                is_amount = declared.startswith(("Decimal", "Float"))
+                if not is_amount or _NEUTRAL_NUMBER.fullmatch(values[name]):
+                    value = Decimal(values[name]) if is_amount else values[name]
+                    values[name] = text(shown(declared, currency, value, locale, names_zone=True))
+            return filled(translation(template.text, locale) or template.text, values)
+    return None
 
 
 def typed_translate(values: _Values, template: str, *rest: Value) -> Value:
