@@ -185,7 +185,7 @@ def test_words_precede_a_region_and_that_its_language(served):
         ({"rent": "0,25"}, {"rent": "Geben Sie mindestens 0,5 ein."}),
         ({"rent": "5 $"}, {"rent": "Geben Sie eine Zahl wie 1.234,50 ein."}),
         ({"rent": "5", "rooms": "1,000"}, {"rooms": "Geben Sie eine ganze Zahl ein."}),
-        ({"rent": "5", "rooms": "7"}, {"": "Für 5,00\xa0€ sind 7 Zimmer zu viel."}),
+        ({"rent": "5", "rooms": "7"}, {"": "Für 5,00 € sind 7 Zimmer zu viel."}),
         ({"rent": "5", "rooms": "10"}, {"": "Höchstens neun Zimmer."}),
     ],
 )
