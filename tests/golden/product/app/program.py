@@ -90,7 +90,7 @@ PROGRAM = ProgramSpec(
         "Accounts.change_email summary": "Confirm a new address with its mailed link",
         "Accounts.change_email": "Confirm a new address with its mailed link.",
         "Frame": 'What all pages of a cell share. `menu` has results of `Ui.link`. `language`, such as "de", decides\nthe words and the notation, and `words` overrides the catalogues. `stylesheet`, such as\n"/static/theme.css", is loaded after the library\'s own.',
-        "PageView": 'A frame for one request. `query` lacks the transient parameters, whose names begin with `_`,\nexcept for those that say how to read the others.\n`back` is `_back=…` with the query to return to, or "". `done` is what `Ui.back` was given,\nand `moved` names the parameter that `earlier_page` has just lowered.',
+        "PageView": 'A frame for one request. `query` lacks the transient parameters, whose names begin with `_`,\nexcept for those that say how to read the others.\n`back` is `_back=…` with the query to return to, or "". `done` is what `Ui.back` was given,\nand `moved` names the parameter that `earlier_page` has just lowered. `reader` is a digest of\nthe user, by which the script keeps one user\'s unsaved text from the next.',
         "TableColumn": "`sort` is the value of the parameter `sort` that orders the table by this column.",
     },
     exposure=Exposure(session_roles=("Accounts", "roles_of")),
