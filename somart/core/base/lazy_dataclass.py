@@ -12,7 +12,7 @@ The classes have no slots, which would need a metaclass. That triples the time o
 from collections.abc import Callable
 from dataclasses import MISSING, Field, FrozenInstanceError, field, make_dataclass
 from functools import cache
-from typing import Any, ClassVar, dataclass_transform
+from typing import Any, ClassVar, Self, dataclass_transform
 
 from .generated_modules import generated_function
 
@@ -93,6 +93,10 @@ class Frozen(metaclass=type):  # noqa: UP050 (or mypy takes the classes to be un
 
         cls.__init__ = construct_first  # type: ignore[assignment]
         cls.__match_args__ = cls.positional  # type: ignore[misc, attr-defined]
+
+    def __replace__(self, /, **changes: Any) -> Self:
+        """Serve `copy.replace`, which takes a third of the time of `dataclasses.replace`."""
+        return type(self)(**{name: getattr(self, name) for name in self.kinds} | changes)
 
     def __setattr__(self, name: str, value: object) -> None:
         raise FrozenInstanceError(f"cannot assign to field {name!r}")
