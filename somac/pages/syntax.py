@@ -1,7 +1,7 @@
 """Builds the nodes that pages need beyond those of `workflows/syntax.py`."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from copy import replace
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
