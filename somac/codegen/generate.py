@@ -7,6 +7,7 @@ from functools import partial
 from somart.core.base.lazy_dataclass import Frozen
 
 from ..analyses.rule_checks import impossibilities, rules_kept_by_proof
+from ..compiled_program import Purpose
 from ..frontend import nodes as n
 from ..frontend.declarations.cell_guards import HEADER, MAIN
 from ..frontend.declarations.identity_handlers import (
@@ -68,13 +69,14 @@ def generate(
     *,
     runtime: str = "._somart",
     cache: CellCache | None = None,
+    purpose: Purpose = Purpose.ANY_BACKEND,
 ) -> GeneratedProgram:
     """Generate the Python modules of a program that was loaded without errors.
 
     A `cache` must always be used with the same `runtime`.
     Raises `CompileError` if the program is nested too deeply for Python.
     """
-    new_context = _contexts(program)
+    new_context = _contexts(program, purpose)
     context = new_context()
     routines, parameters, responses = context.routines, context.parameters, context.responses
     cells = [CellModules(x, new_context(), runtime) for x in program.cells if not is_plain_type(x)]
@@ -97,17 +99,20 @@ def generate(
 
 def generate_cell(program: Program, cell: n.Cell, runtime: str) -> CellFiles:
     """Generate one top-level cell as a single module, which `soma eval` can run alone."""
-    return CellModules(cell, _contexts(program)(), runtime).generate(split=False)
+    return CellModules(cell, _contexts(program, Purpose.ANY_BACKEND)(), runtime).generate(
+        split=False
+    )
 
 
-def _contexts(program: Program) -> Callable[[], ModuleContext]:
+def _contexts(program: Program, purpose: Purpose) -> Callable[[], ModuleContext]:
     """Analyze a program, and return a function that makes the context of each module."""
     routines = Routines(program)
     effects = EffectAnalysis(routines)
+    straight_line = StraightLineCode(routines, purpose is Purpose.ANY_BACKEND)
     kinds = CheckedTypes(routines)
     parameters, responses = ParameterWriter(kinds), ResponseAnalysis(routines)
-    analyses = routines, effects, kinds, parameters, responses, StraightLineCode(routines)
-    return partial(ModuleContext, *analyses)
+    analyses = routines, effects, kinds, parameters, responses, straight_line
+    return partial(ModuleContext, *analyses, purpose)
 
 
 def _exposure(program: Program, manifest: Manifest) -> dict[str, object]:

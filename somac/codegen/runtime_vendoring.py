@@ -99,7 +99,11 @@ def vendor_runtime(
     The `whole` runtime includes the parts that the program does not use. A `backend` excludes
     the other backends.
     """
-    identifiers = {*_identifiers(source) for source in modules}
+    markers = {*(part.markers or ()) for part in PARTS.values()}
+    identifiers: set[str] = set()
+    for source in sorted(modules, key=len):
+        if any(marker in source for marker in markers - identifiers):  # parsing takes far longer
+            identifiers.update(_identifiers(source))
     chosen: set[str] = set()
     for name, part in PARTS.items():
         is_used = whole or part.markers is None or not identifiers.isdisjoint(part.markers)

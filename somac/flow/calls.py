@@ -9,19 +9,19 @@ the terms of `term_graph.py`, these values include the conditions that have deci
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.declarations.settings import setting_read
 from ..frontend.program import Program
 from ..resolve.code.bodies import Body
-from ..resolve.code.call_syntax import literal_string
 from ..resolve.code.effects import Operation, effects_of
 from ..resolve.code.jobs import job_calls
 from ..resolve.code.page_parts import only_draws
+from ..resolve.code.string_tables import table_entries
 from . import values as v
 from .evaluator import Evaluator
-from .limits import INLINED_CALLS, TABLE_ENTRIES
+from .limits import INLINED_CALLS
 from .trace import Condition, Path, Trace, all_hold
 from .values import NEVER, UNIT, Value
 
@@ -49,26 +49,26 @@ class Position(NamedTuple):
     is_in_job: bool = False
 
 
-@dataclass(frozen=True, eq=False, slots=True, kw_only=True)
+@dataclass(eq=False, slots=True, kw_only=True)
 class Outcome(Value):
     """The result of a builtin or of an `operation`, for its `operands`.
 
     Those that were lambdas stand for their results, which are also the `tests`.
     """
 
-    node: n.Node
-    position: Position
-    operation: Operation | None
-    tests: tuple[Value, ...]
+    node: Final[n.Node]
+    position: Final[Position]
+    operation: Final[Operation | None]
+    tests: Final[tuple[Value, ...]]
 
     @property
     def slot(self) -> n.Slot | None:
         return self.operation.slot[1] if self.operation and self.operation.slot else None
 
 
-@dataclass(frozen=True, eq=False, slots=True, kw_only=True)
+@dataclass(eq=False, slots=True, kw_only=True)
 class _Lambda(Value):
-    node: n.Lambda
+    node: Final[n.Lambda]
 
 
 def parts(*values: Value, enters: Callable[[Value], bool] = lambda _: True) -> Iterator[Value]:
@@ -273,7 +273,7 @@ class _Operations:
     def builtin(self, node: n.Call) -> Value:
         if setting := setting_read(node):
             return v.apply(SETTING, v.string(setting))
-        if isinstance(node, n.MapLit) and _is_table(node):
+        if table_entries(self._program, node):
             return v.apply("a table")
         args, tests = self._values(node.args), []
         if isinstance(node, n.Merge):
@@ -303,11 +303,6 @@ class _Operations:
                 result = self._code.run_job(job.callee, args)
                 for callback in filter(None, (job.done, job.failed)):
                     self._code.run_job(callback, [*args, v.apply("outcome", result)])
-
-
-def _is_table(node: n.MapLit) -> bool:
-    """Return whether a Map is a long one of fixed strings, such as the translations of a page."""
-    return len(node.args) > 2 * TABLE_ENTRIES and None not in map(literal_string, node.args)
 
 
 def _record(pairs: Sequence[Value], base: Value | None) -> Value:

@@ -15,6 +15,3 @@ PATH_DEPTH = 6
 
 INLINED_CALLS = 400
 """The helpers that `calls.py` enters for one call. A further result depends on all arguments."""
-
-TABLE_ENTRIES = 16
-"""In `calls.py`, a Map of more fixed strings than these is one constant without fields."""

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache, partial
+from typing import Final
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -26,9 +27,9 @@ _FORMATS = ("Date", "DateTime", "UUID")
 _ERROR_FIELDS = ("error", "detail", "message", "reason")
 
 
-@dataclass(frozen=True, eq=False, slots=True)
+@dataclass(eq=False, slots=True)
 class _TermValue(Value):
-    term: Term = OWN
+    term: Final[Term] = OWN
 
 
 def value_of(term: Term) -> Value:

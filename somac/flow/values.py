@@ -14,9 +14,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from hashlib import sha256
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ..frontend import nodes as n
+from ..frontend.base.limits import TABLE_ENTRIES
+from ..resolve.code.string_tables import LazyEntries
 
 
 @dataclass(eq=False)
@@ -54,7 +56,7 @@ Origins = frozenset[Origin]
 _NONE: Origins = frozenset()
 
 
-@dataclass(frozen=True, eq=False, slots=True)
+@dataclass(eq=False, slots=True)  # `frozen` would double the time of an evaluation
 class Value:
     """The result of `operator` on `operands`.
 
@@ -63,16 +65,16 @@ class Value:
     `fields` or any `item`. `call` applies a lambda.
     """
 
-    operator: str
-    operands: tuple[Value, ...]
-    digest: str
-    outline: str
-    uses: Origins
-    shows: Origins
-    fields: Mapping[str, Value] | None = None
-    item: Value | None = None
-    call: Callable[[Value], Value] | None = None
-    literal: str | None = None
+    operator: Final[str]
+    operands: Final[tuple[Value, ...]]
+    digest: Final[str]
+    outline: Final[str]
+    uses: Final[Origins]
+    shows: Final[Origins]
+    fields: Final[Mapping[str, Value] | None] = None
+    item: Final[Value | None] = None
+    call: Final[Callable[[Value], Value] | None] = None
+    literal: Final[str | None] = None
 
     @property
     def is_unchecked(self) -> bool:
@@ -85,24 +87,26 @@ def digest_of(*parts: str) -> str:
 
 
 def shown_by(values: Iterable[Value]) -> Origins:
-    return _NONE.union(*(value.shows for value in values))
+    return _NONE.union(*[value.shows for value in values])
+
+
+def _used_by(values: Iterable[Value]) -> Origins:
+    return _NONE.union(*[value.uses for value in values])
 
 
 def apply(operator: str, *operands: Value, shows: Origins | None = None) -> Value:
     """Return the result of an operator. By default it may contain all of its operands."""
-    return Value(
-        operator,
-        operands,
-        digest_of(operator, *(operand.digest for operand in operands)),
-        digest_of(operator, *(operand.outline for operand in operands)),
-        _NONE.union(*(operand.uses for operand in operands)),
-        shown_by(operands) if shows is None else shows,
-    )
+    digests, outlines = [x.digest for x in operands], [x.outline for x in operands]
+    digest = digest_of(operator, *digests)
+    outline = digest if outlines == digests else digest_of(operator, *outlines)
+    shown = shown_by(operands) if shows is None else shows
+    return Value(operator, operands, digest, outline, _used_by(operands), shown)
 
 
 def outcome(operator: str, *operands: Value) -> Value:
     """Return a result that contains nothing of its operands, such as that of a test or a hash."""
-    return exact(apply(operator, *operands, shows=_NONE))
+    digest = digest_of(operator, *[operand.digest for operand in operands])
+    return Value(operator, operands, digest, digest, _used_by(operands), _NONE)
 
 
 def exact(value: Value) -> Value:
@@ -116,9 +120,11 @@ NEVER = apply("never")
 
 
 def string(text: str) -> Value:
-    value = apply(f"string {text!r}")
+    digest = digest_of(operator := f"string {text!r}")
     is_sentence = " " in text and any(character.isalpha() for character in text)
-    return replace(value, outline="sentence" if is_sentence else value.outline, literal=text)
+    return Value(
+        operator, (), digest, "sentence" if is_sentence else digest, _NONE, _NONE, literal=text
+    )
 
 
 def from_caller(value: Value) -> Value:
@@ -213,8 +219,10 @@ def _digest(value: Value) -> str:
 def with_either(whole: Value, a: Value, b: Value, join: Callable[[Value, Value], Value]) -> Value:
     """Give a value the structure of two others. One without any must show nothing, like `()`."""
     if (a.fields or b.fields) and all(x.fields or not x.shows for x in (a, b)):
-        names = {**(a.fields or {}), **(b.fields or {})}
-        return replace(whole, fields={x: join(field(a, x), field(b, x)) for x in names})
+        names = dict.fromkeys((*(a.fields or ()), *(b.fields or ())))
+        fields = LazyEntries(names, lambda x: join(field(a, x), field(b, x)))
+        # A long chain of lazy choices would be evaluated recursively.
+        return replace(whole, fields=fields if len(names) > TABLE_ENTRIES else dict(fields))
     if (a.item or b.item) and all(x.item or not x.shows for x in (a, b)):
         return replace(whole, item=join(a.item or a, b.item or b))
     return whole

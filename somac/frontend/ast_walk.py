@@ -7,7 +7,7 @@ inspects no others. Traversal is iterative, and the parser limits the depth of t
 import re
 from annotationlib import type_repr
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
+from copy import replace
 from functools import cache
 from itertools import chain
 from typing import Any, cast
@@ -40,7 +40,8 @@ def _find_child_fields(kind: type[Node]) -> tuple[str, ...]:
 
 def children(node: Node) -> list[Node]:
     """Return the direct children of a node, including those in pairs such as record fields."""
-    return list(reversed(_last_to_first(node)))
+    below = node.cached_children
+    return list((_last_to_first(node) if below is None else below)[::-1])
 
 
 def _last_to_first(node: Node) -> Sequence[Node]:

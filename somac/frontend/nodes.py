@@ -18,8 +18,8 @@ from .source import NOWHERE, Span
 
 
 class Node(Frozen):
-    # `ast_walk` and `program.sections` set these, since each tree is searched many times.
-    cached_children = cached_nodes = cached_sections = cast("Any", None)
+    # `ast_walk`, `program.sections` and the planner set these, since they search a tree many times.
+    cached_children = cached_nodes = cached_sections = cached_text = cast("Any", None)
 
     span: Span = field(default=NOWHERE, kw_only=True, compare=False, repr=False)
 

@@ -1,6 +1,6 @@
 """Upper bounds on the numbers and the Lists in a handler, in terms of its arguments."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import reduce
@@ -15,7 +15,6 @@ from ..frontend.catalogue.slot_operations import OPERATIONS
 from ..frontend.declarations.settings import setting_read
 from ..resolve.annotations.slot_annotations import written_annotations
 from ..resolve.code.name_resolution import FoundSlot
-from ..resolve.code.scopes import Var
 from .code import Args, Code, text_of
 from .pipelines import Instance
 from .workflow_loops import written_items
@@ -132,12 +131,34 @@ def capacity_of(found: FoundSlot) -> int | None:
     return written_annotations(found[1]).capacity
 
 
+class Arguments:
+    """The arguments of a call. Their amounts are computed only if they `are_read`."""
+
+    def __init__(
+        self, nodes: Sequence[n.Node] = (), amount_of: Callable[[n.Node], Amount] | None = None
+    ) -> None:
+        self.nodes, self._amount_of = nodes, amount_of
+        self.are_read = False
+
+    def amount(self, position: int) -> Amount:
+        assert self._amount_of is not None
+        self.are_read = True
+        return self._amount_of(self.nodes[position])
+
+    @property
+    def text(self) -> str:
+        """A string that is equal for calls with equal amounts."""
+        return repr([self.amount(position) for position in range(len(self.nodes))])
+
+
 class Amounts:
     """The amounts in one call of an instance. A helper has those of its `arguments`."""
 
-    def __init__(self, code: Code, instance: Instance, arguments: Mapping[Var, Amount]) -> None:
+    def __init__(self, code: Code, instance: Instance, arguments: Arguments) -> None:
         self._code, self._body, self._arguments = code, instance.body, arguments
         self._scopes = code.resolution.scopes(instance.body)
+        given = self._scopes.function.variables[: len(instance.body.params)][: len(arguments.nodes)]
+        self._positions = {var: position for position, var in enumerate(given)}
         self.known: dict[int, Amount] = {}
         """The amounts so far, by the id of their node. The caller adds the results of helpers."""
 
@@ -207,7 +228,7 @@ class Amounts:
             case n.Name() if (var := self._scopes.var(node)) and var.writes == 1:
                 if value := self._code.definition(self._body, var):
                     return self._is_input(value)
-                is_called = self._arguments or id(self._body.root) in self._code.recursive
+                is_called = self._positions or id(self._body.root) in self._code.recursive
                 params = self._scopes.function.variables[: len(self._body.params)]
                 return var in params and not is_called
             case n.Binary("??", left, right):
@@ -232,8 +253,10 @@ class Amounts:
             case n.ListLit(items):
                 return _list(Bound.of(len(items)))
             case n.Name() if (var := self._scopes.var(node)) and var.writes == 1:
+                if var in self._positions:
+                    return self._arguments.amount(self._positions[var])
                 value_node = self._code.definition(self._body, var)
-                return self.of(value_node) if value_node else self._arguments.get(var)
+                return self.of(value_node) if value_node else None
             case n.Binary("+" | "-" | "*" | "??" as op, left, right):
                 return _operation(op, self.of(left), self.of(right))
             case n.If(_, n.Block((*_, n.ExprStmt(a))), n.Block((*_, n.ExprStmt(b)))):

@@ -38,7 +38,11 @@ class Source(NamedTuple):
 
 def text_of(node: n.Node) -> str:
     """Return an expression on one line."""
-    return " ".join(expr_text(node).split()) if isinstance(node, n.Expr) else "…"
+    text: str | None = node.cached_text
+    if text is None:
+        text = " ".join(expr_text(node).split()) if isinstance(node, n.Expr) else "…"
+        object.__setattr__(node, "cached_text", text)
+    return text
 
 
 class Code:

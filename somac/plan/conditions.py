@@ -85,10 +85,10 @@ def conjuncts(condition: Condition) -> tuple[Condition, ...]:
 def test_of(split: Split[Term]) -> tuple[Hashable, bool]:
     """Return what identifies the test of a split, and whether the split negates that."""
     body, node, bound = split.test
-    is_negated = isinstance(node, n.Binary) and node.op == "!="
-    plain = n.Binary("==", node.left, node.right) if isinstance(node, n.Binary) else node
-    inlined = tuple(id(one) for one in bound.values() if isinstance(one, Term))
-    return (id(body.root), text_of(plain if is_negated else node), inlined), is_negated
+    inlined = tuple([id(one) for one in bound.values() if isinstance(one, Term)])
+    if isinstance(node, n.Binary) and node.op in ("==", "!="):
+        return (id(body.root), text_of(node.left), text_of(node.right), inlined), node.op == "!="
+    return (id(body.root), text_of(node), inlined), False
 
 
 def clauses_of(condition: Condition, outcomes: Mapping[Hashable, bool]) -> q.Clauses:

@@ -16,7 +16,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import children
 from ..frontend.base.limits import COSTED_CALLS
 from ..frontend.catalogue.builtins import HIGHER_ORDER, Effect
-from ..frontend.program import sections
+from ..frontend.program import Program, per_program, sections
 from ..resolve.access.policies import RowPolicy, policies_at, policies_of
 from ..resolve.access.rights import is_exempt, rights_of
 from ..resolve.annotations.scale_settings import SCAN, is_replicated, is_shared, is_shared_slot
@@ -26,14 +26,15 @@ from ..resolve.annotations.unique_fields import can_enforce_unique, unique_field
 from ..resolve.annotations.wire_options import streams_files
 from ..resolve.batched_reads import batched_reads, may_stop
 from ..resolve.code.bodies import Body
+from ..resolve.code.callgraph import call_graph
 from ..resolve.code.effects import Operation
 from ..resolve.code.jobs import batched_jobs, is_outside, is_unique, job_calls
 from ..resolve.code.name_resolution import FoundSlot, LocalCall
 from ..resolve.data_flow.rule_aggregates import balances
 from ..resolve.data_flow.rule_reads import Read, RuleReads
 from ..typecheck.rules.orders import KEYED
-from .amounts import ONE, ZERO, Amount, Amounts, Bound, Symbol, capacity_of, largest
-from .code import text_of
+from .amounts import ONE, ZERO, Amount, Amounts, Arguments, Bound, Symbol, capacity_of, largest
+from .code import Code, text_of
 from .columns import Term, inlined_terms, is_spread
 from .conditions import Condition, operands_of, parts_of
 from .descriptions import Extent, column_text, extent_of, full_extent, selection_text
@@ -79,6 +80,28 @@ def _hidden_work(growth: Growth, text: str, node: n.Node, warns: bool = False) -
     return Cost(causes=(Cause(growth, text, node.span, warns, is_hidden=True),))
 
 
+def costs_for(plans: ProgramPlans) -> ProgramCosts:
+    """Return the costs under some plans, for every combination of optional conditions."""
+    costs = _costs_by_plans(plans.program)
+    if plans not in costs:
+        costs[plans] = ProgramCosts(plans)
+    return costs[plans]
+
+
+@per_program
+def _costs_by_plans(_program: Program) -> dict[ProgramPlans, ProgramCosts]:
+    return {}
+
+
+def sent_files(program: Program, body: Body) -> list[n.Node]:
+    """Return the expressions at which a call of `body` may put whole files into its result."""
+    if not streams_files(program):
+        return []
+    uses = file_uses(program)
+    sent = [*uses.sent_files(body, is_certain=True), *uses.sent_contents(body)]
+    return sent + [*uses.encodings(callee) for callee in call_graph(program).reachable([body])]
+
+
 class ProgramCosts:
     """The costs of a program's bodies. `properties` gives those of a slot, also implied ones.
 
@@ -91,7 +114,8 @@ class ProgramCosts:
         self.plans, self.code = plans, plans.code
         self.calls: dict[Instance, _CallCost] = {}
         """The latest call of each instance, in which the stages that it has deferred are costed."""
-        self._known: dict[tuple[int, str], tuple[Cost, Amount | None]] = {}
+        self._known: dict[tuple[int, str | int], tuple[Cost, Amount | None]] = {}
+        """By instance and arguments, or by their number if the call has read none of them."""
         self._active: set[int] = set()
         self.is_restricted = bool(policies_of(plans.program))
         """Whether these are the costs for a caller under policies."""
@@ -102,13 +126,13 @@ class ProgramCosts:
     def of(self, body: Body) -> Cost:
         """Return the cost of calling a body from outside."""
         instance, rights = self.plans.pipelines.of(body), rights_of(self.plans.program)
-        cost = self.of_call(instance, ())[0] if rights.is_restricted(body) else _FREE
+        cost = self.of_call(instance)[0] if rights.is_restricted(body) else _FREE
         if rights.is_restricted(body) and rights.kept_slots(body):
             of_job = ProgramCosts(self.plans, self.warnings_only)
             of_job.kept = rights.kept_slots(body)
-            cost |= of_job.of_call(instance, ())[0]
+            cost |= of_job.of_call(instance)[0]
         if rights.may_be_system(body):
-            cost |= self.of_system.of_call(instance, ())[0]
+            cost |= self.of_system.of_call(instance)[0]
         # A node first needs the migration fence, which is usually cached.
         if cost.round_trips:
             cost += Cost(ZERO, ONE)
@@ -116,13 +140,7 @@ class ProgramCosts:
         return replace(cost, repetitions=tuple(self._repetitions(body)))
 
     def _sent_files(self, body: Body) -> Cost:
-        if not streams_files(self.plans.program):
-            return _FREE
-        uses = file_uses(self.plans.program)
-        sent = [*uses.sent_files(body, is_certain=True), *uses.sent_contents(body)]
-        for callee in self.code.graph.reachable([body]):
-            sent += uses.encodings(callee)
-        if not sent:
+        if not (sent := sent_files(self.plans.program, body)):
             return _FREE
         text, advice = "grows with the size of the files that it sends", "send `file_info(file)`"
         return Cost(causes=(Cause(Growth.KEY, text, sent[0].span, is_hidden=True, advice=advice),))
@@ -142,42 +160,56 @@ class ProgramCosts:
                     subject = "the loop" if reason == WHILE else f"the recursion of {callee.name}"
                     yield Cause(Growth.BOUNDED, f"if {subject} ends", node.span)
 
-    def of_call(self, instance: Instance, args: Sequence[Amount]) -> tuple[Cost, Amount | None]:
+    def of_call(
+        self, instance: Instance, args: Arguments | None = None
+    ) -> tuple[Cost, Amount | None]:
         """Return the cost of a call, and bounds on its result."""
-        if self.is_restricted and is_exempt(instance.body):
+        body, args = instance.body, args or Arguments()
+        if self.is_restricted and is_exempt(body):
             return self.of_system.of_call(instance, args)
-        if len(self._known) > COSTED_CALLS:
-            unknown = Bound.of(Symbol(f"the arguments of {instance.body.name}", open=True))
-            args = [Amount(None, unknown, unknown)] * len(args)
-        body, key = instance.body, (id(instance), repr(args))
         if id(body.root) in self._active:
             return _FREE, None
-        if key not in self._known or instance.params or instance.result:
-            self._active.add(id(body.root))
-            call = self.calls[instance] = _CallCost(self, instance, args)
-            is_pure = not (instance.params or self.code.effects.summary(body) & Effect.IMPURE)
-            cost = _FREE if is_pure else call.of(body.root)
-            self._active.remove(id(body.root))
-            is_recursive = id(body.root) in self.code.recursive
-            if is_recursive and self.code.effects.summary(body) & (Effect.READ_SLOT | Effect.STATE):
-                text = f"reads until the recursion of {body.name} ends"
-                cost += _unbounded(Growth.PAGE, text, body.root)
-            if body.handler is not None and SCAN in body.handler.annotations:
-                cost = replace(cost, causes=tuple(x._replace(warns=False) for x in cost.causes))
-            self._known[key] = cost, None if is_recursive else call.result()
+        if len(self._known) > COSTED_CALLS:
+            unknown = Bound.of(Symbol(f"the arguments of {body.name}", open=True))
+            args = Arguments(args.nodes, lambda _: Amount(None, unknown, unknown))
+        if instance.params or instance.result:  # its stages are costed in its latest call
+            return self._of_new_call(instance, args)
+        for_any = id(instance), len(args.nodes)
+        if for_any in self._known:
+            return self._known[for_any]
+        if instance not in self.calls:  # most helpers cost the same for all arguments
+            result = self._of_new_call(instance, args)
+            self._known[(id(instance), args.text) if args.are_read else for_any] = result
+            return result
+        if (key := (id(instance), args.text)) not in self._known:
+            self._known[key] = self._of_new_call(instance, args)
         return self._known[key]
+
+    def _of_new_call(self, instance: Instance, args: Arguments) -> tuple[Cost, Amount | None]:
+        body, effects = instance.body, self.code.effects.summary(instance.body)
+        self._active.add(id(body.root))
+        call = self.calls[instance] = _CallCost(self, instance, args)
+        cost = call.of(body.root) if instance.params or effects & Effect.IMPURE else _FREE
+        self._active.remove(id(body.root))
+        is_recursive = id(body.root) in self.code.recursive
+        if is_recursive and effects & (Effect.READ_SLOT | Effect.STATE):
+            text = f"reads until the recursion of {body.name} ends"
+            cost += _unbounded(Growth.PAGE, text, body.root)
+        if body.handler is not None and SCAN in body.handler.annotations:
+            cost = replace(cost, causes=tuple(x._replace(warns=False) for x in cost.causes))
+        return cost, None if is_recursive else call.result()
 
     def of_part(self, body: Body, part: RuleReads) -> Cost:
         """Return the cost of evaluating a part of a rule for one id or row."""
         instance = self.plans.pipelines.of(body)
-        call = self.calls[instance] = _CallCost(self, instance, ())
+        call = self.calls[instance] = _CallCost(self, instance, Arguments())
         nodes = [function.body for function in part.lambdas] if part.over else [part.node]
         return _FREE if part.effects else sum(map(call.of, nodes), _FREE)
 
     def of_policies(self, policies: Iterable[RowPolicy], rows: Bound) -> Cost:
         """Return the cost of evaluating policies for some rows. None applies to their own reads."""
         inner, pipelines = self.of_system, self.plans.pipelines
-        once = sum((inner.of_call(pipelines.of(policy.body), ())[0] for policy in policies), _FREE)
+        once = sum((inner.of_call(pipelines.of(policy.body))[0] for policy in policies), _FREE)
         # An evaluation starts over after each wait.
         return replace(once, rows=once.rows * rows * (once.round_trips + ONE))
 
@@ -223,13 +255,13 @@ class ProgramCosts:
 class _CallCost:
     """The cost of one call of an instance."""
 
-    def __init__(self, costs: ProgramCosts, instance: Instance, args: Sequence[Amount]) -> None:
+    def __init__(self, costs: ProgramCosts, instance: Instance, args: Arguments) -> None:
         self._costs, self._code = costs, costs.code
         self._instance, self._body = instance, instance.body
         self._scopes = costs.code.resolution.scopes(instance.body)
         self._batching = batched_reads(costs.code.program)
-        given = zip(self._scopes.function.variables[: len(self._body.params)], args, strict=False)
-        self.amounts = Amounts(costs.code, instance, dict(given))
+        self.amounts = Amounts(costs.code, instance, args)
+        self._costly = _costly_nodes(costs.code, instance)
         self._prefetched: list[Bound] = []  # the lookups that each enclosing loop batches
         self._known: dict[int, Cost] = {}
 
@@ -241,7 +273,7 @@ class _CallCost:
         return largest(map(self.amounts.of, results)) if results else None
 
     def of(self, node: n.Node | None) -> Cost:
-        if node is None or not self._scopes.runs(node):
+        if node is None or id(node) not in self._costly or not self._scopes.runs(node):
             return _FREE
         if id(node) not in self._known:
             cost, run = self._own(node), self._instance.runs.get(id(node))
@@ -249,7 +281,7 @@ class _CallCost:
         return self._known[id(node)]
 
     def _all(self, nodes: Iterable[n.Node | None]) -> Cost:
-        return sum(map(self.of, nodes), _FREE)
+        return sum([cost for cost in map(self.of, nodes) if cost is not _FREE], _FREE)
 
     def _own(self, node: n.Node) -> Cost:
         match node:
@@ -343,13 +375,11 @@ class _CallCost:
         for edge in self._code.graph.edges_at(self._body, node):
             copy, handler = self._instance.calls.get(id(node)), edge.callee.handler
             omitted = handler.params[len(edge.args) :] if handler else ()
-            args = [
-                self.amounts.of(x) for x in (*edge.args, *(p.default or _UNIT for p in omitted))
-            ]
+            args = [*edge.args, *(param.default or _UNIT for param in omitted)]
             if id(edge.callee.root) in self._code.recursive:
                 args = []
             callee = copy or self._costs.plans.pipelines.of(edge.callee)
-            cost, result = self._costs.of_call(callee, args)
+            cost, result = self._costs.of_call(callee, Arguments(args, self.amounts.of))
             if result is not None and edge.kind == "call":
                 self.amounts.known[id(node)] = result
             total = total | cost if edge.computed else total + cost
@@ -467,6 +497,29 @@ class _CallCost:
             self._costs.scan(member, read.node) for member in listed if isinstance(member, n.Slot)
         )
         return sum(scans, _FREE)
+
+
+def _costly_nodes(code: Code, instance: Instance) -> set[int]:
+    """Return the ids of the nodes that may have a cost, which most of a page's code cannot.
+
+    They are or contain an operation, a query, a call, or a variable that holds a lambda.
+    """
+    known, body = _costly_by_instance(code.program), instance.body
+    if instance not in known:
+        costly = known[instance] = {*instance.runs, *(id(x.node) for x in code.graph.steps(body))}
+        costly.update(id(operation.node) for operation in code.effects.own(body))
+        nodes, scopes = code.resolution.nodes(body), code.resolution.scopes(body)
+        lets = (x for x in nodes if isinstance(x, n.Let) and isinstance(x.value, n.Lambda))
+        functions = set(filter(None, map(scopes.var, lets)))
+        for node in reversed(nodes):  # children first
+            if scopes.var(node) in functions or not costly.isdisjoint(map(id, children(node))):
+                costly.add(id(node))
+    return known[instance]
+
+
+@per_program
+def _costly_by_instance(_program: Program) -> dict[Instance, set[int]]:
+    return {}
 
 
 def _query_cost(costs: ProgramCosts, run: Run) -> Cost:

@@ -23,6 +23,18 @@ _RESTARTABLE = (
 
 def read_plan(program: Program, body: Body) -> r.Terms | str:
     """Return a handler's plan or why it has none, which is "" if it reads no database."""
+    plans = _read_plans(program)
+    if id(body.root) not in plans:
+        plans[id(body.root)] = _traced(program, body)
+    return plans[id(body.root)]
+
+
+@per_program
+def _read_plans(_program: Program) -> dict[int, r.Terms | str]:
+    return {}
+
+
+def _traced(program: Program, body: Body) -> r.Terms | str:
     if not _uses_database(program, body):
         return ""
     if obstacle := _obstacle(program, body):

@@ -27,6 +27,7 @@ from ..resolve.code.effects import Operation
 from ..resolve.code.name_resolution import BuiltinCall, HandlerCall, LocalCall
 from ..resolve.code.page_parts import only_draws
 from ..resolve.code.scopes import Var
+from ..resolve.code.string_tables import LazyEntries, table_entries
 from .code import Source
 from .columns import Term
 from .conditions import Condition
@@ -342,6 +343,8 @@ class _Frame:
         return self._build.unknown(operation.node)
 
     def _call(self, node: n.Call) -> Symbol:
+        if entries := table_entries(self._code.program, node):
+            return Record(LazyEntries(entries, lambda key: self.value(entries[key])))
         target, arguments = self._code.call(self._body, node)
         args, operation = list(map(self.value, arguments)), self._code.effects.at(self._body, node)
         if isinstance(target, HandlerCall):

@@ -7,7 +7,7 @@ from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, per_program
-from ...plan.costs import CHOSEN, ENTRIES, NO_RANGE, ProgramCosts
+from ...plan.costs import CHOSEN, ENTRIES, NO_RANGE, ProgramCosts, costs_for
 from ...plan.pipelines import pipelines_of
 from ...plan.program_plans import plans_of
 from ...plan.verdicts import Cause, Cost, Growth, Verdict
@@ -29,10 +29,9 @@ from ..context import CheckContext, diagnose, error
 lazy from ...plan.read_plans import read_plan
 
 
-@per_program
 def costs_of(program: Program) -> ProgramCosts:
     """Return the program's costs, for every combination of optional conditions."""
-    return ProgramCosts(plans_of(program))
+    return costs_for(plans_of(program))
 
 
 @per_program

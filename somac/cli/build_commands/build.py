@@ -3,8 +3,6 @@
 import json
 import os
 from collections.abc import Iterator
-from functools import partial
-from importlib.metadata import version
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -19,7 +17,6 @@ from ...resolve.code.python_modules import folder_of, own_files
 from ...resolve.code.scenario_helpers import without_helpers
 from ..base.terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
 from ..pipeline.compile_pipeline import CompilationUnit, read, static_folder
-from ..pipeline.module_cache import Memo, module_cache
 from ..pipeline.proof_store import store_proofs
 from ..pipeline.result_cache import load_bytes, store_bytes
 lazy from ...check import check
@@ -29,16 +26,15 @@ lazy from ...codegen.package import (
     PackageOptions,
     UnmanagedFilesError,
     format_data,
-    format_module,
     package_files,
     package_name,
     project_name,
     shared_runtime_requirement,
     write_package,
 )
-lazy from ...codegen.python.source_map import remap_extents, remap_lines
 lazy from ...codegen.reuse.cell_cache import CellCache
 lazy from ...deploy.settings import backend_conflict
+lazy from .build_formatting import formatted
 lazy from .build_verification import report_verification, verification_of
 
 STATIC = "static"
@@ -102,6 +98,7 @@ def _report_missing_frontend(unit: CompilationUnit) -> bool:
     return True
 
 
+@gc_paused()
 def _checked(unit: CompilationUnit) -> tuple[Diagnostic, ...] | None:
     findings = check(unit.program, unit.manifest)
     errors = [d for d in findings if d.severity is Severity.ERROR]
@@ -124,8 +121,7 @@ def _files(
 ) -> tuple[str, dict[str, str | bytes]]:
     generated = _generated(unit, "somart" if shared else "._somart")
     names = source_names(unit.program)
-    with module_cache(str(unit.path), f"black {version('black')}") as memo:
-        modules, source_map = _formatted(generated, names, memo)
+    modules, source_map = formatted(str(unit.path), generated, names)
     data: dict[str, str | bytes] = {names[s.path]: s.text for s in unit.program.sources}
     data.update({name: format_data(text) for name, text in generated.data_files.items()})
     data["source_map.json"] = json.dumps(source_map, ensure_ascii=False) + "\n"
@@ -150,6 +146,7 @@ def _files(
     return options.name, package_files(modules, options)
 
 
+@gc_paused()
 def _generated(unit: CompilationUnit, runtime: str) -> GeneratedProgram:
     """Generate the modules, lowering only the cells that differ from those of the last build."""
     path, form = str(unit.path), f"built cells {runtime}"
@@ -171,30 +168,6 @@ def source_names(program: Program) -> dict[str, str]:
             wanted = wanted.with_name(f"_{wanted.name}")
         names[source.path] = str(wanted)
     return names
-
-
-def _formatted(
-    generated: GeneratedProgram, names: dict[str, str], memo: Memo
-) -> tuple[dict[str, str], dict[str, Any]]:
-    """Return the modules formatted with black, and the source map adjusted to match."""
-    modules: dict[str, str] = {}
-    lines: dict[str, Any] = {}
-    stages: dict[str, Any] = {}
-    every = (*generated.modules, generated.client)
-    for number, module in enumerate(every, 1):
-        with progress(f"building: formatting module {number} of {len(every)}"):
-            text = memo(module.text, partial(format_module, module.text))
-        modules[module.filename] = text
-        rows = [
-            (line, (names[span.source.path], span.line, span.column)) for line, span in module.lines
-        ]
-        if moved := remap_lines(module.text, text, rows):
-            lines[module.filename] = [[line, *location] for line, location in moved]
-        extents = remap_extents(module.text, text, [extent for extent, _ in module.stages])
-        for extent, (_, span) in zip(extents, module.stages, strict=True):
-            row = [*extent, names[span.source.path], span.line, span.column]
-            stages.setdefault(module.filename, []).append(row)
-    return modules, {"lines": lines, "stages": stages, "sources": list(names.values())}
 
 
 def _python_files(program: Program) -> Iterator[tuple[str, bytes]]:

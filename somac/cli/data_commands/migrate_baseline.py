@@ -12,21 +12,19 @@ from somart.core.errors import SomaError
 from somart.core.schema.model import Schema, schema_of
 lazy from somart.core.txn.program import ProgramSpec
 
-from ...check import check
 from ...data.missing_migrations import History, MissingMigrations, Previous, migrations_in
 from ...data.schema_entries import entries_of, schema_from
 from ...data.schema_file import SchemaFile, parse_schema_file, read_schema_file, schema_path
 from ...frontend import nodes as n
 from ...frontend.ast_walk import rewrite
 from ...frontend.base.gc_pause import gc_paused
-from ...frontend.diagnostics import Severity
 from ...frontend.linking.import_paths import MIGRATIONS
 from ...frontend.parser import ParseResult, parse
 from ...frontend.program import Program
 from ...frontend.source import Source
 from ...load import load
 from ..base.terminal import print_error, report_diagnostics
-from ..pipeline.compile_pipeline import CompilationUnit, read
+from ..pipeline.compile_pipeline import CompilationUnit, compile_for_schema, read
 from ..pipeline.program_store import ProgramStore
 from .git_revision import checked_out, file_at, has_program, revisions_of
 from .migrate import is_same_version
@@ -34,7 +32,10 @@ from .migrate import is_same_version
 
 @dataclass(frozen=True)
 class Version:
-    """A program. `spec` lacks its migrations, which may not fit it until the next is written."""
+    """A program. `spec` lacks its migrations, which may not fit it until the next is written.
+
+    It only declares the program's data, and cannot run.
+    """
 
     unit: CompilationUnit
     spec: ProgramSpec
@@ -49,7 +50,7 @@ class Version:
 
     @cached_property
     def schema(self) -> Schema:
-        return schema_of(self.spec)
+        return replace(schema_of(self.spec), declarations=None)  # these would lack the indexes
 
     def missing_since(
         self,
@@ -101,10 +102,9 @@ def version_of(unit: CompilationUnit, is_checked: bool) -> Version | None:
         if report_diagnostics(loaded.diagnostics) or loaded.program is None:
             return None
         stripped = replace(unit, program=loaded.program)
-    diagnostics = check(stripped.program, unit.manifest, warns=False) if is_checked else ()
-    if report_diagnostics(d for d in diagnostics if d.severity is Severity.ERROR):
+    if is_checked and report_diagnostics(stripped.errors):
         return None
-    return Version(unit, stripped.spec)
+    return Version(unit, compile_for_schema(stripped))
 
 
 def _explain_conflicts(folder: Path) -> None:
@@ -150,7 +150,8 @@ def default_baseline(new: Version, replaces: bool = False) -> Baseline:
     head, lacking = None, working.lacking_migration(new.history) if working else ""
     if has_head := has_program("HEAD", main):
         with checked_out("HEAD", main) as path:
-            head = read_version(str(path), is_checked=False)
+            unit = read_unit(str(path), copy_of=main)
+            head = unit and version_of(unit, is_checked=False)
     if head is not None:
         committed = SchemaFile(entries_of(head.schema, head.history))
         if lost := committed.lacking_migration(new.history):

@@ -87,7 +87,8 @@ def _write(
     ask_about_jobs(missing, program, previous.program)
     changed = _save(program, missing.files.values(), outdated)
     unsettled, misfits = missing.unsettled, []
-    if (finished := _checked(version.unit)) is not None:
+    is_checked = not (changed or any(migrations_in(program)))  # `read_version` leaves those out
+    if (finished := program if is_checked else _checked(version.unit)) is not None:
         version = Version(replace(version.unit, program=finished), version.spec)
         misfits = _misfits(version, previous.schema)
         unsettled = _with_migrations(version, previous.schema, unsettled) + misfits

@@ -11,7 +11,7 @@ from .compile_pipeline import CompilationUnit
 def passes_check(unit: CompilationUnit) -> bool:
     """Return whether a program has no errors, and otherwise print them."""
     with progress("checking"):
-        diagnostics = check(unit.program, unit.manifest)
+        diagnostics = check(unit.program, unit.manifest, warns=False)
     return not report_diagnostics([x for x in diagnostics if x.severity is Severity.ERROR])
 
 

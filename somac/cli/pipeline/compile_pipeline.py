@@ -24,7 +24,7 @@ lazy from ...check import check
 lazy from ...codegen import generate, modules_of
 lazy from ...codegen.python.templates import cache_templates_in
 lazy from ...codegen.reuse.cell_cache import CellCache
-lazy from ...compiled_program import CompiledModules
+lazy from ...compiled_program import CompiledModules, Purpose
 lazy from ...load import LoadResult
 lazy from ...manifest import Manifest, load_manifest
 lazy from ...reports.promises import promise_texts
@@ -133,6 +133,17 @@ def compile_for_models(unit: CompilationUnit) -> ProgramSpec:
     return compile_in_memory(replace(unit, program=without_former_names(unit.program)))
 
 
+@gc_paused()
+def compile_for_schema(unit: CompilationUnit) -> ProgramSpec:
+    """Return a spec that has the program's schema, and may lack all of its code."""
+    if unit.cached:
+        return unit.spec
+    cache_templates_in(TemplateCache())
+    with progress("compiling"):
+        generated = generate(unit.program, unit.manifest, runtime="somart", purpose=Purpose.SCHEMA)
+    return modules_of(generated).load()
+
+
 def compile_modules(unit: CompilationUnit) -> CompiledModules:
     """Return a program's modules."""
     return compile_program(unit).modules
@@ -144,22 +155,28 @@ def compile_program(unit: CompilationUnit) -> CompiledProgram:
     if unit.cached:
         return unit.cached.program
     if unit.origin is None or not os.path.isfile(unit.path):  # a pipe cannot be read twice
-        return _compilation(unit, []).program
-    stores = [unit.origin.store]
+        return _compilation(unit, [], Purpose.ANY_BACKEND).program
+    stores, purpose = [unit.origin.store], unit.origin.store.purpose
     if not unit.is_original:
-        stores.insert(0, ProgramStore(stores[0].path, variant="other"))
-    compilation = _compilation(unit, [store.latest for store in stores if store.latest])
+        stores.insert(0, ProgramStore(stores[0].path, purpose=purpose, variant="other"))
+    compilation = _compilation(unit, [store.latest for store in stores if store.latest], purpose)
     if unit.is_original and not any(error.severity is Severity.ERROR for error in unit.errors):
         compilation = _with_check(compilation, unit.origin)
     stores[0].save(compilation)
     return compilation.program
 
 
-def _compilation(unit: CompilationUnit, earlier: list[Compilation]) -> Compilation:
+def _compilation(
+    unit: CompilationUnit, earlier: list[Compilation], purpose: Purpose
+) -> Compilation:
     cache_templates_in(TemplateCache())
     cache = CellCache({**version.cells for version in earlier})
     with progress("compiling"):
-        modules = modules_of(generate(unit.program, unit.manifest, runtime="somart", cache=cache))
+        generated = generate(
+            unit.program, unit.manifest, runtime="somart", cache=cache, purpose=purpose
+        )
+        latest = earlier[0].program.modules if earlier else None
+        modules = modules_of(generated).with_bytecode(latest)
         promises = {cell.name: promise_texts(cell) for cell in unit.program.live}
     static, digest = str(static_folder(unit)), sources_digest(unit.program, unit.manifest)
     return Compilation(CompiledProgram(modules, promises, static, digest), cache.used)

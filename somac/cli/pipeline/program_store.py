@@ -5,16 +5,16 @@ This module does not import the compiler, so an unchanged program starts without
 
 from __future__ import annotations
 
-import json
+import marshal
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 lazy from somart.core.txn.program import ProgramSpec
 
-from ...compiled_program import CompiledModules
+from ...compiled_program import CompiledModules, Purpose
 from ...input_files import Digests
 from .proof_store import stored_proofs
 from .result_cache import load_bytes, store_bytes
@@ -54,21 +54,25 @@ class Compilation(NamedTuple):
 class ProgramStore:
     """The `latest` compilation of the program at `path` with the test files `also`.
 
-    A `variant`, such as another revision of the program, has an entry of its own.
+    Each `purpose` has an entry of its own, and so has a `variant`, such as another revision.
     """
 
-    def __init__(self, path: str, also: Sequence[Path] = (), variant: str = "") -> None:
-        self.path, self.also = path, also
-        self._form = f"program {bool(also)} {variant}"
-        self._precompiled: CompiledModules | None = None
+    def __init__(
+        self,
+        path: str,
+        also: Sequence[Path] = (),
+        purpose: Purpose = Purpose.ANY_BACKEND,
+        variant: str = "",
+    ) -> None:
+        self.path, self.also, self.purpose = path, also, purpose
+        self._form = f"program {bool(also)} {purpose.name} {variant}"
 
     @cached_property
     def latest(self) -> Compilation | None:
         if (data := load_bytes(self.path, self._form)) is None:
             return None
-        (texts, lines, sources, stages), promises, static, digest, *others = json.loads(data)
-        modules = CompiledModules(texts, _rows(lines), sources, _rows(stages))
-        return Compilation(CompiledProgram(modules, promises, static, digest), *others)
+        modules, facts, others = marshal.loads(data)
+        return Compilation(CompiledProgram(CompiledModules(*modules), *facts), *others)
 
     def complete(self) -> Compilation | None:
         """Return the latest compilation if it was checked, and had the same test files."""
@@ -76,19 +80,8 @@ class ProgramStore:
         is_complete = latest and latest.inputs and latest.test_files == [*map(str, self.also)]
         return latest if is_complete else None
 
-    def precompiled(self, modules: CompiledModules) -> CompiledModules:
-        """Add bytecode for a watcher's child. That of the previous call is reused."""
-        self._precompiled = modules.with_bytecode(self._precompiled)
-        return self._precompiled
-
     def save(self, compilation: Compilation) -> None:
         """Replace the latest compilation. If the cache is unwritable, this object still has it."""
         self.latest = compilation
         (modules, *facts), *others = compilation
-        data = (modules.texts, modules.lines, modules.sources, modules.stages), *facts
-        text = json.dumps([*data, *others], check_circular=False, separators=(",", ":"))
-        store_bytes(self.path, self._form, text.encode())
-
-
-def _rows(table: dict[str, list[list[Any]]]) -> dict[str, list[Any]]:
-    return {name: list(map(tuple, rows)) for name, rows in table.items()}
+        store_bytes(self.path, self._form, marshal.dumps((tuple(modules), facts, others)))

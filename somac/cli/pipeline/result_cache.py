@@ -66,10 +66,6 @@ def load_cached(path: str, form: str) -> Any:
 
 def store_cached(path: str, form: str, inputs: Digests, data: Any) -> None:
     """Cache JSON data for as long as a program's `inputs` are unchanged. I/O errors are ignored."""
-    root = Path(path).resolve().parent
-    read = (Path(name) for name, digest in inputs.items() if digest and name.endswith(".cell"))
-    if not all(file.resolve().is_relative_to(root) for file in read):
-        return  # which library an import finds also depends on Python's search path
     if os.path.isfile(path):  # a pipe cannot be read twice
         store_with_digests(path, form, inputs, data)
 

@@ -16,13 +16,13 @@ lazy from somart.cell_tests.entry import TestResult, run_tests
 lazy from somart.core.errors import SomaError
 lazy from somart.core.txn.program import ProgramSpec
 
+from ...compiled_program import CompiledModules, Purpose
 from ...frontend.base.gc_pause import gc_paused
 from ...resolve.code.project_tests import with_test_files
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stderr, report_failure
 from ..pipeline.compile_cache import load_compiled
 from ..pipeline.program_store import ProgramStore
-lazy from ...compiled_program import CompiledModules
 lazy from ...load import LoadResult
 lazy from ..base.file_watcher import FileWatcher
 lazy from ..base.forked_process import ForkedProcess
@@ -78,7 +78,7 @@ def watch_tests(tests: CellTestOptions) -> int:
     while True:
         main, also = with_test_files(tests.path)
         if store is None or (store.path, store.also) != (main, also):
-            store = ProgramStore(main, also)
+            store = ProgramStore(main, also, Purpose.IN_MEMORY)
         loaded = load_incrementally(main, also)
         files = FileWatcher(loaded)
         try:
@@ -109,7 +109,7 @@ def _test_in_child(tests: CellTestOptions, loaded: LoadResult, store: ProgramSto
     def prepare() -> int:
         if (unit := runnable(unit_of(store.path, loaded, store))) is None:
             return 1
-        modules = store.precompiled(compile_modules(unit))
+        modules = compile_modules(unit)
         runs.append(partial(_test_compiled, tests, store.path, modules, unit))
         return 0
 
@@ -127,7 +127,7 @@ def _test(tests: CellTestOptions) -> int:
     main, also = with_test_files(tests.path)
     if not tests.has_coverage:
         with gc_paused():
-            program = load_compiled(main, also)
+            program = load_compiled(main, also, Purpose.IN_MEMORY)
         return 1 if program is None else _test_compiled(tests, main, program.modules)
     unit = read_runnable(main, also)
     return 1 if unit is None else _test_compiled(tests, main, compile_modules(unit), unit)

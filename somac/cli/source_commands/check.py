@@ -12,7 +12,7 @@ from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import Program
 from ...input_files import Digests
 from ...resolve.code.project_tests import with_test_files
-from ...resolve.code.python_modules import python_calls
+from ...resolve.code.python_modules import has_missing_module, python_inputs
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import progress, use_colour
 from ..pipeline.result_cache import CheckOutput, cached_outcome, store_outcome
@@ -73,6 +73,7 @@ def check_outcome(
                 None,
             )
         return CheckOutput([["", _rendered(errors) + _explain_hint(errors)]], 1), None
+    inputs = _inputs(loaded.program, manifest.package.entry)  # first, in case they change
     findings = [*about_manifest, *loaded.diagnostics, *check(loaded.program, manifest)]
     merged = _streams_are_merged()
     if as_json:
@@ -82,7 +83,7 @@ def check_outcome(
     failed = fails(findings, strict)
     if failed and not (as_json or fails(findings, strict=False)):
         parts.append(["✗ With --strict, warnings fail the check.\n", ""])
-    return CheckOutput(parts, int(failed)), _read(loaded.program, manifest.package.entry)
+    return CheckOutput(parts, int(failed)), inputs
 
 
 def foreign_syntax_warnings(program: Program) -> list[Diagnostic]:
@@ -90,13 +91,13 @@ def foreign_syntax_warnings(program: Program) -> list[Diagnostic]:
     return [d for d in check(program, Manifest()) if d.foreign]
 
 
-def _read(program: Program, entry: str) -> Digests | None:
-    """Return the program's files, or None if it has Python handlers, which may use any package."""
-    if any(True for _ in python_calls(program)):
+def _inputs(program: Program, entry: str) -> Digests | None:
+    """Return all that a check reads, or None if that is not known."""
+    if has_missing_module(program):  # its error suggests any file with a similar name
         return None
     # A module that is checked without its project's entry gets fewer warnings.
     entry = os.path.join(os.path.dirname(program.source.path), entry)
-    return {entry: digest_of(entry)} | program.inputs
+    return {entry: digest_of(entry)} | program.inputs | python_inputs(program)
 
 
 def _rendered(diagnostics: Sequence[Diagnostic]) -> str:

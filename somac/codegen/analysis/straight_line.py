@@ -31,12 +31,15 @@ def straight_line_code(program: Program) -> StraightLineCode:
 
 
 class StraightLineCode:
-    """The read plans of a program. The effects of its `routines` must have been analyzed."""
+    """The read plans of a program. The effects of its `routines` must have been analyzed.
 
-    def __init__(self, routines: Routines) -> None:
+    Unless it `may_use_database`, no handler has a plan.
+    """
+
+    def __init__(self, routines: Routines, may_use_database: bool = True) -> None:
+        self._may_use_database = may_use_database
         self.routines, self._program = routines, routines.program
         self._code = pipelines_of(routines.program).code
-        self._plans: dict[Routine, Terms | str] = {}
         self._starts: dict[Routine, bool] = {}
         self._live = set(map(id, self._program.live))
 
@@ -45,15 +48,13 @@ class StraightLineCode:
 
         That is "" unless clients can call it and it reads the database.
         """
-        if routine not in self._plans:
-            is_outer = (
-                id(routine.cell) in self._live and id(routine.body) not in self.routines.inner
-            )
-            roles = roles_handler(self._program)
-            gives_roles = roles is not None and roles.root is routine.body
-            has_plan = gives_roles or (is_outer and routine.handler is not None)
-            self._plans[routine] = read_plan(self._program, routine.source) if has_plan else ""
-        return self._plans[routine]
+        if not self._may_use_database:
+            return ""
+        is_outer = id(routine.cell) in self._live and id(routine.body) not in self.routines.inner
+        roles = roles_handler(self._program)
+        gives_roles = roles is not None and roles.root is routine.body
+        has_plan = gives_roles or (is_outer and routine.handler is not None)
+        return read_plan(self._program, routine.source) if has_plan else ""
 
     def starts(self, routine: Routine) -> bool:
         """Return whether the calls of a handler start in straight-line code."""

@@ -12,6 +12,7 @@ from somart.core.values.each_steps import Loop
 
 from ...check.storage.affinity import affinity_of
 from ...check.storage.slot_properties import has_retention
+from ...compiled_program import Purpose
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.declarations.program_scale import is_local
@@ -246,6 +247,7 @@ class CellLowering:
         self._module = module
         self._routines = module.routines
         self.cell = cell
+        self._has_code = module.purpose is not Purpose.SCHEMA
         self._names = module.routines.names.of(cell)
         self._stored = stored_names(module.routines.program)
         self._continuations: dict[str, tuple[Loop, Method]] = {}
@@ -301,8 +303,8 @@ class CellLowering:
             timers=list(self._timers()),
             continuations=self._continuations,
             transition_hooks=list(self._transition_hooks()),
-            tests=list(self._tests()) if cell.kind == "test" else [],
-            scenario_helpers=list(self._scenario_helpers()),
+            tests=list(self._tests()) if cell.kind == "test" and self._has_code else [],
+            scenario_helpers=list(self._scenario_helpers()) if self._has_code else [],
             in_place_helpers=list(self._module.in_place_helpers.get(id(cell), {}).values()),
             key_methods=self._module.key_methods.get(id(cell), {}),
             queries=list(self._module.queries_of(cell).by_name.values()),
@@ -366,8 +368,10 @@ class CellLowering:
             "int_keys": has_int_keys(program, slot.type),
             "unique": unique,
         }
-        plans, declared = plans_for(program, self.cell), (self.cell, slot)
         name = f"{self.cell.name}.{slot.name}"
+        if not self._has_code:
+            return self._module.plans.layout(name, layout, (), {})
+        plans, declared = plans_for(program, self.cell), (self.cell, slot)
         indexes = plans.layout(declared).indexes
         return self._module.plans.layout(name, layout, indexes, plans.packaged(declared))
 
@@ -410,6 +414,9 @@ class CellLowering:
 
     def _body(self, routine: Routine, span: Span, copy: Instance | None = None) -> list[CodeLine]:
         out = CodeWriter(span)
+        if not self._has_code:
+            out.add("raise NotImplementedError")
+            return out.lines
         free_temporaries = routine.names.checkpoint()
         lowering = RoutineLowering(self._module, routine, out, copy)
         lowering.begin()
@@ -510,6 +517,8 @@ class CellLowering:
     def _handler_facts(self, handler: n.Handler, routine: Routine) -> dict[str, object]:
         """Return what the analyses found out about a handler's response and how it runs."""
         program, responses = self._routines.program, self._module.responses
+        if not self._has_code:
+            return {"runs_as": runs_as(self._routines, routine.source)}
         facts = {
             "returns": responses.is_inferred(routine) and self._result_type(routine),
             "shape": responses.shape(routine),

@@ -19,6 +19,7 @@ from somart.core.model.rule_spec import (
 )
 
 from ...analyses.rule_checks import is_checked, is_checked_by_change
+from ...compiled_program import Purpose
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
 from ...frontend.catalogue.builtins import Effect
@@ -122,6 +123,9 @@ class RuleLowering:
                 yield part._replace(reads=(own, *part.reads), slot=table, sized="_slot_len" in used)
 
     def _part(self, routine: Routine, part: RuleReads, method: str = "") -> RulePart:
+        if self._module.purpose is Purpose.SCHEMA:
+            tables = (self._stored.of(read.cell, read.member) for read in part.reads)
+            return RulePart(method, tuple(map(RuleRead, tables)))
         reads = [self._read(routine, part, read) for read in part.reads]
         if part.other_uses:  # any key may then be a value of `_id` that matters
             reads += [RuleRead(read.table) for read in reads]

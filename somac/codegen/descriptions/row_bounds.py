@@ -8,10 +8,9 @@ from fractions import Fraction
 
 from somart.core.base.limits import ROWS_PER_PAGE
 
-from ...frontend.program import Program, per_program
-from ...plan.costs import ProgramCosts
+from ...frontend.program import Program
+from ...plan.costs import costs_for
 from ...plan.isolated_cells import plans_for
-from ...plan.program_plans import ProgramPlans
 from ...plan.read_plans import roles_handler
 from ...plan.verdicts import Cost
 from ...resolve.annotations.scale_settings import BOUNDED
@@ -26,15 +25,7 @@ def is_declared_bounded(body: Body) -> bool:
 
 
 def _cost(program: Program, body: Body) -> Cost:
-    plans, costs = plans_for(program, body.cell), _costs_by_plans(program)
-    if plans not in costs:
-        costs[plans] = ProgramCosts(plans)
-    return costs[plans].of(body)
-
-
-@per_program
-def _costs_by_plans(_program: Program) -> dict[ProgramPlans, ProgramCosts]:
-    return {}
+    return costs_for(plans_for(program, body.cell)).of(body)
 
 
 def may_read_much(program: Program, body: Body) -> bool:

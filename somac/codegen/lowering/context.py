@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 
+from ...compiled_program import Purpose
 from ...frontend import nodes as n
 from ...frontend.source import Span
 from ..analysis.checked_types import CheckedTypes
@@ -26,6 +27,7 @@ class ModuleContext:
     parameters: ParameterWriter
     responses: ResponseAnalysis
     straight_line: StraightLineCode
+    purpose: Purpose
     imports: set[str] = field(default_factory=set)  # the runtime names used so far
     annotations: set[str] = field(default_factory=set)  # of the handlers so far
     key_methods: dict[int, dict[str, Method]] = field(default_factory=dict)  # by id of the cell

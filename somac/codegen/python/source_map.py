@@ -26,7 +26,7 @@ def remap_lines[Location](
         known = first.get(new.lineno)
         if index >= 0 and (known is None or new.col_offset < known[0]):
             first[new.lineno] = (new.col_offset, rows[index][1])
-    return _deduplicated([(line, first[line][1]) for line in sorted(first)])
+    return deduplicated([(line, first[line][1]) for line in sorted(first)])
 
 
 def remap_extents(before: str, after: str, extents: Sequence[Extent]) -> list[Extent]:
@@ -62,7 +62,7 @@ def _pairs(before: ast.AST, after: ast.AST) -> Iterator[tuple[ast.expr, ast.expr
         todo.extend(zip(olds, updates, strict=True))
 
 
-def _deduplicated[Location](rows: Sequence[tuple[int, Location]]) -> list[tuple[int, Location]]:
+def deduplicated[Location](rows: Sequence[tuple[int, Location]]) -> list[tuple[int, Location]]:
     """Drop each row that has the same location as the previous one."""
     retained: list[tuple[int, Location]] = []
     for row in rows:

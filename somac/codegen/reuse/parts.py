@@ -19,6 +19,7 @@ from ...frontend.catalogue.builtins import Effect
 from ...frontend.source import Source, Span
 from ...plan.isolated_cells import isolated_cells
 from ...plan.pipelines import pipelines_of
+from ...plan.read_plans import roles_handler
 from ...resolve.batched_reads import batched_reads, calls_stored_lambda
 from ...resolve.code.bodies import Body, all_bodies
 from ...resolve.code.effects import effects_of
@@ -100,6 +101,8 @@ class ProgramParts:
             # The copy of a helper contains the query of its caller.
             copies = (*self._routines.copies_of(routine) for routine in routines)
             roots += (self._by_root[id(self._routines.origins[copy].body)] for copy in copies)
+        if roles := roles_handler(self._program):  # its reads are in every read plan
+            roots.append(self._part_of(roles))
         parts = list(dict.fromkeys(roots))
         seen = set(parts)
         for part in parts:  # grows during iteration

@@ -18,11 +18,11 @@ from ...check.storage.affinity import has_links
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.program import sections, slots_of
+from ...plan.costs import sent_files
 from ...plan.isolated_cells import isolated_cells
 from ...plan.key_fields import key_field
 from ...plan.pipelines import pipelines_of
 from ...plan.program_plans import plans_of
-from ...plan.read_plans import roles_handler
 from ...resolve.access.policies import policies_of
 from ...resolve.access.rights import rights_of
 from ...resolve.annotations.access_control import enforced_access
@@ -43,7 +43,7 @@ from ...resolve.web.served_handlers import is_served, only_fetches
 from ..analysis.effect_analysis import effect_of
 from ..cells.cell_classes import CellLowering
 from ..descriptions.policies import is_in_condition
-from ..descriptions.row_bounds import is_declared_bounded, may_read_much, row_bound
+from ..descriptions.row_bounds import is_declared_bounded
 from ..lowering import ModuleContext
 from ..lowering.program_faults import with_own_values
 from ..naming.routines import Routine
@@ -61,7 +61,6 @@ class Summaries:
         self._program = program = context.routines.program
         self._pipelines = pipelines_of(program)
         self._types = context.kinds.types
-        self._streams_files = streams_files(program)
         self._batched = {id(job.root) for _, job in batched_jobs(program)}
         graph = self._routines.graph
         self.bounded = {
@@ -80,7 +79,7 @@ class Summaries:
     def of_program(self) -> Summary:
         """Yield what any code may depend on, besides the declarations."""
         context, routines, program = self._context, self._routines, self._program
-        yield self._streams_files, routines.enforces_rules
+        yield context.purpose, streams_files(program), routines.enforces_rules
         yield routines.passes_failures, self._types.reads_failures
         yield context.effects.lambdas, context.kinds.assumptions
         yield context.parameters.types.hidden, has_links(program)
@@ -119,6 +118,7 @@ class Summaries:
         yield rolls_back_on_error(program, body), may_test_requests(program, body)
         yield is_in_condition(routines, body), id(body.root) in self.bounded
         yield id(body.root) in self._pipelines.with_indexed_alternatives
+        yield bool(sent_files(program, body))  # any job or record may add a file to a result
         yield id(body.root) in self._batched, body.root.span.source in program.migration_files
         for call in calls(routine.nodes):
             yield with_own_values(program, body, "", call.name, call.args)
@@ -165,10 +165,6 @@ class Summaries:
             yield enforced_access(program, routine.handler)
             yield rate_limits_of(program, body.cell, routine.handler)
             yield self._context.responses.events(routine)
-            if roles_handler(program) is not None:  # its reads are in every plan
-                yield self._context.straight_line.plan(routine), may_read_much(program, body)
-            if self._streams_files:  # any job or record may then add a file to a result
-                yield may_read_much(program, body), row_bound(program, body)
         elif body.kind in ("rule", "invariant"):  # any record may have renamed a field
             yield condition_digest(program, body)
 

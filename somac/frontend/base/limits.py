@@ -38,6 +38,7 @@ QUERY_INDEXES = 8  # for the combinations of one query's optional conditions; ea
 QUERY_HELPER_COPIES = 2_000  # calls that pass or return a query; nested ones multiply
 BOUND_TERMS = 200  # factors in the formula of a cost verdict
 COSTED_CALLS = 5_000  # with different arguments; further calls are costed for any arguments
+TABLE_ENTRIES = 16  # of a Map of fixed strings; analyses do not visit each entry of a longer one
 
 RULE_FOLLOWED_CALLS = 32
 """The calls of handlers through which the references of a rule are followed."""

@@ -85,6 +85,7 @@ class Effect(Flag):
     __hash__ = object.__hash__
     __and__ = cache(Flag.__and__)
     __or__ = cache(Flag.__or__)
+    __bool__ = cache(Flag.__bool__)
 
 
 class Items(Enum):

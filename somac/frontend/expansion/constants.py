@@ -1,7 +1,7 @@
 """Constants: validates `const` declarations and replaces each use with a copy of the value."""
 
 from collections.abc import Iterable
-from dataclasses import replace
+from copy import replace
 
 from .. import nodes as n
 from ..ast_walk import bound_names, rewrite, walk

@@ -20,6 +20,7 @@ from ..code.call_syntax import literal_string
 from ..code.effects import Operation, combined, effects_of
 from ..code.page_parts import adds_no_check, guards_nothing, only_draws
 from ..code.scopes import Var
+from ..code.string_tables import table_entries
 from . import absence_values as a
 from .absence_values import EMPTY, UNKNOWN, Flow, Outcome, opaque, truth_of
 from .policies import followed_slot, is_per_user, restricting
@@ -198,9 +199,11 @@ class _Finder:
     def _value(self, node: n.Node | None) -> Flow:
         if node is None or self._present is None:
             return Flow("()", constant=None)
-        if guards_nothing(node):
+        if guards_nothing(node) or table_entries(self._program, node):
             return self._new()
         flow = self._statement(node) if isinstance(node, n.Stmt) else self._expression(node)
+        if not flow.absent and len(flow.text) <= _LONGEST_TEXT:
+            return flow
         absent = {
             x: outcome for x, outcome in flow.absent.items() if x not in (self._present or ())
         }

@@ -51,6 +51,11 @@ def _module_names(program: Program) -> set[str]:
     return {name for name in names if all(map(str.isidentifier, name.split(".")))}
 
 
+def has_missing_module(program: Program) -> bool:
+    """Return whether a handler names a module that is neither the program's own nor installed."""
+    return any(find_module(folder_of(program), name) is None for name in _module_names(program))
+
+
 def module_paths(program: Program) -> list[Path]:
     """Return the paths at which the modules of the handlers may be, whether or not they exist."""
     names = sorted(_module_names(program))

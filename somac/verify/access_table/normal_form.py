@@ -9,6 +9,8 @@ if ok { work() } else { fail(403, "No") }   require ok else 403 "No";  work()
 
 from collections import Counter
 from collections.abc import Callable, Sequence
+from copy import copy
+from dataclasses import replace
 from itertools import product
 from math import prod
 
@@ -25,6 +27,7 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.callgraph import call_graph
 from ...resolve.code.jobs import job_calls
 from ...resolve.code.page_parts import guards_nothing, only_draws
+from ...resolve.code.string_tables import LazyEntries, table_entries
 
 CLAUSES_MAX = 16
 """The most clauses into which one condition is multiplied out."""
@@ -64,6 +67,8 @@ class NormalEvaluator(Evaluator):
         return result
 
     def _unconverted(self, node: n.Node) -> Value:
+        if isinstance(node, n.MapLit) and table_entries(self._program, node):
+            return self._table(node)
         value = _folded(super()._unconverted(node))
         if self._keeps_order:
             return value
@@ -83,6 +88,17 @@ class NormalEvaluator(Evaluator):
             case n.If() | n.Match() | n.Call(), "if", _ if self._types.of(node).kind == "Bool":
                 return _as_test(value)
         return value
+
+    def _table(self, node: n.MapLit) -> Value:
+        """Return a long Map of fixed strings, which is evaluated only once for all routes."""
+        tables = _evaluated_tables(self._program)
+        if id(node) in tables:
+            self._nodes += len(node.args)
+        else:
+            tables[id(node)] = super()._unconverted(node)
+        fields = tables[id(node)].fields or {}
+        # `v.choice` tells values apart by their identity, so each evaluation needs its own.
+        return replace(tables[id(node)], fields=LazyEntries(fields, lambda x: copy(fields[x])))
 
     def _control(self, node: n.Node) -> Value:
         if guards_nothing(node):
@@ -132,6 +148,11 @@ class NormalEvaluator(Evaluator):
         holds = v.outcome(f"until {sorted(options)}", self.value(test))
         self._trace.reject(Condition(holds, self.text(test)).opposite, test)
         return UNIT
+
+
+@per_program
+def _evaluated_tables(_program: Program) -> dict[int, Value]:
+    return {}
 
 
 @per_program

@@ -3,8 +3,8 @@
 import os
 
 from ..errors import type_error
-from ..executor.app import current_app
 from ..values.value_types import Value
+lazy from ..executor.app import current_app
 
 
 def env(name: Value, *_: Value) -> Value:

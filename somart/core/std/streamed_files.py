@@ -5,8 +5,6 @@ from urllib.parse import quote
 
 from ..base.pacing import in_parts
 from ..errors import invalid_value, type_error
-from ..executor.app import current_app
-from ..executor.file_transfer import joined_content
 from ..txn.slots.file_store import current_files, loaded, loaded_async
 from ..txn.transaction import CURRENT, waiting
 from ..values.file_references import FileSource, content_of, is_file_value, reference_of, size_of
@@ -16,6 +14,8 @@ from ..values.value_types import Lambda, Value
 from .containers.lists import slice_
 from .texts.digests import encoded_digest, sha256
 from .texts.strings import len_
+lazy from ..executor.app import current_app
+lazy from ..executor.file_transfer import joined_content
 
 _MEDIA_TYPE = re.compile(r"[\w.+-]{1,100}/[\w.+-]{1,100}( ?;[ -~]{0,200})?", re.ASCII)
 _LONGEST_NAME = 255

@@ -2,13 +2,13 @@
 
 from ..context.call_context import Identity
 from ..errors import type_error
-from ..executor.app import current_app
-from ..executor.workflow_jobs import typed_id
 from ..txn.transaction import fetched, repeatable
 from ..validation.claims import stated_request
 from ..values import Value, text
 from ..values.string_format import excerpt
 from .web.authentication import user_and_roles
+lazy from ..executor.app import current_app
+lazy from ..executor.workflow_jobs import typed_id
 
 
 async def hand_over(

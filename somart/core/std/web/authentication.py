@@ -13,7 +13,6 @@ from ...base.pacing import walked
 from ...context.access_checks import CHECKED_PASSWORDS, PasswordResults
 from ...context.call_context import CAUSE
 from ...errors import SomaError, type_error
-from ...executor.app import current_app
 from ...http.auth import passwords
 from ...model.user_prefixes import reserved_prefixes
 from ...ops import rejected
@@ -25,6 +24,7 @@ from ...validation.claims import wire_claims
 from ...values.json_codec import to_json
 from ...values.value_types import Value
 from ..numbers.randomness import generator
+lazy from ...executor.app import current_app
 
 _PASSWORD, _RESERVED_NAME = "password", "reserved name"
 _HASH_AS_PASSWORD = (

@@ -21,7 +21,6 @@ from ...base.url_credentials import redacted
 from ...context.call_context import BUS
 from ...context.external_effects import begin_effect
 from ...errors import SomaError, type_error
-from ...executor.app import App, current_app
 from ...ops import text
 from ...txn.transaction import CURRENT, check_final, reject_in_dry_run
 from ...values.json_codec import keeping_digits, parse_if_json
@@ -29,6 +28,7 @@ from ...values.value_types import Value
 from .client_sockets import CONNECT_SECONDS, ConnectionFailed, WebSocket
 lazy from ...bus.channel import LinkError
 lazy from ...bus.program_links import Links
+lazy from ...executor.app import App, current_app
 lazy from ...protocols.wire.cluster_config import ClusterConfig
 lazy from ...protocols.wire.cluster_options import split_address
 lazy from ...protocols.wire.handshake import Hello

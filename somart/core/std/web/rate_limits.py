@@ -1,12 +1,12 @@
 """The builtin `reset_rate_limit`."""
 
 from ...errors import SomaError, type_error
-from ...executor.app import current_app
 from ...http.access.rate_keys import counted_key
 from ...model.rate_limits import RESET_BUILTIN, key_name, limits_to_reset
 from ...txn.rate_counters import counter_id, declared_limits, reset
 from ...txn.transaction import CURRENT, fetched
 from ...values import Value
+lazy from ...executor.app import current_app
 
 
 async def reset_rate_limit(owner: Value, keys: Value, *_: Value) -> None:

@@ -4,7 +4,6 @@ from ... import parts
 from ...base.pacing import walked
 from ...context.call_context import UNDER_TEST
 from ...errors import SomaError
-from ...executor.app import current_app
 from ...http.auth import passwords
 from ...http.auth.secrets import MissingSecret, environment_of
 from ...txn.sessions import reject_ambiguous_role
@@ -13,6 +12,7 @@ from ...txn.value_sources import observe
 from ...values.value_types import Value
 from ..times.clock import now_ms
 from .authentication import given_claims, user_and_roles
+lazy from ...executor.app import current_app
 
 _RESERVED = frozenset({"iss", "sub", "aud", "exp", "nbf", "iat", "jti", "gen", "roles"})
 
