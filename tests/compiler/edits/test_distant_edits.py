@@ -53,7 +53,7 @@ SUMMARIZED = """
 """These have their results in `somac/codegen/reuse/summaries.py`."""
 
 OF_USED_PARTS = """
-    _ui_cells
+    _ui_cells _clauses_by_conditions _costly_by_instance _read_plans _string_tables
     BatchedReads.stored_lambdas ProgramEffects._summaries ProgramPipelines.__init__
     ResponseAnalysis.__init__ ResponseAnalysis._propagate Routines.__init__ Routines.first_recursion
     Routines.looping _Analysis _cascades_by_parent _closed_policies
