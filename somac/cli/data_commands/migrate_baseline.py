@@ -34,7 +34,7 @@ from .migrate import is_same_version
 class Version:
     """A program. `spec` lacks its migrations, which may not fit it until the next is written.
 
-    It only declares the program's data, and cannot run.
+    It only declares the program's data. It cannot run, and may lack the indexes.
     """
 
     unit: CompilationUnit
@@ -50,7 +50,7 @@ class Version:
 
     @cached_property
     def schema(self) -> Schema:
-        return replace(schema_of(self.spec), declarations=None)  # these would lack the indexes
+        return schema_of(self.spec)
 
     def missing_since(
         self,

@@ -53,7 +53,7 @@ SUMMARIZED = """
 """These have their results in `somac/codegen/reuse/summaries.py`."""
 
 OF_USED_PARTS = """
-    _ui_cells _clauses_by_conditions _costly_by_instance _read_plans _string_tables
+    _ui_cells _clauses_by_conditions _costly_by_instance _read_plans
     BatchedReads.stored_lambdas ProgramEffects._summaries ProgramPipelines.__init__
     ResponseAnalysis.__init__ ResponseAnalysis._propagate Routines.__init__ Routines.first_recursion
     Routines.looping _Analysis _cascades_by_parent _closed_policies
@@ -66,6 +66,7 @@ OF_USED_PARTS = """
 NEVER_CACHED = """
     _renamed_handlers _sends_events _slots_named_by_jobs id_sources
     reads_request_url restricting_offers secret_stores _Writes._chains _new_ids draws_ids
+    library_cell states_language _locale_code
 """
 """Only `CellLowering.declarations` and the modules of the whole program use these."""
 

@@ -1,4 +1,4 @@
-"""A node and a test import only the features of the runtime that their program has needed."""
+"""A node, a test and a check import only the features of the runtime that their program has needed."""
 
 import subprocess
 import sys
@@ -27,6 +27,12 @@ def list_modules():
 """
 TEST = f"""{LISTING_MODULES}
 assert run_command(["test"]) == 0
+list_modules()
+"""
+CHECK = f"""{LISTING_MODULES}
+with open("main.cell", "a") as main:
+    main.write('cell Days {{ on first() {{ regex_match("a", "a+") }} }}')
+assert run_command(["check"]) == 0
 list_modules()
 """
 SERVE = f"""{LISTING_MODULES}
@@ -84,3 +90,9 @@ def test_a_test_without_requests_imports_no_server():
     modules = modules_after(TEST)
     assert "somart.cell_tests.scenario" in modules
     assert modules & (UNUSED_LIBRARIES | in_core(UNUSED_FEATURES | ONLY_FOR_NODES)) == set()
+
+
+def test_a_check_validates_literals_without_the_executor():
+    modules = modules_after(CHECK)
+    assert "somart.core.std" in modules
+    assert "somart.core.executor.app" not in modules

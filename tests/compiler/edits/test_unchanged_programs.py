@@ -9,6 +9,7 @@ import pytest
 
 from somac import eval_compiler
 from somac.check import passes
+from somac.cli.build_commands import build_formatting
 from somac.cli.pipeline.compile_cache import load_compiled
 from somac.codegen.python import nesting_limits
 from somac.frontend.diagnostics import CompileError
@@ -82,13 +83,15 @@ def built(out, *options):
 
 @pytest.mark.slow
 def test_a_build_lowers_only_the_edited_cell_and_equals_a_cold_one(monkeypatch, tmp_path):
-    built("first")
     built("shared", "--runtime=shared")  # its cells import the runtime under another name
+    built("first")
     edit("main.cell", "100", "101")
     edit("stock.cell", "    on few", "\n\n    on few")
-    with lowered_cells() as cells:
+    workers = Mock(wraps=build_formatting.in_parallel)
+    with lowered_cells() as cells, patch.object(build_formatting, "in_parallel", workers):
         from_cache = built("warm")
     assert [cell.name for cell in cells] == ["Shop"]
+    assert len(workers.call_args.args[1]) == 1  # only `shop.py` is formatted
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "empty"))
     assert from_cache == built("cold")
 
@@ -147,9 +150,13 @@ def test_the_module_of_a_python_handler_is_checked_again(name, monkeypatch):
     )
     monkeypatch.syspath_prepend(os.path.abspath("site"))
     assert warm("main.cell").modules is not None
+    call_soma("check").check()
+    with patch.object(passes, "Checker", side_effect=AssertionError):
+        call_soma("check").check()
     for file in before:
         os.remove(file)
     write(after)
+    assert call_soma("check").code == 1
     assert_equal(warm("main.cell"), expected := cold("main.cell"))
     assert "error" in expected.printed
 
@@ -163,6 +170,14 @@ def test_another_installation_of_a_library_is_compiled(tmp_path, monkeypatch):
         with lowered_cells() as cells:
             assert f"return {number}" in warm("main.cell").modules.texts["prices.py"]
         assert not cells
+
+
+def test_another_installation_of_a_library_is_checked(tmp_path, monkeypatch):
+    edit("main.cell", "use stock", "use prices")
+    for code, result in enumerate(("1", "undefined")):
+        write({f"venv{code}/prices/all.cell": f"cell Prices {{ on n() {{ {result} }} }}"})
+        monkeypatch.syspath_prepend(tmp_path / f"venv{code}")
+        assert call_soma("check").code == code
 
 
 READ_FILES = """
