@@ -22,6 +22,8 @@ BUILT_IN_FORM = "the Form"
 """The `Form` of `new_form`, which a program's own type cannot hide. No program can write it."""
 _SUBMITTED = "submitted"
 """The note of the field `value`, which marks its record as a form."""
+_FOR_DRAWING = "for_drawing"
+"""The note of a member that only says how a form looks. Access files ignore it."""
 
 Members = tuple[n.Param, ...]
 
@@ -36,6 +38,11 @@ def form_record(program: Program, declared: n.TypeRef) -> n.TypeRef | None:
     if not (record and record.fields) or note_of(record.fields[0].type, _SUBMITTED) is None:
         return None
     return n.TypeRef(record.fields[0].type.name, span=declared.span)
+
+
+def data_fields(record: n.RecordFields) -> Members:
+    """Return the fields of a record, without those that only say how a form looks."""
+    return tuple(part for part in record.fields if note_of(part.type, _FOR_DRAWING) is None)
 
 
 def takes_form(program: Program, handler: n.Handler) -> bool:
@@ -68,6 +75,9 @@ class FormRecords:
         members = (
             *_members(span, value=value, fields=_type(fields, span), errors=_strings(span)),
             *_members(span, code=_optional("String", span), **{SUBMISSION: submission}),
+            _defaulted(
+                "error_segments", _for_drawing(_list("Any", span)), n.ListLit((), span=span)
+            ),
             _defaulted(HIDDEN, _list("Any", span), n.ListLit((), span=span)),
         )
         self._forms.add(name := self._declared(f"{FORM}Of{record.name}", members, span))
@@ -94,9 +104,10 @@ class FormRecords:
             minimum=_optional("String", span),
             maximum=_optional("String", span),
             step=_optional("String", span),
-            notation=_optional("String", span),
-            currency=_optional("String", span),
-            currency_sign=_optional("String", span),
+            notation=_for_drawing(_optional("String", span)),
+            currency=_for_drawing(_optional("String", span)),
+            currency_sign=_for_drawing(_optional("String", span)),
+            zone=_for_drawing(_optional("String", span)),
         )
         members += (
             _defaulted("files", _list(self._file(span), span), n.ListLit((), span=span)),
@@ -105,6 +116,11 @@ class FormRecords:
             _defaulted("required", _type("Bool", span), n.Bool(False, span=span)),
             _defaulted("optional", _type("Bool", span), n.Bool(False, span=span)),
             _defaulted("multiple", _type("Bool", span), n.Bool(False, span=span)),
+            _defaulted("secret", _for_drawing(_type("Bool", span)), n.Bool(False, span=span)),
+            _defaulted("left_out", _for_drawing(_type("Bool", span)), n.Bool(False, span=span)),
+            _defaulted(
+                "error_segments", _for_drawing(_list("Any", span)), n.ListLit((), span=span)
+            ),
             _defaulted("choices", _list(self.choice(span), span), n.ListLit((), span=span)),
             _defaulted("parts", _list("Any", span), n.ListLit((), span=span)),
         )
@@ -146,6 +162,10 @@ class FormRecords:
         if name not in self._names:
             self._names[name] = self._declare(name.replace(".", ""), members, span)
         return self._names[name]
+
+
+def _for_drawing(declared: n.TypeRef) -> n.TypeRef:
+    return replace(declared, notes=((_FOR_DRAWING, ""),))
 
 
 def _type(name: str, span: Span) -> n.TypeRef:

@@ -151,7 +151,7 @@ def test_rows_that_may_be_of_any_tenant_are_an_error(rows, is_error):
         }
     }"""
     messages = [error.message for error in diagnostics(source.replace("$", rows))]
-    assert ("this would list the rows of 'docs' of all the user's tenants" in messages) == is_error
+    assert ("this would read the rows of 'docs' of all the user's tenants" in messages) == is_error
 
 
 def test_a_stored_time_merges_although_a_missing_one_is_suggested(user):
@@ -166,7 +166,10 @@ def test_a_stored_time_merges_although_a_missing_one_is_suggested(user):
 @pytest.mark.parametrize("button", ["Walk-in", "Blank"])
 def test_a_suggested_time_can_be_changed_but_not_to_a_skipped_one(user, button):
     form = user.get("/").press(button)
-    assert form.press("Save", at="2027-03-28T02:30").errors["at"] == "Enter a valid date and time."
+    assert (
+        form.press("Save", at="2027-03-28T02:30").errors["at"]
+        == "This time does not exist in Europe/Berlin, as the clocks skip it."
+    )
     form.press("Save", at="2027-03-28T03:30")
     assert (stored(user)["name"], stored(user)["at"]) == ("Guest", "2027-03-28T01:30:00.000Z")
 

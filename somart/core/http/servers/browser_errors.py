@@ -1,24 +1,24 @@
 """What a browser gets in place of a JSON error: its form again, the login page, or a message."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import quote
 
 from ...errors import Blame, SomaError, as_soma_error
+from ...model.page_handlers import OPENING_OF
 from ...model.program_spec import HandlerInfo
 from ...txn.outcomes.customer_messages import customer_message, status_message
 from ...txn.outcomes.form_outcomes import InvalidForm
 from ...validation.blamed_fields import with_rejection
-from ...validation.form_binding import REMOVE_FIELD
 from ...validation.form_values import form_record
 from ...validation.handler_signature import HandlerContract, ValidationError
 from ...values import Value
 from ...values.markup import is_markup
 from ..messages.body_parsing import parse_query
 from ..messages.browser_requests import is_from_browser, submitted_fields
-from ..messages.message import READING, Request, RequestRejected, Response
-from ..routes.rejection_pages import Submission, error_page
+from ..messages.message import READING, Caller, Request, RequestRejected, Response
+from ..routes.rejection_pages import Submission, Wording, error_page
 from ..routes.response_builder import reply
 from ..routes.routing import HandlerRoute, path_of
 from ..routes.site_routing import NO_HANDLER, SiteRouting
@@ -98,7 +98,8 @@ class BrowserErrors:
         if page is None:
             submission = Submission.of(submitted_fields(exchange.request), info, self._codecs)
             login = request.root + self._login if needs_login else ""
-            page = error_page(message, submission, request.root, login)
+            wording = Wording.of(request, self._codecs)
+            page = error_page(message, submission, wording, request.root, login)
         headers = default.headers + page.headers
         return replace(default, body=page.body, content_type=page.content_type, headers=headers)
 
@@ -106,7 +107,8 @@ class BrowserErrors:
         """Return a page in place of the 404 for an address that no route has."""
         if default.status != 404 or exchange.handler is not NO_HANDLER:
             return default
-        page = error_page("There is no such page.", Submission([], True), exchange.request.root)
+        wording, root = Wording.of(exchange.request, self._codecs), exchange.request.root
+        page = error_page("There is no such page.", Submission([], True), wording, root)
         headers = default.headers + page.headers
         return replace(default, body=page.body, content_type=page.content_type, headers=headers)
 
@@ -126,6 +128,10 @@ class BrowserErrors:
             return None
         gate, info, route = self._credentials.gate, exchange.handler.info, exchange.route
         assert isinstance(route, HandlerRoute)
+        opening = self._routing.handlers.get((route.cell, OPENING_OF + info.name))
+        if opening is not None and details["status"] == 429:
+            return None  # its checks would tell whether a guess is right
+        needed = {*redraw.params, *(opening.params if opening else ())}
         try:
             # No `[authenticate]` handler runs here: after a 429, that would test a password.
             await gate.verify_token(info, exchange)
@@ -133,11 +139,13 @@ class BrowserErrors:
             caller, request = gate.admit(info, exchange), exchange.request
             if redraw.route is not None:
                 gate.admit(redraw, exchange)
-            values = {ERROR: details, **self._arguments(route, info, redraw, request)}
-            for name in redraw.requests:
+            values = {ERROR: details, **self._arguments(route, info, needed, request)}
+            for name in {*info.requests, *redraw.requests}:
                 values[name] = gate.value(caller, request, path_of(request))
             args = self._with_errors(redraw, values, request, error, details["message"])
             self._queue.release(exchange.permit)  # else rejections could fill the queue
+            if opening is not None and not await self._passes(route.cell, opening, values, caller):
+                return None
             by = caller.user or ""
             page = reply(await self._calls.invoke_queued(route.cell, redraw.name, args, by, caller))
         except RequestRejected, ValidationError:
@@ -147,8 +155,19 @@ class BrowserErrors:
             return None
         return page if page.status < 300 and page.content_type.startswith("text/html") else None
 
+    async def _passes(
+        self, cell: str, opening: HandlerInfo, values: dict[str, Value], caller: Caller
+    ) -> bool:
+        """Return whether a caller passes the checks of a route that need none of its input."""
+        args = [values[name] for name in opening.params]
+        try:
+            await self._calls.invoke_queued(cell, opening.name, args, caller.user or "", caller)
+        except SomaError:
+            return False
+        return True
+
     def _arguments(
-        self, route: HandlerRoute, info: HandlerInfo, redraw: HandlerInfo, request: Request
+        self, route: HandlerRoute, info: HandlerInfo, names: Container[str], request: Request
     ) -> dict[str, Value]:
         """Return the route's arguments by name. If its body is invalid, the URL may suffice."""
         given, table = info.given, self._routing.table
@@ -157,7 +176,7 @@ class BrowserErrors:
         match = None if table is None else table.find(request.method, path_of(request))
         assert match is not None
         typed = zip(given.params, given.types, strict=False)
-        types = {name: declared for name, declared in typed if name in redraw.params}
+        types = {name: declared for name, declared in typed if name in names}
         needed = replace(given, params=tuple(types), types=tuple(types.values()))
         contract, query = HandlerContract(needed, self._codecs), parse_query(request.query)
         args = contract.route_arguments(match.variables, query, None, "")
@@ -178,8 +197,7 @@ class BrowserErrors:
                 continue
             values[name] = form = _latest_form(values[name], error)
             if not (isinstance(error, InvalidForm) and form is error.form):
-                removed = submitted_fields(request).get(REMOVE_FIELD, [])
-                values[name] = with_rejection(form, kind, blamed, message, removed)
+                values[name] = with_rejection(form, kind, blamed, message)
         return [values[name] for name in redraw.params]
 
 
