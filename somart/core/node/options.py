@@ -3,6 +3,7 @@
 import argparse
 import os
 import re
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -22,6 +23,8 @@ from ..protocols.wire.cluster_options import (
 from .database_url import CONNECTIONS_VARIABLE, VARIABLE, DatabaseUrl, connections_of
 from .hosting_platform import add_platform_argument, apply_platform, ignored_port_warning
 from .store_choice import DATA_VARIABLE, DEFAULT_DATA, KEY_FILE_VARIABLE, StoreChoice, choose_store
+lazy from ..http.servers.server import HttpServer
+lazy from ..operations.site import Site
 lazy from ..txn.program import ProgramSpec
 
 DEFAULT_PORT = 8080
@@ -68,6 +71,10 @@ class ServeOptions:
     port_warning: str = field(default="", compare=False)
     """Says that a hosting platform's port is set but not used."""
     jobs: JobSwitch = field(default_factory=JobSwitch, compare=False)
+    companion: Callable[[Site, HttpServer], Awaitable[None]] | None = field(
+        default=None, compare=False
+    )
+    """A task that runs while the node serves. Only `soma serve --watch` has one."""
 
 
 def _port(word: str) -> int:

@@ -363,6 +363,8 @@ class ServerNode:
         metrics_listeners = self._listen_for_metrics()
         async with trio.open_nursery() as serving:
             serving.start_soon(self._end_now, stopper, serving.cancel_scope)
+            if self._options.companion is not None:
+                serving.start_soon(self._options.companion, site, server)
             telemetry = telemetry_of(self._spec, backend.name, self._log.line)
             if telemetry is not None:
                 serving.start_soon(telemetry.run, site.metrics)

@@ -39,7 +39,7 @@ class Site(ProgramSite):
             self.cell,
             self.gate,
             self.errors.disclosure,
-            self._status,
+            self.status,
             self.startup.unready_reason,
             self.credentials.for_operator,
             log,
@@ -49,7 +49,7 @@ class Site(ProgramSite):
             app,
             self.dashboard,
             self.errors.disclosure,
-            self._status,
+            self.status,
             self.startup.unready_reason,
             self.metrics,
             is_public,
@@ -66,12 +66,13 @@ class Site(ProgramSite):
     async def _operations_page(self, name: str, exchange: Exchange) -> Response:
         return await self.pages.respond(name, exchange)
 
-    def _status(self) -> dict[str, object]:
+    def status(self) -> dict[str, object]:
+        """Return the node's view of its cluster."""
         return {} if self._node is None else self._node.status()
 
     async def metrics(self) -> list[MetricFamily]:
         """Return the node's metrics."""
-        families = await metrics(self.app, self.startup.unready_reason() is None, self._status())
+        families = await metrics(self.app, self.startup.unready_reason() is None, self.status())
         families += queue_metrics(self.queue, self.budget)
         if self.calls.forwarding is not None:
             families += self.calls.forwarding.metrics()

@@ -23,6 +23,9 @@ from .transaction import ReadOnlyTransaction, Transaction
 
 REVOCATIONS = "#revocations"
 
+SOUGHT_BUILTINS: set[str] = set()
+"""All that this process has asked `calls_builtin` about. A node relies on the answers."""
+
 IDLE_HOURS = 14 * 24
 """Default of `[auth] session_hours`: a session ends when it has not been used for this long."""
 
@@ -99,13 +102,19 @@ def issues_credentials(spec: ProgramSpec) -> bool:
 
 def calls_builtin(spec: ProgramSpec, *builtins: str) -> bool:
     """Return whether the compiled handlers name any of these."""
-    return not _names_in_code(spec).isdisjoint(builtins)
+    SOUGHT_BUILTINS.update(builtins)
+    return not _names_in_program(spec).isdisjoint(builtins)
 
 
 @per_spec
-def _names_in_code(spec: ProgramSpec) -> set[str]:
+def _names_in_program(spec: ProgramSpec) -> set[str]:
     methods = (*cell.soma_members().values() for cell in spec.all_cells)
-    pending = [method.__code__ for method in methods if hasattr(method, "__code__")]
+    return names_in_code(*(method.__code__ for method in methods if hasattr(method, "__code__")))
+
+
+def names_in_code(*methods: CodeType) -> set[str]:
+    """Return the globals and attributes that some methods use, also in their inner functions."""
+    pending = list(methods)
     names: set[str] = set()
     for code in pending:  # grows during iteration
         names.update(code.co_names)

@@ -57,6 +57,11 @@ class HttpServer:
         self._all_gone = trio.Event()
         self._reaper = trio.lowlevel.ParkingLot()
 
+    @property
+    def is_idle(self) -> bool:
+        """Whether no request is being received, handled or responded to."""
+        return all(connection.idle for connection in self._connections)
+
     def log_request(self, exchange: Exchange, response: Response, started: float) -> None:
         """End the request's span and log the request. `--verbose` adds the response body."""
         log, request = self.site.log, exchange.request

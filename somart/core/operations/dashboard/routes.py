@@ -115,7 +115,7 @@ class Dashboard:
         self._unready = unready
         self._everywhere = everywhere
         self._proofs = proofs_line(app.spec)
-        self._build = build_of(app.spec)
+        self.build = build_of(app.spec)
         self.neighbors = PeerReports()
         self.commands: SignedCommands | None = None
         """Set on a node that has no bus to receive operator commands."""
@@ -190,7 +190,7 @@ class Dashboard:
         if now - self._latest[0] > _SECONDS / 2:
             others = self.neighbors.reports
             unready = "it is stopping" if self.stopping else self._unready()
-            app, status = self._app, (self._cluster(), unready, others, self._build)
+            app, status = self._app, (self._cluster(), unready, others, self.build)
             found = await read_briefly(app, partial(state_of, app, *status))
             found = found or state_of(app, *status, stored=False)
             found["proofs"] = on_stored_data(self._proofs, found["rules"])
@@ -201,7 +201,7 @@ class Dashboard:
 
     def error_report(self) -> str:
         """Return this node's encoded report for another node's dashboard."""
-        return encode_report(report_of(self._app, self._build, self._unready()))
+        return encode_report(report_of(self._app, self.build, self._unready()))
 
     async def _refresh_peers(self, hurried: bool = False) -> None:
         if await self.neighbors.hear(self._cluster, hurried):
