@@ -1,4 +1,4 @@
 """The commands that run a program, such as `run`, `test` and `serve`.
 
-Read `run` first, then `cell_tests`, `serve` and `serve_reload`.
+Read `run` first, then `cell_tests`, `serve`, `serve_reload` and `method_swap`.
 """

@@ -310,7 +310,7 @@ def test_watch_mode_keeps_serving_while_the_new_version_has_errors(tmp_path: Pat
         heard = lines_until(process.stderr, "lib/words.cell changed")
         assert "error: undefined variable: secnod" in heard
         assert heard[-1].endswith("still serving the previous version")
-        words.write_text('cell Words { on told() { "third" } }', "utf-8")
+        words.write_text('cell Words { on told() { "third" } on more() { 1 } }', "utf-8")
         assert lines_until(process.stderr, "lib/words.cell changed")[-1].endswith("restarting")
         heard = lines_until(process.stderr, "---")
         assert any(line.endswith("stopping") for line in heard)
@@ -334,7 +334,7 @@ def test_watch_mode_keeps_its_port_open(tmp_path: Path, cell) -> None:
                 return json.load(response)["result"]
 
         assert version() == 1
-        cell(source.format(2))
+        cell(source.format(2) + " cell New { on f() { 1 } }")  # which takes a restart
         wait_until(lambda: version() == 2, "the new version responds, and no request has failed")
     finally:
         process.terminate()

@@ -31,6 +31,9 @@ class InProcessServer:
     def exit_code(self):
         return None if self.started.called else 0
 
+    def swap(self, _edit):
+        return False
+
     def replace(self, serve, _command):
         with patch("somac.cli.run_commands.serve.serve_program", self.started):
             return serve() == 0
@@ -139,7 +142,7 @@ def test_only_a_watched_server_leaves_unused_tables_on_disk(scale):
     with Process([*command, "--watch"]) as watcher:
         try:
             assert visit(watcher, 1) == 2
-            shop.write_text(COUNTERS.format(scale=scale, step=10))
+            shop.write_text(COUNTERS.format(scale=scale, step=10) + "cell New { on f() { 1 } }")
             assert visit(watcher, 2) == 12
         finally:
             watcher.stop()
