@@ -1,10 +1,13 @@
 """`serve --watch` gives its server new methods if that equals a restart, and else restarts it."""
 
+import os
 import re
+import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 import pytest
 
@@ -273,6 +276,17 @@ def test_a_server_restarts_for_what_it_has_done_or_read_at_its_start(tmp_path):
         assert node.edit('read_file("notes.txt")', 'write_file("notes.txt", "")') == RESTARTED
         assert node.edit('} 3"', '} 4"') == SWAPPED
         assert node.call("greet") == "hi 4"
+
+
+@pytest.mark.slow
+def test_an_edit_restarts_a_server_that_has_ended(tmp_path):
+    with Watcher(tmp_path, 'cell Shop { face { signal f() } on f() { "v1" } }') as node:
+        children = Path(f"/proc/{node.process.pid}/task/{node.process.pid}/children")
+        os.kill(int(children.read_text()), signal.SIGKILL)
+        wait_until(lambda: not children.read_text(), "the watcher has seen its server end")
+        node.save("v1", "v2")
+        wait_until(lambda: node.log.count("listening on http") == 2, "a new server starts")
+        assert f"changed: {RESTARTED}" in node.log
 
 
 PROVED = """cell Stock {
