@@ -1,33 +1,54 @@
 """Compares two compiled versions of a program, to find an edit that is confined to methods."""
 
+from __future__ import annotations
+
+import json
 import re
 from collections.abc import Iterator, Mapping
-from inspect import CO_OPTIMIZED
-from types import CodeType
 from typing import NamedTuple
 
+from somart.core.base.data_files import frozen
 lazy from somart.core.model.program_spec import StageRow
 
 lazy from ..pipeline.program_store import CompiledProgram
 
-_METHOD = re.compile(r"^(    (?:async )?def (\w+)\(.*:\n)((?:        .*\n|\n)*)", re.MULTILINE)
-"""Matches a generated method. The groups are its signature, its name and its body."""
+_METHOD = re.compile(
+    r"^(?P<head>(?:    @.*\n)*    (?:async )?def (?P<name>\w+)\(.*:\n)(?:        .*\n|\n)*",
+    re.MULTILINE,
+)
+"""Matches a generated method. Its `head` has the decorators and the signature."""
+
+
+class NewMethod(NamedTuple):
+    """The new Python `text` of the method that began at `old_line` of the module `filename`."""
+
+    filename: str
+    old_line: int
+    added_lines: int
+    name: str
+    text: str
 
 
 class MethodEdit(NamedTuple):
-    """What a server needs to run the next version, as data that `marshal` can send.
+    """What a server needs to run the next version.
 
-    `functions` has the code of all functions in each changed module, since their lines may have
-    moved. Only those in `edited_names` behave differently. `lines`, `sources` and `stages` are the
-    changed entries of the source map, and `digest` is that of the new `CompiledProgram`.
+    `lines`, `sources` and `stages` are the changed entries of the source map, and `digest` is that
+    of the new `CompiledProgram`.
     """
 
-    functions: dict[str, list[CodeType]]
-    edited_names: set[str]
+    methods: list[NewMethod]
     lines: dict[str, list[tuple[int, str, int, int]]]
     sources: dict[str, str]
     stages: dict[str, list[StageRow]]
     digest: str
+
+    def encode(self) -> bytes:
+        return json.dumps(self).encode()
+
+    @classmethod
+    def decode(cls, message: bytes) -> MethodEdit:
+        methods, *others = frozen(json.loads(message))
+        return cls([NewMethod(*method) for method in methods], *others)
 
 
 def method_edit(old: CompiledProgram, new: CompiledProgram) -> MethodEdit | None:
@@ -35,25 +56,19 @@ def method_edit(old: CompiledProgram, new: CompiledProgram) -> MethodEdit | None
 
     Saving unchanged sources is no edit either, so that users can force a restart.
     """
-    if _outline(old) != _outline(new) or old.modules.sources == new.modules.sources:
-        return None
     before, after = old.modules, new.modules
-    functions: dict[str, list[CodeType]] = {}
-    edited_names: set[str] = set()
+    if _outline(old) != _outline(new) or before.sources == after.sources:
+        return None
+    methods: list[NewMethod] = []
     for filename, text in _changed(before.texts, after.texts).items():
-        if filename not in after.bytecode:  # plans, the schema or the catalogues
+        if not filename.endswith(".py"):  # plans, the schema or the catalogues
             return None
         old_text = before.texts[filename]
-        if _METHOD.sub(r"\1", old_text) != _METHOD.sub(r"\1", text):
+        if _METHOD.sub(r"\g<head>", old_text) != _METHOD.sub(r"\g<head>", text):
             return None
-        functions[filename] = list(_functions_in(after.bytecode[filename]))
-        methods = zip(_METHOD.finditer(old_text), _METHOD.finditer(text), strict=True)
-        edited_names.update(
-            method[2] for old_method, method in methods if old_method[3] != method[3]
-        )
+        methods += _new_methods(filename, old_text, text)
     return MethodEdit(
-        functions,
-        edited_names,
+        methods,
         _changed(before.lines, {name: [] for name in before.lines} | after.lines),
         _changed(before.sources, after.sources),
         _changed(before.stages, {name: [] for name in before.stages} | after.stages),
@@ -62,24 +77,17 @@ def method_edit(old: CompiledProgram, new: CompiledProgram) -> MethodEdit | None
 
 
 def _outline(program: CompiledProgram) -> object:
-    return (
-        list(program.modules.texts),
-        list(program.modules.sources),
-        program.promises,
-        program.static,
-    )
+    modules = program.modules
+    return list(modules.texts), list(modules.sources), program.promises, program.static
 
 
 def _changed[T](old: Mapping[str, T], new: Mapping[str, T]) -> dict[str, T]:
     return {name: value for name, value in new.items() if old.get(name) != value}
 
 
-def _functions_in(scope: CodeType) -> Iterator[CodeType]:
-    """Yield the outermost functions of a module or class. Each holds the code of its inner ones."""
-    for code in scope.co_consts:
-        if type(code) is not CodeType or code.co_name == "__annotate__":
-            continue
-        if code.co_flags & CO_OPTIMIZED:
-            yield code
-        else:
-            yield from _functions_in(code)
+def _new_methods(filename: str, old_text: str, text: str) -> Iterator[NewMethod]:
+    for old, new in zip(_METHOD.finditer(old_text), _METHOD.finditer(text), strict=True):
+        if old[0] != new[0]:
+            old_line = old_text.count("\n", 0, old.start()) + 1
+            added_lines = new[0].count("\n") - old[0].count("\n")
+            yield NewMethod(filename, old_line, added_lines, new["name"], new[0])

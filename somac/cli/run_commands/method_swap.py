@@ -4,15 +4,13 @@ The watcher sends a `MethodEdit` over the socket pair that it shares with the se
 applies it at a moment without calls, or declines, and is then replaced.
 """
 
-import marshal
 import socket
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
-from inspect import unwrap
-from operator import attrgetter
+from itertools import groupby
 from types import CodeType, FunctionType
 from typing import Any, cast
 
@@ -27,6 +25,7 @@ lazy from somart.core.http.servers.server import HttpServer
 lazy from somart.core.operations.site import Site
 
 from ..pipeline.proof_store import stored_proofs
+from .method_code import new_code_of
 from .method_edit import MethodEdit
 from .pinned_methods import pinned_methods
 
@@ -37,12 +36,10 @@ _REPLY_SECONDS = 5.0
 _SIZE_BYTES = 8
 _APPLIED, _DECLINED = b"y", b"n"
 
-type _Replacement = tuple[FunctionType, CodeType]
-
 
 def send_edit(channel: socket.socket, edit: MethodEdit) -> bool:
     """Return whether the server has applied an edit. If not, the channel is closed for good."""
-    message = marshal.dumps(tuple(edit))
+    message = edit.encode()
     with suppress(OSError):  # the server has ended, hangs, or takes no edits
         channel.settimeout(_REPLY_SECONDS)
         channel.sendall(len(message).to_bytes(_SIZE_BYTES) + message)
@@ -62,7 +59,7 @@ async def receive_edits(channel: socket.socket, site: Site, server: HttpServer) 
             message = channel.recv(size, socket.MSG_WAITALL) if size else b""
             if not message or len(message) < size:
                 return
-            is_applied = await swapper.apply(MethodEdit(*marshal.loads(message)))
+            is_applied = await swapper.apply(MethodEdit.decode(message))
             channel.sendall(_APPLIED if is_applied else _DECLINED)
 
 
@@ -83,12 +80,12 @@ class _MethodSwapper:
         """Apply the whole edit and return True, or change nothing."""
         if not (self._may_swap() and self._would_start_alike(edit)):
             return False
-        replacements = self._replacements(edit)
-        if replacements is None or not await self._wait_until_idle():
+        new_code = self._new_code(edit)
+        if new_code is None or not await self._wait_until_idle():
             return False
         # Nothing is awaited in between, so no call can see a part of the edit. The functions keep
         # their identity, so bound methods and the runtime's wrappers run the new code too.
-        for function, code in replacements:
+        for function, code in new_code.items():
             function.__code__ = code
         source_map = cast("Any", self._spec.source_map)  # its mappings are those of the compiler
         source_map.lines.update(edit.lines)
@@ -109,7 +106,7 @@ class _MethodSwapper:
     def _would_start_alike(self, edit: MethodEdit) -> bool:
         """Return whether a start would run the same code, with the same proofs and settings."""
         spec = self._spec
-        if not self._pinned.isdisjoint(edit.edited_names):
+        if any(method.name in self._pinned for method in edit.methods):
             return False
         if spec.proved_rules and stored_proofs(edit.digest) != spec.proofs:
             return False
@@ -119,20 +116,17 @@ class _MethodSwapper:
             return False
         return fresh.env_file == spec.env_file and fresh.setting_values == spec.setting_values
 
-    def _replacements(self, edit: MethodEdit) -> list[_Replacement] | None:
-        """Pair each function with its new code, or return None if one cannot take it."""
-        replacements = []
-        for filename, functions in edit.functions.items():
+    def _new_code(self, edit: MethodEdit) -> dict[FunctionType, CodeType] | None:
+        """Return the new code of each function, or None if one cannot take it."""
+        new_code: dict[FunctionType, CodeType] = {}
+        for filename, methods in groupby(edit.methods, lambda method: method.filename):
             module = sys.modules[f"{self._spec.package}.{filename.removesuffix('.py')}"]
-            for code in functions:
-                try:
-                    function = unwrap(attrgetter(code.co_qualname)(module))
-                except AttributeError:  # a lambda in a declaration
-                    return None
-                if _interface(function.__code__) != _interface(code):
-                    return None
-                replacements.append((function, code))
-        return replacements
+            if (of_module := new_code_of(module, list(methods))) is None:
+                return None
+            new_code |= of_module
+        if any(_interface(old.__code__) != _interface(new) for old, new in new_code.items()):
+            return None
+        return new_code
 
     async def _wait_until_idle(self) -> bool:
         """Return True at a moment without calls, or False if none comes soon."""
@@ -152,7 +146,7 @@ class _MethodSwapper:
 
 def _interface(code: CodeType) -> object:
     """Return what the function object and the started node assume about some code."""
-    return code.co_filename, code.co_flags, code.co_freevars, names_in_code(code) & SOUGHT_BUILTINS
+    return code.co_flags, code.co_freevars, names_in_code(code) & SOUGHT_BUILTINS
 
 
 def _tasks_under(task: trio.lowlevel.Task | None) -> Iterator[trio.lowlevel.Task]:

@@ -1,5 +1,7 @@
 """Server options, shared by `soma serve` and generated packages."""
 
+from __future__ import annotations
+
 import argparse
 import os
 import re

@@ -3,15 +3,18 @@
 import os
 import re
 import signal
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from inspect import iscode, isfunction, unwrap
 from pathlib import Path
 
 import pytest
 
 from somac.cli.pipeline.compile_pipeline import compile_program, read_runnable
+from somac.cli.run_commands.method_code import new_code_of
 from somac.cli.run_commands.method_edit import method_edit
 from somac.cli.run_commands.pinned_methods import pinned_methods
 from tests.support.commands import run_soma
@@ -379,7 +382,7 @@ def is_swappable(declared, old, new):
     path, program, pinned = declared
     assert DECLARED.count(old) == 1
     edit = method_edit(program, compiled(path, DECLARED.replace(old, new)))
-    return edit is not None and pinned.isdisjoint(edit.edited_names)
+    return edit is not None and pinned.isdisjoint(method.name for method in edit.methods)
 
 
 @pytest.mark.parametrize(
@@ -389,6 +392,30 @@ def is_swappable(declared, old, new):
 )
 def test_an_edit_of_a_body_can_be_swapped(declared, old, new):
     assert is_swappable(declared, old, new)
+
+
+def lines_in(code):
+    inner = [lines_in(constant) for constant in code.co_consts if iscode(constant)]
+    return code.co_qualname, code.co_firstlineno, {line for *_, line in code.co_lines()}, inner
+
+
+def test_swapped_methods_have_the_lines_of_a_new_compilation(tmp_path):
+    longer = DECLARED.replace('print("warming")', "print(1) print(2) print(3)")
+    longer = longer.replace('print("swept {n}")', 'print("swept {n}") print(n)')
+    old, new = (compiled(tmp_path / "app.cell", text) for text in (DECLARED, longer))
+    swapped, methods = old.spec(), method_edit(old, new).methods
+    assert sum(method.added_lines > 0 for method in methods) >= 2
+    for name in {method.filename for method in methods}:
+        module = sys.modules[f"{swapped.package}.{name.removesuffix('.py')}"]
+        new_code = new_code_of(module, [method for method in methods if method.filename == name])
+        for function, code in new_code.items():
+            function.__code__ = code
+
+    def lines_of(spec):
+        members = [*cell.soma_members().values() for cell in spec.all_cells]
+        return [lines_in(unwrap(member).__code__) for member in members if isfunction(member)]
+
+    assert lines_of(swapped) == lines_of(new.spec())
 
 
 OTHER_EDITS = {
