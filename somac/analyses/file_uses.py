@@ -1,7 +1,6 @@
 """Finds the expressions that read the content of streamed files (design/files.md)."""
 
 from collections.abc import Iterator
-from functools import cached_property
 
 from ..flow import texts
 from ..flow.origins import OriginFinder, Role
@@ -10,7 +9,7 @@ from ..flow.terms import Except, Origin, Part, Step, Term
 from ..flow.typed_paths import types_at
 from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import Effect, builtins_marked
-from ..frontend.program import Program, per_program
+from ..frontend.program import Program, per_program, tracked
 from ..resolve.annotations.wire_options import holds_streamed_files, streams_files
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import effects_of
@@ -34,7 +33,7 @@ class FileUses:
     """The uses of files in a program. It has none unless it streams them."""
 
     def __init__(self, program: Program) -> None:
-        self._program = program
+        self._program, self.analyses = program, program.analyses
         self._is_streaming = streams_files(program)
         self._effects = effects_of(program)
         self._resolution = self._effects.resolution
@@ -54,7 +53,8 @@ class FileUses:
             return True
         return not static.is_response and any(map(self._has_file, inner_types(static)))
 
-    @cached_property
+    @property
+    @per_program
     def _types_with_files(self) -> set[str]:
         names = (*self._program.records, *self._program.sums)
         return {name for name in names if holds_streamed_files(self._program, n.TypeRef(name))}
@@ -95,12 +95,14 @@ class FileUses:
             nodes = (origin.mark.node for origin in self._in_result(body, is_certain=True))
             yield from filter(self._is_content, nodes)
 
-    @cached_property
+    @property
+    @per_program
     def _near_files(self) -> set[int]:
         """The ids of the roots of the bodies that may get a file."""
         graph = self._effects.graph
         return {id(body.root) for body in graph.reaching(filter(self._gets_file, graph.bodies))}
 
+    @tracked
     def _gets_file(self, body: Body) -> bool:
         types = infer(self._program)
         return any(map(self.holds_file, self._resolution.nodes(body))) or any(
@@ -127,7 +129,8 @@ class FileUses:
             if not (is_certain and any(isinstance(step, str | Except) for step in origin.path))
         ]
 
-    @cached_property
+    @property
+    @per_program
     def _finder(self) -> OriginFinder:
         return OriginFinder(self._role, further_operands=self._response_body)
 
@@ -157,7 +160,8 @@ class FileUses:
         is_opaque = static.kind == "Bytes" or has_untyped_part(static)
         return is_opaque or any(map(self._may_hide_file, inner_types(static)))
 
-    @cached_property
+    @property
+    @per_program
     def _file_jobs(self) -> set[bool]:
         """For each job, whether it returns a file, which `job_status` then has as its `result`."""
         jobs = (
@@ -237,7 +241,8 @@ class FileUses:
         is_named = not isinstance(node, n.Method) or self.is_file(node.target)
         return is_named and self.may_be_content(body, node)
 
-    @cached_property
+    @property
+    @per_program
     def waiting_reads(self) -> set[int]:
         """The ids of the reads that wait for their chunks, instead of restarting their handler.
 

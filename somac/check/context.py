@@ -1,6 +1,6 @@
 """State shared by the passes: the program, manifest and cached traversals."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 
 from somart.core.base.lazy_dataclass import Frozen
@@ -8,7 +8,14 @@ from somart.core.base.lazy_dataclass import Frozen
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
 from ..frontend.diagnostics import Diagnostic, Severity, severity_of
-from ..frontend.program import Program, handlers_of, sections, slots_of
+from ..frontend.program import (
+    Program,
+    handlers_of,
+    per_program,
+    sections,
+    slots_of,
+    tracked,
+)
 from ..manifest import Manifest
 from ..resolve.code.bodies import Body
 from ..resolve.code.call_syntax import calls
@@ -21,9 +28,14 @@ class CheckContext(Frozen):
     """The inputs and caches of one checker run."""
 
     program: Program
-    manifest: Manifest
+    given_manifest: Manifest | None
     warns: bool = True
     """False if only errors are shown, so that a pass can skip costly advice."""
+
+    @property
+    def manifest(self) -> Manifest:
+        assert self.given_manifest is not None, "`findings_in` keeps results without their manifest"
+        return self.given_manifest
 
     @cached_property
     def resolution(self) -> Resolution:
@@ -47,23 +59,12 @@ class CheckContext(Frozen):
 
     def written_builtins(self, body: Body) -> list[n.Call]:
         """Return the calls of builtins that are written in `body`, and not expanded into it."""
-        if id(body.root) not in self._written_builtins:
-            self._written_builtins[id(body.root)] = [
-                node
-                for node in calls(self.resolution.nodes(body))
-                if node.span.source.text.startswith(node.name, node.site.start)
-                and self.resolution.builtin(body, node)
-            ]
-        return self._written_builtins[id(body.root)]
-
-    @cached_property
-    def _written_builtins(self) -> dict[int, list[n.Call]]:
-        return {}
+        return _written_builtins(self.program, body)
 
     @cached_property
     def handler_names(self) -> frozenset[str]:
         """The handler names of all cells, including interior cells."""
-        return frozenset(*handlers_of(cell) for cell in self.program.all_cells)
+        return _handler_names(self.program)
 
     @cached_property
     def machines(self) -> tuple[n.Machine, ...]:
@@ -73,20 +74,11 @@ class CheckContext(Frozen):
     @cached_property
     def slot_names(self) -> frozenset[str]:
         """The slot names of all cells, including interior cells."""
-        return frozenset(*slots_of(cell) for cell in self.program.all_cells)
+        return _slot_names(self.program)
 
     def parents(self, body: Body) -> dict[int, n.Node]:
-        """Return the parent of each node in `body`, by the node's id. The result is cached."""
-        if id(body.root) not in self._parents:
-            nodes = self.resolution.nodes(body)
-            self._parents[id(body.root)] = {
-                id(child): node for node in nodes for child in children(node)
-            }
-        return self._parents[id(body.root)]
-
-    @cached_property
-    def _parents(self) -> dict[int, dict[int, n.Node]]:
-        return {}
+        """Return the parent of each node in `body`, by the node's id."""
+        return _parents(self.program, body)
 
     def ancestors(self, body: Body, node: n.Node) -> Iterator[n.Node]:
         """Yield the nodes around `node`, from the innermost."""
@@ -95,8 +87,57 @@ class CheckContext(Frozen):
             yield (node := parent)
 
     def nodes(self, root: n.Node) -> tuple[n.Node, ...]:
-        """Return all nodes under `root`. The result is cached."""
+        """Return all nodes under `root`."""
         return self.resolution.written(root)
+
+
+@tracked
+def _written_builtins(program: Program, body: Body) -> list[n.Call]:
+    resolution = resolve(program)
+    return [
+        node
+        for node in calls(resolution.nodes(body))
+        if node.span.source.text.startswith(node.name, node.site.start)
+        and resolution.builtin(body, node)
+    ]
+
+
+@per_program
+def _handler_names(program: Program) -> frozenset[str]:
+    return frozenset(*handlers_of(cell) for cell in program.all_cells)
+
+
+@per_program
+def _slot_names(program: Program) -> frozenset[str]:
+    return frozenset(*slots_of(cell) for cell in program.all_cells)
+
+
+@tracked
+def _parents(program: Program, body: Body) -> dict[int, n.Node]:
+    return {id(child): node for node in resolve(program).nodes(body) for child in children(node)}
+
+
+BodyCheck = Callable[[CheckContext, Body], Iterable[Diagnostic]]
+
+
+def findings_in(
+    context: CheckContext, *checks: BodyCheck, in_tests: bool = True
+) -> Iterator[Diagnostic]:
+    """Run some checks on each body, unless it has passed them and no edit has concerned them."""
+    for body in context.bodies:
+        if in_tests or not body.is_test:
+            yield from _findings(context.program, body, context.warns, checks)
+
+
+@tracked
+def _findings(
+    program: Program, body: Body, warns: bool, checks: tuple[BodyCheck, ...]
+) -> list[Diagnostic]:
+    body.root.span.source.note_read()  # a check may look at the text around a node
+    context = CheckContext(program, None, warns)
+    if findings := [*check(context, body) for check in checks]:
+        program.analyses.drop_at_each_edit()
+    return findings
 
 
 def error(code: str, kind: str, message: str, node: n.Node, fix: str, **more: str) -> Diagnostic:

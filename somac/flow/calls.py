@@ -16,7 +16,7 @@ from ..frontend.declarations.settings import setting_read
 from ..frontend.program import Program
 from ..resolve.code.bodies import Body
 from ..resolve.code.effects import Operation, effects_of
-from ..resolve.code.jobs import job_calls
+from ..resolve.code.jobs import jobs_in
 from ..resolve.code.page_parts import only_draws
 from ..resolve.code.string_tables import table_entries
 from . import values as v
@@ -273,7 +273,7 @@ class _Operations:
     def builtin(self, node: n.Call) -> Value:
         if setting := setting_read(node):
             return v.apply(SETTING, v.string(setting))
-        if table_entries(self._program, node):
+        if table_entries(node):
             return v.apply("a table")
         args, tests = self._values(node.args), []
         if isinstance(node, n.Merge):
@@ -298,7 +298,7 @@ class _Operations:
     def later(self, node: n.Later) -> None:
         args = self._values(node.args)
         self._outcome(node, "later", args)
-        for job in job_calls(self._program):
+        for job in jobs_in(self._program, self._code.body):
             if job.node is node and job.callee and not job.cancels:
                 result = self._code.run_job(job.callee, args)
                 for callback in filter(None, (job.done, job.failed)):

@@ -266,7 +266,7 @@ class Evaluator:
         match node:
             case n.Block(statements):
                 return self._block(statements)
-            case n.ExprStmt(value) if wait := _waits(self._program).get(node.span):
+            case n.ExprStmt(value) if wait := _wait_at(self._program, node.span):
                 return self._wait(wait, value)
             case n.ExprStmt(value):
                 return self.value(value)
@@ -530,6 +530,10 @@ class Evaluator:
         for at, var in enumerate(carried):
             value, depth = self._frame.variables[var]
             self._frame.variables[var] = v.like(v.apply(f"variable {at}", loop), value), depth
+
+
+def _wait_at(program: Program, span: Span) -> n.Step | None:
+    return _waits(program).get(span) if program.is_in_workflow(span) else None
 
 
 @per_program

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import cache, partial
+from functools import partial
 from typing import Final
 
 from ..frontend import nodes as n
@@ -58,6 +58,7 @@ class TermEvaluator(Evaluator):
         self._of_nodes: dict[int, list[Term]] = {}
         self._of_values: dict[Value, Term] = {}
         self._arguments: dict[Term, list[Term]] = {}
+        self._loaded: dict[Term, tuple[object, Term]] = {}
         self._evaluated: list[Term] = []
         self.indirect_calls: list[tuple[Term, Term]] = []
         self.variables: defaultdict[Var, t.Choice] = defaultdict(lambda: t.Choice([]))
@@ -136,7 +137,7 @@ class TermEvaluator(Evaluator):
 
     def _lambda(self, node: n.Lambda) -> Value:
         function = t.Function([], OWN)
-        parameter = t.Parameter(t.Shared(cache(partial(self._arguments_of, function))))
+        parameter = t.Parameter(t.Shared(partial(self._arguments_of, function)))
         function.parameters = [parameter]
         self.variables[self._frame.scopes.variables[id(node)]].options.append(parameter)
         function.result = self.term_of(self.function(node)(value_of(parameter)))
@@ -144,9 +145,13 @@ class TermEvaluator(Evaluator):
         return value_of(function)
 
     def _arguments_of(self, function: t.Function) -> Term:
-        calls = dict.fromkeys((*self.indirect_calls, *self._all_indirect_calls()))
-        indirect = (t.IndirectArgument(given, callee, function) for callee, given in calls)
-        return t.Choice([*self._arguments[function], *indirect])
+        """Return the same term for as long as the program has the same indirect calls."""
+        of_program = self._all_indirect_calls()
+        if function not in self._loaded or self._loaded[function][0] is not of_program:
+            calls = dict.fromkeys((*self.indirect_calls, *of_program))
+            indirect = (t.IndirectArgument(given, callee, function) for callee, given in calls)
+            self._loaded[function] = of_program, t.Choice([*self._arguments[function], *indirect])
+        return self._loaded[function][1]
 
     def _assign(self, node: n.Assign) -> None:
         """Translate each new value at once, as a long chain of them would overflow the stack."""

@@ -5,7 +5,8 @@ A body is evaluated when a query first reaches it, and at most once.
 
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from functools import cache, cached_property, partial
+from dataclasses import dataclass, field
+from functools import partial
 
 from somart.core.model.http_options import STREAM_OPTIONS
 
@@ -13,7 +14,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import children
 from ..frontend.catalogue.builtins import Builtin, Effect
 from ..frontend.declarations.settings import setting_read
-from ..frontend.program import Program, per_program, sections
+from ..frontend.program import Program, per_program, sections, tracked
 from ..resolve.access.rights import client_handlers
 from ..resolve.annotations.routes import is_redraw_handler
 from ..resolve.code.bodies import Body
@@ -50,15 +51,21 @@ def is_entity_id(mark: t.Marked) -> bool:
     return mark.body.handler is None and mark.node == n.Name("_id")
 
 
+@dataclass(frozen=True)
+class _Store:
+    key: Hashable
+    load: Callable[[], Term] = field(compare=False)
+
+
 class TermGraph:
     """The terms of one program. Its tests count only as callers of generic handlers."""
 
     def __init__(self, program: Program) -> None:
-        self.program = program
+        self.program, self.analyses = program, program.analyses
         self.effects = effects_of(program)
         self.bodies = [body for body in self.effects.graph.bodies if not _is_test(body)]
-        self._evaluations: dict[int, tuple[TermEvaluator, t.Function]] = {}
-        self._stores: dict[Hashable, Term] = {}
+        # A sequential reading is evaluated while it loads, when only its workflows have types.
+        self._is_sequential = any(sections(cell, n.Workflow) for cell in program.all_cells)
 
     def term(self, body: Body, node: n.Node) -> Term:
         """Return the term of an expression in a body."""
@@ -72,33 +79,28 @@ class TermGraph:
         """Return the parameters and the result of a body."""
         return self._evaluation(body)[1]
 
+    @tracked
     def _evaluation(self, body: Body) -> tuple[TermEvaluator, t.Function]:
-        if id(body.root) not in self._evaluations:
-            operations = partial(_Operations, self)
-            code = TermEvaluator(self.types, operations, self.function, self._indirect_calls)
-            parameters = [
-                t.Parameter(t.Shared(cache(partial(self._arguments, body, at))), _default(body, at))
-                for at in range(len(body.params))
-            ]
-            self._evaluations[id(body.root)] = code, code.evaluate(body, parameters)
-        return self._evaluations[id(body.root)]
+        operations = partial(_Operations, self)
+        code = TermEvaluator(self.types, operations, self.function, self._indirect_calls)
+        parameters = [
+            t.Parameter(t.Shared(partial(self._arguments, body, at)), _default(body, at))
+            for at in range(len(body.params))
+        ]
+        return code, code.evaluate(body, parameters)
 
-    @cached_property
+    @property
     def types(self) -> ProgramTypes:
-        """A sequential reading is evaluated while it loads, when only its workflows have types."""
-        is_sequential = any(sections(cell, n.Workflow) for cell in self.program.all_cells)
-        return infer_workflows(self.program) if is_sequential else infer(self.program)
+        return infer_workflows(self.program) if self._is_sequential else infer(self.program)
 
+    @per_program
     def _indirect_calls(self) -> list[tuple[Term, Term]]:
-        callers = self._indirect_callers
+        callers = (body for body in self.bodies if self.effects.own(body, Effect.INDIRECT_CALL))
         return [*self._evaluation(body)[0].indirect_calls for body in callers]
-
-    @cached_property
-    def _indirect_callers(self) -> list[Body]:
-        return [body for body in self.bodies if self.effects.own(body, Effect.INDIRECT_CALL)]
 
     # --- Parameters -------------------------------------------------------------------------------
 
+    @tracked
     def _arguments(self, body: Body, position: int) -> Term:
         """Return all that clients, callers and jobs pass for a parameter."""
         if body.handler is None:
@@ -106,7 +108,7 @@ class TermGraph:
             return self.stored(Effect.TRANSITION, self._entity_ids) if is_id else OWN
         options = list(self._client_input(body, body.handler, position))
         calls = [(x.caller, x.node, x.args) for x in self.effects.graph.callers(body)]
-        for job in self._jobs[id(body.root)]:
+        for job in self._jobs_for(body):
             if job.callee and job.callee.root is not body.root and position == len(job.node.args):
                 options.append(t.Marked(self._outcome(job, job.callee, body), job.caller, job.node))
             else:
@@ -122,7 +124,7 @@ class TermGraph:
         return t.Choice(options)
 
     def _client_input(self, body: Body, handler: n.Handler, position: int) -> Iterator[Term]:
-        if id(body.root) not in self._entries:
+        if id(body.root) not in self._entries():
             return
         has_clients = is_served(self.program, handler) or is_redraw_handler(self.program, handler)
         provider = Provider.CLIENT if has_clients else Provider.COMMAND_LINE
@@ -141,11 +143,15 @@ class TermGraph:
         error = t.Derived(t.QUOTING, [*args, result, t.ERROR])
         return t.Marked(error, callee, callee.handler or callee.root)
 
-    @cached_property
+    @per_program
     def _entries(self) -> set[int]:
         return {id(body.root) for body in client_handlers(self.program)}
 
-    @cached_property
+    @tracked
+    def _jobs_for(self, body: Body) -> Sequence[JobCall]:
+        return self._jobs().get(id(body.root), ())
+
+    @per_program
     def _jobs(self) -> defaultdict[int, list[JobCall]]:
         """The calls that enqueue each job handler or lead to each callback."""
         jobs: defaultdict[int, list[JobCall]] = defaultdict(list)
@@ -159,9 +165,15 @@ class TermGraph:
 
     def stored(self, key: Hashable, load: Callable[[], Term]) -> Term:
         """Return the one term of a store, which is loaded when a query reaches it."""
-        if key not in self._stores:
-            self._stores[key] = t.Shared(cache(load))
-        return self._stores[key]
+        return self._shared(_Store(key, load))
+
+    @tracked
+    def _shared(self, store: _Store) -> Term:
+        return t.Shared(partial(self._loaded, store))
+
+    @tracked
+    def _loaded(self, store: _Store) -> Term:
+        return store.load()
 
     def rows(self, slot: n.Slot, key_start: str) -> Term:
         """Return all that the program writes to a slot, under keys that may start like this."""

@@ -54,7 +54,7 @@ def _last_to_first(node: Node) -> Sequence[Node]:
         value = getattr(node, name)
         if isinstance(value, Node):
             found.append(value)
-        elif type(value) is tuple:
+        elif isinstance(value, tuple):
             _gather(value, found)
     cached = tuple(reversed(found))
     object.__setattr__(node, "cached_children", cached)
@@ -103,7 +103,9 @@ def rewrite[N: Node](root: N, change: Callable[[Node], Node], nodes: Sequence[No
     changed: dict[int, Node] = {}
 
     def updated(value: Any) -> Any:
-        return tuple(map(updated, value)) if type(value) is tuple else changed.get(id(value), value)
+        if isinstance(value, tuple):
+            return tuple(map(updated, value))
+        return changed.get(id(value), value)
 
     changed_ids = changed.keys()
     for node in reversed(nodes or list(walk(root))):

@@ -18,8 +18,9 @@ from .source import NOWHERE, Span
 
 
 class Node(Frozen):
-    # `ast_walk`, `program.sections` and the planner set these, since they search a tree many times.
-    cached_children = cached_nodes = cached_sections = cached_text = cast("Any", None)
+    # Each is set by a function that would otherwise search the same tree many times.
+    cached_children = cached_nodes = cached_sections = cast("Any", None)
+    cached_text = cached_table = cast("Any", None)
 
     span: Span = field(default=NOWHERE, kw_only=True, compare=False, repr=False)
 

@@ -1,6 +1,7 @@
 """Source files and spans."""
 
 from bisect import bisect_right
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from itertools import accumulate
 
@@ -12,6 +13,8 @@ class Source:
     path: str  # as the user wrote it, or relative to the importing file
     text: str
     line_starts: tuple[int, ...] = field(init=False, repr=False)
+    note_read: Callable[[], None] = field(default=lambda: None, repr=False)
+    """Makes the running analysis of a kept program depend on this text, as on a line number."""
 
     def __post_init__(self) -> None:
         lengths = [len(line) + 1 for line in self.text.split("\n")]
@@ -19,6 +22,7 @@ class Source:
 
     def position(self, offset: int) -> tuple[int, int]:
         """Return the 1-based line and column of an offset."""
+        self.note_read()
         line = bisect_right(self.line_starts, offset)
         return line, offset - self.line_starts[line - 1] + 1
 

@@ -1,12 +1,14 @@
 """The documents that are open in the editor, and their analyses."""
 
 from collections.abc import Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from ..check.passes import Checker
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
+from ..kept_program import KeptProgram
 from ..load import LoadResult, load_text
 from ..manifest import load_manifest
 from .indexer import build_symbol_index
@@ -79,7 +81,7 @@ def _in_broken_project(
 
 def _view(path: str, text: str, importer: Program) -> DocumentAnalysis:
     source = next(source for source in importer.sources if source.path == path)
-    view = replace(importer, source=source, analyses={})
+    view = replace(importer, source=source)
     return DocumentAnalysis(text, (), view, importer=importer)
 
 
@@ -96,7 +98,9 @@ def check_module(
 class DocumentCheck:
     """The check of one version of a document. Its phases are loading, `early` and `complete`."""
 
-    def __init__(self, path: str, text: str, unsaved: Mapping[Path, str]) -> None:
+    def __init__(
+        self, path: str, text: str, unsaved: Mapping[Path, str], kept: KeptProgram | None = None
+    ) -> None:
         self._loaded = _load(path, text, unsaved)
         self._checker: Checker | None = None
         self._manifest_errors: list[Diagnostic] = []
@@ -105,6 +109,11 @@ class DocumentCheck:
             module = ModuleCheck(path, program, map(str, project_files(path)), unsaved)
             self._loaded = replace(self._loaded, diagnostics=module.errors)
         elif program is not None:
+            program = kept.updated(program) if kept else program
+            if self._loaded.importer is None:
+                self._loaded = replace(self._loaded, program=program)
+            else:
+                self._loaded = _view(path, text, program)
             manifest, diagnostics = load_manifest(program.source.path)
             self._checker = Checker(program, manifest)
             self._manifest_errors = [d for d in diagnostics if d.severity is Severity.ERROR]
@@ -128,7 +137,8 @@ class DocumentCheck:
             own = tuple(d for d in diagnostics if d.span is not None and d.span.source is source)
         else:
             own = (*self._manifest_errors, *loaded.diagnostics, *diagnostics)
-        return replace(loaded, diagnostics=own)
+        # The spans of a kept program move with the next edit, but these describe this text.
+        return replace(loaded, diagnostics=tuple(replace(d, span=copy(d.span)) for d in own))
 
 
 @dataclass
@@ -137,7 +147,7 @@ class Document:
 
     `newest` is its latest analysis and `understood` the latest one that parsed. Both are kept
     because a document rarely parses while the user is typing. They serve navigation, and the
-    server does not check them. `checked` is the latest complete check, on a program of its own.
+    server does not check them. `checked` is the latest complete check, on the `kept` program.
     """
 
     path: str
@@ -145,6 +155,7 @@ class Document:
     newest: DocumentAnalysis | None = None
     understood: DocumentAnalysis | None = None
     checked: DocumentAnalysis | None = None
+    kept: KeptProgram = field(default_factory=KeptProgram)
     slow_diagnostics: SlowDiagnostics = field(default_factory=SlowDiagnostics)
     shown: SlowDiagnostics = field(default_factory=SlowDiagnostics)
     """What the latest check of the whole program has published."""

@@ -130,7 +130,7 @@ class SomaServer(LanguageServer):
         try:
             if (of_module := await self._check_module(document, source)) is not None:
                 publish(of_module)
-            load = partial(DocumentCheck, source.path, source.text, self.unsaved())
+            load = partial(DocumentCheck, source.path, source.text, self.unsaved(), document.kept)
             check = await _run(self.check_thread, load)
             early = await _run(self.check_thread, check.early)
             document.note_program(early)
@@ -391,6 +391,8 @@ async def on_code_action(ls: SomaServer, params: lsp.CodeActionParams) -> list[l
     analysis = await ls.checked(uri)
     if analysis is None:
         return []
+    # A kept program serves one thread.
+    fixes = await _run(ls.check_thread, lambda: list(code_actions.quick_fixes(analysis)))
     source = Source(path, analysis.text)
     first, last = params.range.start.line + 1, params.range.end.line + 1
     return [
@@ -399,7 +401,7 @@ async def on_code_action(ls: SomaServer, params: lsp.CodeActionParams) -> list[l
             kind=lsp.CodeActionKind.QuickFix,
             edit=lsp.WorkspaceEdit(changes={uri: ls.edits(source, repair.edits)}),
         )
-        for repair, line in code_actions.quick_fixes(analysis)
+        for repair, line in fixes
         if first <= line <= last
     ]
 

@@ -1,7 +1,6 @@
 """What the planner needs to know about code: what it calls, and whether it only reads."""
 
 from collections.abc import Iterator
-from functools import cached_property
 from typing import NamedTuple
 
 from ..frontend import nodes as n
@@ -9,7 +8,7 @@ from ..frontend.ast_walk import children, walk
 from ..frontend.catalogue.builtins import Effect
 from ..frontend.catalogue.slot_operations import OPERATIONS
 from ..frontend.declarations.backfills import WRITES, slot_operation
-from ..frontend.program import Program
+from ..frontend.program import Program, per_program, tracked
 from ..frontend.syntax.printer import expr_text
 from ..resolve.access.policies import bypasses, restricting
 from ..resolve.access.rights import rights_of
@@ -46,17 +45,25 @@ def text_of(node: n.Node) -> str:
     return text
 
 
+@per_program
+def code_of(program: Program) -> Code:
+    return Code(program)
+
+
+@per_program
+def _summaries_so_far(_program: Program) -> dict[int, Effect]:
+    """A lambda may call the handler that has it, which then gets an unfinished summary."""
+    return {}
+
+
 class Code:
     """The analyses of one program, and questions that combine them."""
 
     def __init__(self, program: Program) -> None:
-        self.program = program
+        self.program, self.analyses = program, program.analyses
         self.effects = effects_of(program)
         self.graph, self.resolution = self.effects.graph, self.effects.resolution
         self.types = infer(program)
-        self._summaries: dict[int, Effect] = {}
-        self._replaced: dict[int, set[tuple[str, str]]] = {}
-        self._spread: dict[int, list[tuple[str, str]]] = {}
 
     def source(self, body: Body, node: n.Node) -> Source | None:
         """Return the slot whose rows `node` lists, if it does."""
@@ -104,15 +111,10 @@ class Code:
         is_plain = not self.effects.summary(callee) & Effect.COMMIT
         return (callee, args) if is_plain and id(callee.root) not in self.recursive else (None, ())
 
-    @cached_property
+    @property
     def recursive(self) -> set[int]:
         """The ids of the roots of the bodies that may call themselves."""
-        return {
-            id(body.root)
-            for group in self.graph.components()
-            for body in group
-            if len(group) > 1 or any(one.root is body.root for one in self.graph.callees(body))
-        }
+        return self.graph.recursive()
 
     def variable(self, body: Body, node: n.Node) -> Var | None:
         return self.resolution.scopes(body).var(node)
@@ -132,18 +134,18 @@ class Code:
         found = self.definition(body, self.resolution.scopes(body).var(node))
         return found if isinstance(found, n.Lambda) else None
 
+    @tracked
     def replaced_fields(self, body: Body) -> set[tuple[str, str]]:
         """Return each record and field that a spread may replace in a call that runs `body`.
 
         The result of a spread keeps the record's type, but nothing validates its constraints.
         """
-        if id(body.root) not in self._replaced:
-            bodies = self.graph.reachable(self.graph.reaching([body]))
-            for other in bodies:
-                if id(other.root) not in self._spread:
-                    self._spread[id(other.root)] = list(self._spreads(other))
-            self._replaced[id(body.root)] = {*self._spread[id(one.root)] for one in bodies}
-        return self._replaced[id(body.root)]
+        bodies = self.graph.reachable(self.graph.reaching([body]))
+        return {*self._spread_fields(one) for one in bodies}
+
+    @tracked
+    def _spread_fields(self, body: Body) -> set[tuple[str, str]]:
+        return set(self._spreads(body))
 
     def _spreads(self, body: Body) -> Iterator[tuple[str, str]]:
         for node in self.resolution.nodes(body):
@@ -178,14 +180,16 @@ class Code:
         is_recursive = id(body.root) in self.recursive and self.graph.returns(body, node)
         return self.effects_in(body, node) in Effect.REPEATABLE and not is_recursive
 
+    @tracked
     def _summary(self, body: Body) -> Effect:
-        if id(body.root) not in self._summaries:
-            found = self._summaries[id(body.root)] = self.effects.summary(body)
+        known = _summaries_so_far(self.program)
+        if id(body.root) not in known:
+            found = known[id(body.root)] = self.effects.summary(body)
             found &= Effect.IMPURE & ~Effect.BACKFILL
             for operation, _ in self.effects.reached(body, Effect.INDIRECT_CALL | Effect.BACKFILL):
                 found |= self._resolved(operation)
-            self._summaries[id(body.root)] = found
-        return self._summaries[id(body.root)]
+            known[id(body.root)] = found
+        return known[id(body.root)]
 
     def _resolved(self, operation: Operation) -> Effect:
         """Return the effects of an operation, with those of a known lambda for its call."""

@@ -37,12 +37,12 @@ from .amounts import ONE, ZERO, Amount, Amounts, Arguments, Bound, Symbol, capac
 from .code import Code, text_of
 from .columns import Term, inlined_terms, is_spread
 from .conditions import Condition, operands_of, parts_of
+from .data_flow import data_flow
 from .descriptions import Extent, column_text, extent_of, full_extent, selection_text
 from .pipelines import Instance, Pipeline, Run
 from .policy_filters import PolicyFilter
 from .program_plans import Case, ProgramPlans
 from .scan_advice import scan_advice
-from .stages import Demand
 from .termination import FOR, WHILE, open_repetitions
 from .verdicts import Cause, Cost, Growth
 from .workflow_loops import is_single_round
@@ -268,8 +268,7 @@ class _CallCost:
     def result(self) -> Amount | None:
         if self._code.types.result(self._body).kind not in ("List", "Int"):
             return None
-        flow = self._costs.plans.pipelines.demands(self._body, Demand.ALL).flow
-        results = flow.results[id(self._body.root)]
+        results = data_flow(self._code, self._body).results[id(self._body.root)]
         return largest(map(self.amounts.of, results)) if results else None
 
     def of(self, node: n.Node | None) -> Cost:

@@ -7,12 +7,30 @@ from functools import cached_property
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.catalogue.builtins import Effect
+from ..frontend.program import tracked
 from ..resolve.access.tenant_scopes import scope_calls
 from ..resolve.code.bodies import Body
 from ..resolve.code.scopes import Var
 from .code import Code
 
 Write = n.Let | n.Assign
+
+
+@tracked
+def data_flow(code: Code, body: Body) -> DataFlow:
+    return DataFlow(code, body)
+
+
+@tracked
+def _changes(code: Code, body: Body) -> list[int]:
+    """Return the positions among a body's `nodes` at which the result of a query may change."""
+    harmless = Effect.REPEATABLE | Effect.RANDOM | Effect.NEXT_ID | Effect.PRINT
+    scopes = set(map(id, scope_calls(code.program, body)))
+    return [
+        at
+        for at, node in enumerate(data_flow(code, body).nodes)
+        if id(node) in scopes or code.effects_at(body, node) not in harmless
+    ]
 
 
 class DataFlow:
@@ -102,15 +120,8 @@ class DataFlow:
         start = -1 if var.origin == "param" else self._position[id(self.writes[var][0])]
         end = self._position[id([use, *self.repeaters(var, use)][-1])]
         is_caught = any(isinstance(one, n.Try) for one in self.enclosing(var, use))
-        return not is_caught and not any(start < at < end for at in self._changes)
-
-    @cached_property
-    def _changes(self) -> list[int]:
-        harmless = Effect.REPEATABLE | Effect.RANDOM | Effect.NEXT_ID
-        harmless |= Effect.PRINT
-        effects = (self._code.effects_at(self._body, node) for node in self.nodes)
-        scopes = [self._position[id(x)] for x in scope_calls(self._code.program, self._body)]
-        return [at for at, found in enumerate(effects) if found not in harmless] + scopes
+        changes = _changes(self._code, self._body)
+        return not is_caught and not any(start < at < end for at in changes)
 
     def reaching(self, var: Var, use: n.Node) -> list[Write | None]:
         """Return the writes whose value a use may see. None is the argument of a parameter."""

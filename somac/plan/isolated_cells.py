@@ -2,7 +2,7 @@
 
 from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import Effect
-from ..frontend.program import Program, is_computed, per_program
+from ..frontend.program import Program, per_program
 from ..resolve.code.effects import effects_of
 from .program_plans import ProgramPlans, plans_of
 
@@ -27,7 +27,7 @@ def isolated_cells(program: Program) -> set[int]:
 
 def plans_for(program: Program, cell: n.Cell) -> ProgramPlans:
     """Return plans that equal the program's for the slots and the code of one cell."""
-    if is_computed(plans_of, program) or id(cell) not in isolated_cells(program):
+    if plans_of in program.analyses.results or id(cell) not in isolated_cells(program):
         return plans_of(program)
     plans = _own_plans(program)
     if id(cell) not in plans:

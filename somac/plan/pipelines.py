@@ -24,15 +24,15 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.base.limits import QUERY_ALTERNATIVES, QUERY_HELPER_COPIES
 from ..frontend.catalogue.builtins import ROW_STREAMS, TEXT_SEARCH, Effect
-from ..frontend.program import Program, per_program
+from ..frontend.program import Program, per_program, tracked
 from ..resolve.annotations.scale_settings import BOUNDED
 from ..resolve.code.bodies import Body
 from ..resolve.code.scopes import Var
 from ..resolve.data_flow.each_sources import EachSources
-from .code import Args, Code, Source
+from .code import Args, Code, Source, code_of
 from .columns import ColumnFinder, Path, Term
 from .conditions import conjuncts, parts_of
-from .data_flow import DataFlow
+from .data_flow import data_flow
 from .joins import may_fail
 from .policy_filters import PolicyFilter, policy_filters
 from .rankings import RankingReader
@@ -107,18 +107,14 @@ class Instance:
 @per_program
 def pipelines_of(program: Program) -> ProgramPipelines:
     """Return the program's pipelines."""
-    return ProgramPipelines(Code(program))
+    return ProgramPipelines(code_of(program))
 
 
 class ProgramPipelines:
     """The instances of a program's bodies."""
 
     def __init__(self, code: Code) -> None:
-        self.code = code
-        self.copies = 0
-        self._instances: dict[int, Instance] = {}
-        self._demands: dict[tuple[int, Demand], _Demands] = {}
-        self._policy_filters: dict[int, tuple[PolicyFilter, ...]] = {}
+        self.code, self.analyses = code, code.analyses
         reads = code.effects.in_bodies(code.graph.bodies, Effect.READ_SLOT | Effect.BACKFILL)
         listing = (one.body for one in reads if code.source(one.body, one.node))
         self.listing = {id(body.root) for body in code.graph.reaching(listing)}
@@ -131,18 +127,26 @@ class ProgramPipelines:
         self.with_indexed_alternatives = self.bounded | {id(body.root) for body in downloads}
         """Those that need an index for each alternative of a policy. A download runs no race."""
 
+    @tracked
     def of(self, body: Body) -> Instance:
         """Return the instance that takes and returns ordinary values."""
-        if id(body.root) not in self._instances:
-            instance = self._instances[id(body.root)] = Instance(body)
-            if id(body.root) in self.listing and body.cell.kind != "test":
-                _Tracer(self, instance, Demand.ALL).trace()
-        return self._instances[id(body.root)]
+        instance = Instance(body)
+        if id(body.root) in self.listing and body.cell.kind != "test":
+            _Tracer(_Tracing(self), instance, Demand.ALL).trace()
+        return instance
 
-    def policy_filters(self, source: Source) -> tuple[PolicyFilter, ...]:
-        if (slot := id(source.slot[1])) not in self._policy_filters:
-            self._policy_filters[slot] = policy_filters(self.code, source)
-        return self._policy_filters[slot]
+    @tracked
+    def policy_filters(self, cell: n.Cell, slot: n.Slot) -> tuple[PolicyFilter, ...]:
+        return policy_filters(self.code, Source((cell, slot), "values"))
+
+
+class _Tracing:
+    """What the instances have in common that are made for one body, and the number of `copies`."""
+
+    def __init__(self, pipelines: ProgramPipelines) -> None:
+        self.pipelines, self.code = pipelines, pipelines.code
+        self.copies = 0
+        self._demands: dict[tuple[int, Demand], _Demands] = {}
 
     def demands(self, body: Body, returned: Demand) -> _Demands:
         if (id(body.root), returned) not in self._demands:
@@ -153,10 +157,10 @@ class ProgramPipelines:
 class _Demands:
     """What the consumers in one body need, if its caller needs `returned` of its result."""
 
-    def __init__(self, program: ProgramPipelines, body: Body, returned: Demand) -> None:
-        self._program, self._code, self._body = program, program.code, body
-        self._returned, self._types = returned, program.code.types
-        self.flow = DataFlow(program.code, body)
+    def __init__(self, tracing: _Tracing, body: Body, returned: Demand) -> None:
+        self._tracing, self._code, self._body = tracing, tracing.code, body
+        self._returned, self._types = returned, tracing.code.types
+        self.flow = data_flow(tracing.code, body)
         self._variables: dict[Var, Demand] = {}
         self._calls: dict[int, Call | None] = {}
 
@@ -201,13 +205,13 @@ class _Demands:
 
     def _of_argument(self, call: n.Node, callee: Body, args: Args, node: n.Node) -> Demand:
         at = next(at for at, arg in enumerate(args) if arg is node)
-        if self._program.copies >= QUERY_HELPER_COPIES or callee.handler is None:
+        if self._tracing.copies >= QUERY_HELPER_COPIES or callee.handler is None:
             return Demand.ALL
         if self._types.conversion(callee.handler.params[at]) is not None or not all(
             self._code.only_reads(self._body, later) for later in args[at + 1 :]
         ):
             return Demand.ALL
-        inner = self._program.demands(callee, self.of(call))
+        inner = self._tracing.demands(callee, self.of(call))
         return inner.of_variable(inner.flow.scopes.function.variables[at])
 
     def of_variable(self, var: Var | None) -> Demand:
@@ -268,7 +272,7 @@ class _Demands:
         """Return whether the store may add up rows of a source, since no policy must test them."""
         if not self._code.is_filtered(self._body, source.slot[1]):
             return True
-        policies = self._program.policy_filters(source)
+        policies = self._tracing.pipelines.policy_filters(*source.slot)
         return all(any(reading.is_exact for reading in policy.readings) for policy in policies)
 
     def _is_alternative(self, var: Var, use: n.Node) -> bool:
@@ -336,10 +340,10 @@ def _maps(pipeline: Pipeline) -> list[tuple[Instance, Stage]]:
 class _Tracer:
     """Fills in one instance."""
 
-    def __init__(self, program: ProgramPipelines, instance: Instance, returned: Demand) -> None:
-        self._program, self._code = program, program.code
+    def __init__(self, tracing: _Tracing, instance: Instance, returned: Demand) -> None:
+        self._tracing, self._code = tracing, tracing.code
         self._instance, self._body = instance, instance.body
-        self._demands = program.demands(instance.body, returned)
+        self._demands = tracing.demands(instance.body, returned)
         self._flow = self._demands.flow
 
     def trace(self) -> None:
@@ -353,8 +357,8 @@ class _Tracer:
         instance = self._instance
         if source := self._code.source(self._body, node):
             is_filtered = self._code.is_filtered(self._body, source.slot[1])
-            policies = self._program.policy_filters(source) if is_filtered else ()
-            if id(self._body.root) in self._program.with_indexed_alternatives:
+            policies = self._tracing.pipelines.policy_filters(*source.slot) if is_filtered else ()
+            if id(self._body.root) in self._tracing.pipelines.with_indexed_alternatives:
                 policies = tuple(x._replace(alternatives=Alternatives()) for x in policies)
             return (Pipeline(source, instance, node, policies=policies),)
         if isinstance(node, (n.If, n.Match)):
@@ -484,18 +488,20 @@ class _Tracer:
         return self._merged((one.value for one in reaching if one), given)
 
     def _helper(self, node: n.Node) -> Pipelines:
-        program, deferred = self._program, self._instance.deferred
+        tracing, deferred = self._tracing, self._instance.deferred
         callee, args = self._code.helper(self._body, node)
         if callee is None:
             return ()
         pairs = zip(self._code.resolution.scopes(callee).function.variables, args, strict=False)
         params = {var: deferred[id(arg)] for var, arg in pairs if id(arg) in deferred}
-        may_list = id(callee.root) in program.listing and program.copies < QUERY_HELPER_COPIES
+        may_list = (
+            id(callee.root) in tracing.pipelines.listing and tracing.copies < QUERY_HELPER_COPIES
+        )
         if not params and not (may_list and self._demands.of(node)):
             return ()
-        program.copies += 1
+        tracing.copies += 1
         copy = Instance(callee, params)
-        _Tracer(program, copy, self._demands.of(node)).trace()
+        _Tracer(tracing, copy, self._demands.of(node)).trace()
         if params or copy.result:
             self._instance.calls[id(node)] = copy
         return copy.result

@@ -6,7 +6,7 @@ from somart.core.model import read_plan as r
 
 from ..frontend.catalogue.builtins import ROW_STREAMS, Effect
 from ..frontend.declarations.identity_handlers import SESSION_ROLES, identity_handlers
-from ..frontend.program import Program, per_program
+from ..frontend.program import Program, per_program, tracked
 from ..resolve.annotations.scale_settings import is_shared, is_shared_slot
 from ..resolve.annotations.slot_annotations import slot_annotations
 from ..resolve.code.bodies import Body, handler_body
@@ -21,20 +21,9 @@ _RESTARTABLE = (
 """The effects of a handler that can be abandoned at any read, and run again."""
 
 
+@tracked
 def read_plan(program: Program, body: Body) -> r.Terms | str:
     """Return a handler's plan or why it has none, which is "" if it reads no database."""
-    plans = _read_plans(program)
-    if id(body.root) not in plans:
-        plans[id(body.root)] = _traced(program, body)
-    return plans[id(body.root)]
-
-
-@per_program
-def _read_plans(_program: Program) -> dict[int, r.Terms | str]:
-    return {}
-
-
-def _traced(program: Program, body: Body) -> r.Terms | str:
     if not _uses_database(program, body):
         return ""
     if obstacle := _obstacle(program, body):

@@ -343,7 +343,7 @@ class _Frame:
         return self._build.unknown(operation.node)
 
     def _call(self, node: n.Call) -> Symbol:
-        if entries := table_entries(self._code.program, node):
+        if entries := table_entries(node):
             return Record(LazyEntries(entries, lambda key: self.value(entries[key])))
         target, arguments = self._code.call(self._body, node)
         args, operation = list(map(self.value, arguments)), self._code.effects.at(self._body, node)

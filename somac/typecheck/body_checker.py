@@ -125,7 +125,7 @@ class BodyChecker:
                 context.signatures.layouts[id(body.root)] = context.declarations.layouts.of(
                     self._sent
                 )
-        is_called = any(not edge.caller.is_test for edge in context.signatures.graph.callers(body))
+        is_called = context.signatures.is_called(body)
         if context.declarations.result_ref(body) and (is_called or not is_vague):
             context.check_kept_types(node, declared)
 

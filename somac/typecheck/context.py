@@ -76,6 +76,8 @@ class BodyContext:
         self.add_trap(Trap(code, node, found, message, fix, edits))
 
     def add_trap(self, trap: Trap) -> None:
+        if trap.message:  # it may name a line, and its edits have positions
+            self.signatures.analyses.drop_at_each_edit()
         self.facts.traps.setdefault(id(trap.node), {})[trap.code] = trap
 
     def convert(self, node: n.Node, action: Action, wanted: Type = t.ANY) -> None:

@@ -51,6 +51,7 @@ class Declarations:
         self.program = program
         self._formats = formatted_types(program)
         self._types: dict[int, tuple[Type, n.TypeRef]] = {}  # the reference reserves its id
+        self._version = program.analyses.tracker.version
         self._sums = {info.type_name for info in program.variants.values()}
         self._has_decimals = has_decimals(program)
         self.layouts = Layouts(program)
@@ -59,12 +60,12 @@ class Declarations:
         }
         fields = (*record.values() for record in self._fields.values())
         self.has_deep_patches = any(map(self.whole, fields))
-        self._policy_spans = {
+        self._policy_spans = [
             part.span
             for cell in program.all_cells
             for part in cell.sections
             if isinstance(part, n.Policy | n.Tenant)
-        }
+        ]
         self._signals = {
             (id(cell), item.name): item.returns
             for cell in program.all_cells
@@ -144,6 +145,8 @@ class Declarations:
         if ref is None:
             return t.ANY
         if id(ref) not in self._types:
+            if self._version != (version := self.program.analyses.tracker.version):
+                self._version, self._types = version, {}  # or it would hold all replaced code
             self._types[id(ref)] = self._type(ref), ref
         return self._types[id(ref)][0]
 

@@ -1,13 +1,15 @@
 """The types of a whole program. Bodies are checked one by one, callees first."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Sequence
 from copy import copy
-from functools import cached_property
+from functools import partial
+from typing import Any, Self
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
 from ..frontend.base.limits import LOOP_PASSES
 from ..frontend.catalogue.slot_operations import HIDDEN_FIELDS
-from ..frontend.program import Program, per_program
+from ..frontend.program import Program, per_program, tracked
 from ..resolve.access.tenants import tenant_of
 from ..resolve.code.bodies import Body
 from ..resolve.code.callgraph import call_graph
@@ -35,11 +37,47 @@ from .rules.sequential_types import SequentialTypes
 from .signatures import Signatures
 from .url_values import note_url_maps
 
+_NOT_FOR_CODE = ("types", "variables", "expected", "sent", "named_rows")  # see `decisions`
+
 
 @per_program
 def infer(program: Program) -> ProgramTypes:
     """Return the program's types."""
+    return _kept_types(program).checked()
+
+
+@tracked
+def _kept_types(program: Program) -> ProgramTypes:
+    """Return the tables of types, in which an edit changes only the entries of its new nodes."""
     return ProgramTypes(program)
+
+
+def update_types(program: Program) -> set[int]:
+    """Check the bodies that `forget_types` has named. Return the roots of others that need it."""
+    try:
+        if _earlier_types(program):
+            infer(program)
+    except _OutdatedTypes as outdated:
+        return outdated.roots
+    return set()
+
+
+def forget_types(program: Program, body: Body) -> None:
+    """Remove all that is known about a body, whose nodes are about to be replaced."""
+    if types := _earlier_types(program):
+        types.forget(body)
+
+
+def _earlier_types(program: Program) -> ProgramTypes | None:
+    result = program.analyses.results.get((_kept_types,))
+    return result.value if result else None
+
+
+class _OutdatedTypes(Exception):
+    """An edit may have changed the types in bodies with these `roots`, which still have theirs."""
+
+    def __init__(self, roots: Iterable[int]) -> None:
+        self.roots = set(roots)
 
 
 @per_program
@@ -49,7 +87,9 @@ def infer_workflows(sequential: Program) -> ProgramTypes:
     roots = [body for body in graph.bodies if isinstance(body.handler, n.Workflow)]
     # A workflow may be a callback, and then gets the result of its job.
     roots += (job.callee for job in job_calls(sequential) if job.callee and job.done)
-    return ProgramTypes(sequential, only={id(body.root) for body in graph.reachable(roots)})
+    return ProgramTypes(
+        sequential, only={id(body.root) for body in graph.reachable(roots)}
+    ).checked()
 
 
 @per_program
@@ -61,7 +101,15 @@ def infer_sequentially(program: Program) -> ProgramTypes:
     graph = call_graph(program.sequential)
     shared = {id(body.root) for body in lowered.signatures.graph.bodies}
     differing = graph.reaching(body for body in graph.bodies if id(body.root) not in shared)
-    return ProgramTypes(program.sequential, {id(body.root) for body in differing}, lowered)
+    only = {id(body.root) for body in differing}
+    return ProgramTypes(program.sequential, only, lowered).checked()
+
+
+@per_program
+def _sequential_types(program: Program) -> SequentialTypes | None:
+    if program.sequential is None:
+        return None
+    return SequentialTypes(resolve(program.sequential), infer_workflows(program.sequential).facts)
 
 
 def _first_of_each_cause(mismatches: list[Mismatch]) -> Iterator[Mismatch]:
@@ -82,36 +130,80 @@ class ProgramTypes:
     def __init__(
         self, program: Program, only: set[int] | None = None, known: ProgramTypes | None = None
     ) -> None:
-        self._only = only
+        self._only, self._known = only, known
+        self.analyses = program.analyses
         self.signatures = Signatures(program)
         self.declarations = self.signatures.declarations
         self.facts = NodeFacts()
-        self._contexts: dict[int, BodyContext] = {}
-        self.mismatches: list[Mismatch] = []
+        self._of_bodies: dict[int, list[Mismatch]] = {}
+        self._mismatches: list[Mismatch] = []
         if known is not None:
             self._adopt(known)
-        self._sequential = None
-        if program.sequential is not None:
-            reading = infer_workflows(program.sequential)
-            self._sequential = SequentialTypes(resolve(program.sequential), reading.facts)
+
+    def checked(self) -> Self:
+        """Check the bodies that have no types yet. Raises _OutdatedTypes after some edits."""
+        program, graph = self.signatures.program, self.signatures.graph
+        outdated: set[int] = set()
         # Tests come last, because a stub needs the result of a handler that its test never calls.
-        for group in sorted(self.signatures.graph.components(), key=lambda one: one[0].is_test):
-            if self._covers(group[0]):
+        for group in sorted(graph.components(), key=lambda one: one[0].is_test):
+            if self._only is None:
+                typing = partial(self._typed, *group)
+                try:
+                    typing()
+                    self.signatures.typings.update((id(body.root), typing) for body in group)
+                except _OutdatedTypes as error:
+                    outdated |= error.roots
+            elif self._covers(group[0]):
                 self._check_group(group)
-        for body in filter(self._covers, self.signatures.graph.bodies):
+        if outdated:
+            raise _OutdatedTypes(outdated)
+        mismatches = self._mismatches = list(self._known.mismatches) if self._known else []
+        for body in filter(self._covers, graph.bodies):
             if body.kind in ENTITY_BODIES:
                 self._check_with_typed_id(body)
-            if (context := self._contexts.pop(id(body.root), None)) is not None:
-                self.mismatches += _first_of_each_cause(self._reported(body, context.mismatches))
+            mismatches += _first_of_each_cause(self._reported(body, self._of_bodies[id(body.root)]))
         for job in job_calls(program):
             if job.callee is not None:
                 result = self.result(job.callee).only(lambda one: not one.is_error)
-                self.mismatches += self._callback(job.callee, job.done, result)
-                self.mismatches += self._callback(job.callee, job.failed, t.MAP)
-        if only is None:
+                mismatches += self._callback(job.callee, job.done, result)
+                mismatches += self._callback(job.callee, job.failed, t.MAP)
+        if self._only is None:
             note_url_maps(self.signatures, self.facts)
         if program.sequential is not None:
-            self.mismatches += (x for x in reading.mismatches if program.is_in_workflow(x.span))
+            of_reading = infer_workflows(program.sequential).mismatches
+            mismatches += (x for x in of_reading if program.is_in_workflow(x.span))
+        return self
+
+    @tracked
+    def _typed(self, *group: Body) -> list[object]:
+        """Check mutually recursive bodies, and return all that their callers depend on."""
+        roots = [id(body.root) for body in group]
+        if any(root in self._of_bodies for root in roots):
+            raise _OutdatedTypes(roots)
+        self._check_group(group)
+        if any(self._of_bodies[root] for root in roots):
+            self.analyses.drop_at_each_edit()
+        return [
+            table.get(root) if isinstance(table, dict) else root in table
+            for table in self.signatures.tables
+            for root in roots
+        ]
+
+    def forget(self, body: Body) -> None:
+        nodes = set(map(id, (*walk(body.root), *(body.handler.params if body.handler else ()))))
+        of_bodies = self._of_bodies, self.signatures.typings, *self.signatures.tables
+        for table in (*vars(self.facts).values(), *of_bodies):
+            if isinstance(table, set):
+                table -= nodes
+            else:
+                for node in nodes & table.keys():
+                    del table[node]
+
+    @property
+    def mismatches(self) -> list[Mismatch]:
+        """The type errors, body by body."""
+        self.analyses.drop_at_each_edit()
+        return self._mismatches
 
     def _adopt(self, known: ProgramTypes) -> None:
         """Start from copies of what is known, without the results that are to be inferred."""
@@ -121,13 +213,14 @@ class ProgramTypes:
                     setattr(own, name, copy(getattr(given, name)))
         for root in self._only or ():
             self.signatures.results.pop(root, None)
-        self.mismatches += known.mismatches
+        self.signatures.typings.clear()
 
     def _covers(self, body: Body) -> bool:
         return self._only is None or id(body.root) in self._only
 
     def _sequential_types(self, body: Body) -> SequentialTypes | None:
-        return self._sequential if self.declarations.program.is_generated(body.name) else None
+        program = self.signatures.program
+        return _sequential_types(program) if program.is_generated(body.name) else None
 
     def _reported(self, body: Body, mismatches: list[Mismatch]) -> list[Mismatch]:
         """Leave out the code that passes a run's variables on, since those have been checked.
@@ -139,7 +232,7 @@ class ProgramTypes:
             return mismatches
         return [x for x in mismatches if x.span not in self.declarations.program.generated_spans]
 
-    def _check_group(self, group: list[Body]) -> None:
+    def _check_group(self, group: Sequence[Body]) -> None:
         """Check mutually recursive bodies until their result types are stable, or else dynamic.
 
         At first a recursive call is taken not to return, so the base cases give the first types.
@@ -160,14 +253,14 @@ class ProgramTypes:
 
     def _check_with_typed_id(self, body: Body) -> None:
         """Give `_id` the type of its machine's ids, if the body has more errors with a String."""
-        errors = len(self._contexts[id(body.root)].mismatches)
+        errors = len(self._of_bodies[id(body.root)])
         names = self.id_types(body) - {"Any"} if errors else set()
         if len(names) == 1 and self.declarations.type(n.TypeRef(min(names))).kind in (
             "Int",
             "String",
         ):
             self._check(body, min(names))
-            if len(self._contexts[id(body.root)].mismatches) >= errors:
+            if len(self._of_bodies[id(body.root)]) >= errors:
                 self._check(body)
 
     def id_types(self, body: Body) -> set[str]:
@@ -175,10 +268,11 @@ class ProgramTypes:
         return id_types(self.signatures.graph, self.facts, body)
 
     def _check(self, body: Body, id_type: str = "") -> Type:
-        context = self._contexts[id(body.root)] = BodyContext(self.signatures, body, self.facts)
+        context = BodyContext(self.signatures, body, self.facts)
         result = BodyChecker(context, id_type, self._sequential_types(body)).run()
         if body.handler and body.handler.type_params and not context.mismatches:
             context.mismatches += self._check_generic(body)
+        self._of_bodies[id(body.root)] = context.mismatches
         return result
 
     def _check_generic(self, body: Body) -> list[Mismatch]:
@@ -206,9 +300,10 @@ class ProgramTypes:
             self.facts.traps.setdefault(key, {}).update(traps)
         return context.mismatches
 
-    @cached_property
+    @property
     def traps(self) -> list[Trap]:
         """The code that does not do what it appears to, in source order."""
+        self.analyses.drop_at_each_edit()
         found = (*traps.values() for traps in self.facts.traps.values())
         return sorted(found, key=lambda trap: (trap.node.span.source.path, trap.node.span.start))
 
@@ -218,25 +313,19 @@ class ProgramTypes:
         return any(code in (UNUSABLE_ARGUMENT, INVALID_LITERAL) for code in codes)
 
     @property
+    @per_program
     def are_enforced(self) -> bool:
         """Whether values have these types at run time, once the conversions are made."""
         return not (self.facts.too_deep or self.mismatches)
 
-    def decisions(self) -> list[Mapping[int, object]]:
-        """Return all that later phases can learn about a node besides its type, by its id."""
-        tables: list[Mapping[int, object]] = []
-        for name, table in vars(self.facts).items():
-            if name == "traps":
-                tables.append({node: list(by_code) for node, by_code in table.items()})
-            elif name not in (
-                "types",
-                "variables",
-                "expected",
-                "sent",
-                "named_rows",
-            ):  # for workflows and warnings
-                tables.append(table if isinstance(table, dict) else dict.fromkeys(table))
-        return [*tables, self.signatures.layouts]
+    def decisions(self, nodes: Sequence[n.Node]) -> Iterator[tuple[str, int, object]]:
+        """Yield all that later phases can learn about some nodes besides their types."""
+        positions = {id(node): at for at, node in enumerate(nodes)}
+        for name, table in (vars(self.facts) | {"layouts": self.signatures.layouts}).items():
+            if name not in _NOT_FOR_CODE:
+                for node in filter(table.__contains__, positions):
+                    decision: Any = table[node] if isinstance(table, dict) else None
+                    yield name, positions[node], list(decision) if name == "traps" else decision
 
     def of(self, node: n.Node) -> Type:
         """Return the type of an expression."""
@@ -273,7 +362,8 @@ class ProgramTypes:
         """Return whether a `?` gives the value of a `Form<T>`, or else `raises` its errors."""
         return self.facts.properties.get(id(node)) == "form"
 
-    @cached_property
+    @property
+    @per_program
     def reads_failures(self) -> bool:
         """Whether any code reads a property of a `try` result, such as its `status`."""
         return "failure" in self.facts.properties.values()

@@ -5,7 +5,7 @@ _by_sku(lines)                  // `rows` at (ANY, "sku") hides String
 """
 
 from collections.abc import Iterator
-from functools import cached_property, partial
+from functools import partial
 from typing import NamedTuple
 
 from ...flow.origins import OriginFinder, Role, computed_from
@@ -14,6 +14,7 @@ from ...flow.terms import Marked, Origin, Part, Path, Step, Term, item_of
 from ...flow.texts import CONTENT
 from ...flow.typed_paths import types_at
 from ...frontend import nodes as n
+from ...frontend.program import per_program
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...typecheck import model as t
@@ -36,11 +37,20 @@ class HiddenTypes:
     """Follows values through untyped code to the nearest expressions that have a type."""
 
     def __init__(self, types: ProgramTypes) -> None:
-        self._types = types
+        self.types, self.analyses = types, types.analyses
         self.graph = term_graph(types.declarations.program)
-        finder = partial(OriginFinder, further_operands=self._operands)
-        self._parts, self._contents = finder(self._role_of_part), finder(self._role)
-        self._ways = finder(lambda origin: self._role(origin) | Role.SOURCE)
+
+    @per_program
+    def _parts(self) -> OriginFinder:
+        return OriginFinder(self._role_of_part, further_operands=self._operands)
+
+    @per_program
+    def _contents(self) -> OriginFinder:
+        return OriginFinder(self._role, further_operands=self._operands)
+
+    @per_program
+    def _ways(self) -> OriginFinder:
+        return OriginFinder(lambda x: self._role(x) | Role.SOURCE, further_operands=self._operands)
 
     def of(self, body: Body, node: n.Node, *path: str | Step) -> list[Type]:
         """Return the types that the program gives to a value, whether it keeps them or not."""
@@ -53,7 +63,7 @@ class HiddenTypes:
         return [Hidden(body, path, kind) for kind in known]
 
     def in_term(self, term: Term, path: Path = ()) -> Iterator[Hidden]:
-        finder = self._contents if path[-1:] == CONTENT else self._parts
+        finder = self._contents() if path[-1:] == CONTENT else self._parts()
         for mark, inner in finder.origins(term, path):
             yield from (Hidden(mark.body, inner, kind) for kind in self._at(mark.node, inner)[0])
             if mark.builtin == "group_by" and not inner:  # it would have Int keys, if it knew
@@ -63,11 +73,11 @@ class HiddenTypes:
 
     def on_the_way(self, term: Term, path: Path) -> list[Marked]:
         """Return all expressions that a value has passed since it had a type."""
-        return [origin.mark for origin in self._ways.origins(term, path)]
+        return [origin.mark for origin in self._ways().origins(term, path)]
 
     def _at(self, node: n.Node, path: Path) -> tuple[list[Type], bool]:
         """Return the known types of a part of an expression, and whether it may hide others."""
-        kinds = list(types_at(self._types.declarations, self._types.of(node), path))
+        kinds = list(types_at(self.types.declarations, self.types.of(node), path))
         if path[-1:] == CONTENT:
             return kinds, any(map(t.has_untyped_part, kinds))
         return [x for x in kinds if t.is_headers(x) or not _is_vague(x)], any(map(_is_vague, kinds))
@@ -85,18 +95,8 @@ class HiddenTypes:
             is_vague |= self._at(mark.node, path[:-1])[1]
         role = Role.SOURCE if known or mark.builtin == "group_by" else Role.CLEAN
         is_long = sum(isinstance(step, str) for step in path) > _FIELDS_IN_RECURSION
-        is_endless = is_long and id(mark.body.root) in self._recursive
+        is_endless = is_long and id(mark.body.root) in self.graph.effects.graph.recursive()
         return role | Role.PASSAGE if is_vague and not is_endless else role
-
-    @cached_property
-    def _recursive(self) -> set[int]:
-        graph = self.graph.effects.graph
-        return {
-            id(body.root)
-            for group in graph.components()
-            for body in group
-            if group[1:] or any(callee.root is body.root for callee in graph.callees(body))
-        }
 
     def _operands(self, origin: Origin) -> list[Term]:
         """Return the operands whose type a computed value may have, such as those of a sum."""

@@ -15,7 +15,7 @@ from ...flow.terms import Step
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import ROW_STREAMS, has_trait
-from ...frontend.program import Program
+from ...frontend.program import Program, per_program, tracked
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...typecheck import model as t
@@ -54,14 +54,30 @@ def lost_types(program: Program) -> list[Trap]:
     types = infer_sequentially(program)  # a type that is lost stays lost across a step
     if types.mismatches:
         return []
-    hidden, traps = HiddenTypes(types), dict[int, Trap]()
-    reported = {*by_code for by_code in types.facts.traps.values()}
+    hidden, traps = _hidden_types(program), dict[int, Trap]()
     for body in types.signatures.graph.bodies:
         if not body.is_test:
-            operations = _Operations(types, hidden, body, reported)
-            for trap in (*stored_reads(operations.context, hidden), *operations.traps()):
+            for trap in _traps_in(hidden, body):
                 traps.setdefault(id(trap.node), trap)
     return list(traps.values())
+
+
+@per_program
+def _hidden_types(program: Program) -> HiddenTypes:
+    return HiddenTypes(infer_sequentially(program))
+
+
+@per_program
+def _reported_codes(types: ProgramTypes) -> set[str]:
+    return {trap.code for trap in types.traps}
+
+
+@tracked
+def _traps_in(hidden: HiddenTypes, body: Body) -> list[Trap]:
+    operations = _Operations(hidden.types, hidden, body, _reported_codes(hidden.types))
+    if traps := [*stored_reads(operations.context, hidden), *operations.traps()]:
+        hidden.analyses.drop_at_each_edit()
+    return traps
 
 
 def _lost(node: n.Node, effect: str, is_unchecked_name: bool = False) -> Trap:

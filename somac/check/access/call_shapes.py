@@ -11,7 +11,7 @@ from ...flow.values import Value
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.policies import READ
-from ...frontend.program import Program, per_program
+from ...frontend.program import Program, per_program, tracked
 from ...resolve.access.absence_checks import ACTIONS
 from ...resolve.access.policies import RowPolicy, restricting, slots_at
 from ...resolve.access.rights import client_handlers, is_exempt, rights_of
@@ -24,21 +24,27 @@ from .value_shapes import LISTINGS, Shapes
 
 
 @per_program
-def restricted_calls(program: Program) -> list[CallShapes]:
-    """Return the calls that may have a user, and run under policies."""
+def restricted_entries(program: Program) -> list[Body]:
+    """Return the handlers whose calls may have a user, and run under policies."""
     rights = rights_of(program)
     # `absence_checks` reports every read of a call that has no user.
     return [
-        call_shapes(program, entry)
+        entry
         for entry in client_handlers(program)
         if rights.is_restricted(entry) and not rights.is_anonymous(entry)
     ]
 
 
-def acting_calls(program: Program) -> list[CallShapes]:
-    """Return those of the `restricted_calls` that write or send."""
+def acting_entries(program: Program) -> list[Body]:
+    """Return those of the `restricted_entries` that write or send."""
     summary = effects_of(program).summary
-    return [call for call in restricted_calls(program) if summary(call.entry) & ACTIONS]
+    return [entry for entry in restricted_entries(program) if summary(entry) & ACTIONS]
+
+
+@tracked
+def bodies_of_call(program: Program, body: Body) -> list[Body]:
+    """Return all bodies that run with the rights of the caller of an entry."""
+    return effects_of(program).graph.reachable([body], rights_of(program).restricted_successors)
 
 
 def writes_to(program: Program, slot: n.Slot) -> Iterator[Step]:
@@ -69,17 +75,10 @@ def _reached_bodies(program: Program) -> list[tuple[Body, set[int]]]:
     ]
 
 
-def call_shapes(program: Program, entry: Body) -> CallShapes:
-    """Return the call of a handler or a timer. It is evaluated once, and only when it is needed."""
-    calls = _calls(program)
-    if id(entry.root) not in calls:
-        calls[id(entry.root)] = CallShapes(program, entry)
-    return calls[id(entry.root)]
-
-
-@per_program
-def _calls(program: Program) -> dict[int, CallShapes]:
-    return {}
+@tracked
+def call_shapes(program: Program, body: Body) -> CallShapes:
+    """Evaluate the call of a handler or a timer."""
+    return CallShapes(program, body)
 
 
 class Step:
@@ -120,14 +119,10 @@ class CallShapes:
         self.annotations = entry.handler.annotations if entry.handler else ()
         self._shapes = Shapes()
         self.shape = self._shapes.of
+        self.bodies = bodies_of_call(program, entry)
+        self.code, self.result = self._evaluated()
 
-    @cached_property
-    def bodies(self) -> list[Body]:
-        successors = rights_of(self.program).restricted_successors
-        return self.effects.graph.reachable([self.entry], successors)
-
-    @cached_property
-    def _evaluation(self) -> tuple[CallEvaluator, Value]:
+    def _evaluated(self) -> tuple[CallEvaluator, Value]:
         code, entry, given = CallEvaluator(self.program), self.entry, self._shapes.given
         requests = self.program.requests(entry.handler) if entry.handler else ()
         paths = (CALLER if name in requests else f"{INPUT}.{name}" for name in entry.params)
@@ -139,14 +134,6 @@ class CallShapes:
             if self.effects.summary(body) & ACTIONS and not _has_run(code, body):
                 code.run_job(body, [earlier] * len(body.params))
         return code, result
-
-    @property
-    def code(self) -> CallEvaluator:
-        return self._evaluation[0]
-
-    @property
-    def result(self) -> Value:
-        return self._evaluation[1]
 
     @cached_property
     def steps(self) -> list[Step]:

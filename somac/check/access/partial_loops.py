@@ -12,22 +12,25 @@ from typing import NamedTuple
 from ...flow.calls import Outcome, Position
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Items, items_of
-from ...frontend.program import Program, per_program
+from ...frontend.program import Program, per_program, tracked
 from ...resolve.access.policies import RowPolicy, is_per_user, restricting
 from ...resolve.access.rights import is_exempt
 from ...resolve.annotations.access_control import PUBLIC, ROLE, names_of
 from ...resolve.code.bodies import Body
+from ...resolve.code.effects import effects_of
 from ...resolve.code.page_parts import adds_no_check
 from ...typecheck import infer
 from . import condition_shapes as s
 from .call_shapes import (
     CallShapes,
     Step,
-    acting_calls,
+    acting_entries,
+    bodies_of_call,
+    call_shapes,
     implies,
     is_ownership,
     is_privilege,
-    restricted_calls,
+    restricted_entries,
 )
 from .condition_shapes import CALLER, INPUT, ITEM, KEY, ROW, Alternatives, Atom, Listing
 from .privileges import ROLES, is_above_owners, is_administrative, privileges
@@ -61,33 +64,42 @@ class _Use(NamedTuple):
 @per_program
 def partial_loops(program: Program) -> list[PartialLoop]:
     """Return the loops of all calls that run under policies, and of the jobs that they enqueue."""
+    return [*_loops_of(program, entry) for entry in acting_entries(program)]
+
+
+@tracked
+def _loops_of(program: Program, body: Body) -> list[PartialLoop]:
     loops: list[PartialLoop] = []
-    for call in acting_calls(program):
-        if any(_listed_policies(call, LISTINGS)):
-            for step in (step for step in call.steps if step.acts):
-                for loop, items in step.position.loops:
-                    for listing in call.shape(items).listings:
-                        loops += _View(call, _Use(loop, listing, step.position, step)).faults()
+    if any(_listed_policies(program, body, LISTINGS)):
+        call = call_shapes(program, body)
+        for step in (step for step in call.steps if step.acts):
+            for loop, items in step.position.loops:
+                for listing in call.shape(items).listings:
+                    loops += _View(call, _Use(loop, listing, step.position, step)).faults()
     return loops
 
 
 @per_program
 def partial_totals(program: Program) -> list[PartialLoop]:
     """Return the totals of privileged calls. Those of other calls are evidently their caller's."""
-    totals: list[PartialLoop] = []
-    for call in restricted_calls(program):
-        if _may_miss_rows(call) and not adds_no_check(program, call.entry):
-            views = (_View(call, use) for use in _totals(call))
-            totals += (*view.faults() for view in views if view.privileges)
-    return totals
+    return [*_totals_of(program, entry) for entry in restricted_entries(program)]
 
 
-def _may_miss_rows(call: CallShapes) -> bool:
+@tracked
+def _totals_of(program: Program, body: Body) -> list[PartialLoop]:
+    if not _may_miss_rows(program, body) or adds_no_check(program, body):
+        return []
+    call = call_shapes(program, body)
+    views = (_View(call, use) for use in _totals(call))
+    return [*view.faults() for view in views if view.privileges]
+
+
+def _may_miss_rows(program: Program, entry: Body) -> bool:
     """Return whether a call is worth evaluating: it needs a role, or it lists private rows."""
-    has_role = call.entry.handler is not None and bool(names_of(call.entry.handler, ROLE))
+    has_role = entry.handler is not None and bool(names_of(entry.handler, ROLE))
     return any(
-        has_role or _is_private(alternatives_of(call.program, policy))
-        for policy in _listed_policies(call, (*LISTINGS, "len"))
+        has_role or _is_private(alternatives_of(program, policy))
+        for policy in _listed_policies(program, entry, (*LISTINGS, "len"))
     )
 
 
@@ -99,10 +111,10 @@ def _is_private(policy: Alternatives) -> bool:
     return len(tests) < len(policy) and not is_shared
 
 
-def _listed_policies(call: CallShapes, operations: tuple[str, ...]) -> Iterator[RowPolicy]:
-    for use in call.effects.in_bodies(call.bodies):
-        if use.slot and use.name in operations:
-            yield from restricting(call.program, use.slot[1])
+def _listed_policies(program: Program, entry: Body, names: tuple[str, ...]) -> Iterator[RowPolicy]:
+    for use in effects_of(program).in_bodies(bodies_of_call(program, entry)):
+        if use.slot and use.name in names:
+            yield from restricting(program, use.slot[1])
 
 
 def _totals(call: CallShapes) -> Iterator[_Use]:

@@ -19,7 +19,16 @@ from ...resolve.access.policies import RowPolicy, restricting, slots_at
 from ...resolve.access.rights import is_exempt
 from ...resolve.annotations.access_control import PUBLIC
 from . import condition_shapes as s
-from .call_shapes import CallShapes, Step, acting_calls, implies, is_ownership, is_privilege
+from .call_shapes import (
+    CallShapes,
+    Step,
+    acting_entries,
+    bodies_of_call,
+    call_shapes,
+    implies,
+    is_ownership,
+    is_privilege,
+)
 from .condition_shapes import CALLER, INPUT, ITEM, KEY, ROW, Alternatives, Atom
 from .value_shapes import LISTINGS, alternatives_of
 
@@ -44,12 +53,13 @@ def partial_reads(program: Program) -> Iterator[PartialRead]:
         return
     checks = (*absence_checks(program), *deciding_reads(program))
     optional = {id(node) for check in checks for node in check.read.nodes}
-    for call in acting_calls(program):
-        roots = {id(body.root) for body in call.bodies}
+    for entry in acting_entries(program):
+        roots = {id(body.root) for body in bodies_of_call(program, entry)}
         own = [check for check in wanted if id(check.entry.root) in roots]
         by_node = {id(node): check for check in own for node in check.read.nodes}
         if not by_node:
             continue
+        call = call_shapes(program, entry)
         for step in call.steps:
             check = by_node.get(id(step.operation.node))
             if check is None or any(map(is_exempt, step.running)):

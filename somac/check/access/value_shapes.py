@@ -8,7 +8,7 @@ from ...flow import values as v
 from ...flow.calls import FALSE, SCOPE, CallEvaluator, Outcome
 from ...flow.values import UNIT, Value
 from ...frontend.catalogue.builtins import BUILTINS, Items
-from ...frontend.program import Program, per_program
+from ...frontend.program import Program, tracked
 from ...resolve.access.policies import RowPolicy, policies_of
 from . import condition_shapes as s
 from .condition_shapes import Alternatives, Atom, Listing, Shape, all_of, merged
@@ -29,7 +29,7 @@ def alternatives_of(program: Program, policy: RowPolicy) -> Alternatives:
     return policy_conditions(program)[id(policy.node)].alternatives
 
 
-@per_program
+@tracked
 def policy_conditions(program: Program) -> dict[int, PolicyCondition]:
     """Return the condition of each policy, by the id of its node."""
     return {id(x.node): condition_of(program, x, s.ROW, s.ROW) for x in policies_of(program)}

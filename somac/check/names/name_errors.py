@@ -20,14 +20,17 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.name_resolution import BuiltinCall, HandlerCall, UnresolvedCall, VariantCall
 from ...typecheck.model import SCALARS
-from ..context import CheckContext
+from ..context import CheckContext, findings_in
 from . import argument_counts
 
 
 def check_names(context: CheckContext) -> Iterator[Diagnostic]:
     """Report every definite failure in the program, body by body."""
-    for body in context.bodies:
-        yield from NameChecker(context, body).check()
+    yield from findings_in(context, _check_body)
+
+
+def _check_body(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    yield from NameChecker(context, body).check()
 
 
 def undefined_names(context: CheckContext) -> Iterator[Span]:

@@ -29,12 +29,15 @@ def affinity_of(program: Program, body: Body) -> dict[str, str] | None:
     """Return the `HandlerInfo.affinity` of a handler, in the order in which it uses the slots."""
     if body.name.startswith("_") or not is_shared(program, body.cell):
         return None
-    found = program.analyses.get(_Analysis)
-    if not isinstance(found, _Analysis):
-        found = program.analyses[_Analysis] = _Analysis(program)
+    found = _analysis(program)
     found.analyze(body)
     keys = {} if id(body.root) in found.unmovable else found.keys[id(body.root)]
     return {slot: _path(key) for slot, key in keys.items()} or None
+
+
+@per_program
+def _analysis(program: Program) -> _Analysis:
+    return _Analysis(program)
 
 
 @per_program

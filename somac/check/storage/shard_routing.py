@@ -15,7 +15,7 @@ from ...frontend.base.limits import SHARD_KEYS_TRACKED
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.catalogue.slot_operations import OPERATIONS
 from ...frontend.expansion.builtin_types import tuple_key
-from ...frontend.program import Program, sections
+from ...frontend.program import Program, per_program, sections
 from ...frontend.source import Span
 from ...resolve.access.policies import policies_at, slot_of_ids
 from ...resolve.access.tenants import tenant_code
@@ -114,14 +114,12 @@ class Routing(NamedTuple):
         }
 
 
+@per_program
 def routings(program: Program) -> tuple[Routing, ...]:
     """Return the verdicts on a program's handlers and timers; none if it has no `shard`."""
     if not any(map(shards_of, program.all_cells)):
         return ()
-    found = program.analyses.get(_Analysis)
-    if not isinstance(found, _Analysis):
-        found = program.analyses[_Analysis] = _Analysis(program)
-    return found.routings
+    return _Analysis(program).routings
 
 
 class _Summary:

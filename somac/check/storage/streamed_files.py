@@ -21,7 +21,7 @@ from ...resolve.annotations.wire_options import holds_streamed_files, streams_fi
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.python_modules import FILE_STREAMS
-from ..context import CheckContext, diagnose
+from ..context import CheckContext, diagnose, findings_in
 
 _LOADED = f"{limits.FILE_LOADED_BYTES >> 20} MiB"
 _PRINTING = builtins_marked("prints")
@@ -39,14 +39,10 @@ def check_streamed_files(context: CheckContext) -> Iterator[Diagnostic]:
         if any(holds_streamed_files(program, param.type) for param in handler.params)
     ]
     yield from _replicated_uploads(context, uploads)
-    has_large_files = any(map(_accepts_large_files, uploads))
-    for body in (body for body in context.bodies if not body.is_test):
-        yield from _sent_files(context, body)
-        yield from _copied_files(context, body)
-        yield from _printed_files(context, body)
-        yield from _late_reads(context, body)
-        if has_large_files:
-            yield from _large_reads(context, body)
+    checks = [_sent_files, _copied_files, _printed_files, _late_reads]
+    if any(map(_accepts_large_files, uploads)):
+        checks.append(_large_reads)
+    yield from findings_in(context, *checks, in_tests=False)
 
 
 def _sent_files(context: CheckContext, body: Body) -> Iterator[Diagnostic]:

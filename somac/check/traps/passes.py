@@ -4,7 +4,8 @@ from collections.abc import Iterator, Sequence
 
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.source import Source, Span
-from ..context import CheckContext
+from ...resolve.code.bodies import Body
+from ..context import CheckContext, findings_in
 from .addresses import check_connections, check_paths, check_redirects
 from .calls import check_calls, hidden_handler
 from .constant_conditions import check_constant_conditions
@@ -31,10 +32,7 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     """Yield all traps, including the notes that only `soma fix` uses."""
     yield from check_syntax(context)
     yield from check_strings(context)
-    for body in context.bodies:
-        yield from check_statements(context, body)
-        yield from check_calls(context, body)
-        yield from check_missing_arguments(context, body)
+    yield from findings_in(context, check_statements, check_calls, check_missing_arguments)
     yield from check_stored_input(context)
     yield from check_slot_kinds(context)
     yield from check_propagation(context)
@@ -46,25 +44,20 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from check_request_urls(context)
     yield from check_paths(context)
     yield from check_misread_values(context)
-    for body in context.bodies:
-        yield from check_variables(context, body)
-        yield from check_misread_literals(context, body)
+    yield from findings_in(context, check_variables, check_misread_literals)
 
 
-def _futile_code(context: CheckContext) -> Iterator[Diagnostic]:
+def _futile_code(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Yield the effects, values and conditions that cannot do what they say."""
     program = context.program
-    if context.types.facts.too_deep:
+    if body.is_test or body.cell.kind == "test":
         return
-    for body in context.bodies:
-        if body.is_test or body.cell.kind == "test":
-            continue
-        yield from check_rollbacks(context, body)
-        yield from check_framework_habits(context, body)
-        # The lowering of a workflow copies its statements, and moves its variables to a slot.
-        if not (program.is_generated(body.name) or body.name in program.workflows_of(body.cell)):
-            yield from check_unused_values(context, body)
-            yield from check_constant_conditions(context, body)
+    yield from check_rollbacks(context, body)
+    yield from check_framework_habits(context, body)
+    # The lowering of a workflow copies its statements, and moves its variables to a slot.
+    if not (program.is_generated(body.name) or body.name in program.workflows_of(body.cell)):
+        yield from check_unused_values(context, body)
+        yield from check_constant_conditions(context, body)
 
 
 def _line(diagnostic: Diagnostic) -> tuple[Source, int] | None:
@@ -108,7 +101,8 @@ def unreported_traps(found: Sequence[Diagnostic], context: CheckContext) -> Iter
     """Yield the traps, except on lines where `found` has the likely cause."""
     lines = {_line(d) for d in found if d.severity is Severity.ERROR}
     traps = list(find_traps(context))
-    for general in _futile_code(context):
+    futile = () if context.types.facts.too_deep else findings_in(context, _futile_code)
+    for general in futile:
         # A more specific rule has the better advice.
         if not any(_overlap(general.span, specific.span) for specific in traps):
             traps.append(general)

@@ -9,13 +9,13 @@ from somart.core.values.scalars import JSON_NATIVE
 
 from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
-from ...frontend.program import Program
+from ...frontend.program import Program, tracked
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import written_entries
 from ...typecheck import model as t
 from ...typecheck.declarations import Declarations, Misfit
 from ...typecheck.model import Kind, Type
-from ..context import CheckContext
+from ..context import CheckContext, findings_in
 
 BUILT_IN = frozenset({*JSON_NATIVE, "List", "Map"})
 _LITERALS: dict[type[n.Node], Kind] = {**n.SCALAR_LITERAL_TYPES, n.ListLit: "List", n.Unit: "Unit"}
@@ -48,11 +48,14 @@ class LiteralTypes(Declarations):
                 yield misfit._replace(problem=prefix + misfit.problem, origin=value.span)
 
 
+@tracked
+def _literal_types(program: Program) -> LiteralTypes:
+    return LiteralTypes(program)
+
+
 def type_mismatches(wanted: n.TypeRef, value: n.Node, program: Program) -> Iterator[Misfit]:
     """Yield the parts of `value` that definitely do not match the type `wanted`."""
-    types = program.analyses.get(LiteralTypes)
-    if not isinstance(types, LiteralTypes):
-        types = program.analyses[LiteralTypes] = LiteralTypes(program)
+    types = _literal_types(program)
     return types.misfits(value, types.type(wanted))
 
 
@@ -70,13 +73,16 @@ def check_values(context: CheckContext) -> Iterator[Diagnostic]:
     """Report record literals with wrong fields, including Maps written to a slot of records."""
     if not context.program.records:
         return
-    for body in context.bodies:
-        reported = set()
-        for wanted, value in _expected(context, body):
-            for problem, fix, span, _ in type_mismatches(wanted, value, context.program):
-                if span not in reported:
-                    reported.add(span)
-                    yield Diagnostic("E186", Severity.ERROR, problem, span, "other", fix=fix)
+    yield from findings_in(context, _check_literals)
+
+
+def _check_literals(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    reported = set()
+    for wanted, value in _expected(context, body):
+        for problem, fix, span, _ in type_mismatches(wanted, value, context.program):
+            if span not in reported:
+                reported.add(span)
+                yield Diagnostic("E186", Severity.ERROR, problem, span, "other", fix=fix)
 
 
 def _expected(context: CheckContext, body: Body) -> Iterator[tuple[n.TypeRef, n.Node]]:

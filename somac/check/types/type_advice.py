@@ -14,7 +14,7 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import is_pipe
 from ...typecheck import ProgramTypes
 from ...typecheck.model import JSON_STRING, MAPS, NUMBERS
-from ..context import CheckContext, diagnose
+from ..context import CheckContext, diagnose, findings_in
 from ..handlers.unused_expressions import foreign_idiom
 
 _FIELDS = frozenset(["first", "last", "keys", "values"])
@@ -26,25 +26,28 @@ _SIZED = ("String", "List", *MAPS)
 
 def check_type_misuse(context: CheckContext) -> Iterator[Diagnostic]:
     """Report code like `"n: " + n` (fails), `xs.size` or an unused `push(xs, 1)`."""
+    yield from findings_in(context, _check_body)
+
+
+def _check_body(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     kinds = context.types
-    for body in context.bodies:
-        yield from _hidden_sizes(body, context)
-        for node in context.nodes(body.root):
-            if type(node) not in _JUDGED:
-                continue
-            if isinstance(node, n.Field) and not context.resolution.slot(body, node.target):
-                yield from _property(node, kinds)
-            elif isinstance(node, n.Unary) and node.op == "!":
-                yield from _check_negation(node, kinds)
-            elif isinstance(node, n.Binary) and node.op == "+" and not kinds.time_function(node):
-                yield from _number_in_concatenation(node, kinds)
-            elif isinstance(node, n.Block):
-                for statement in node.statements[:-1]:
-                    yield from _discarded_value(statement, context, body)
-            elif isinstance(node, n.For | n.While) and node.body.statements:
-                yield from _discarded_value(node.body.statements[-1], context, body)
-            if isinstance(node, n.For):
-                yield from _check_iteration(node, context)
+    yield from _hidden_sizes(body, context)
+    for node in context.nodes(body.root):
+        if type(node) not in _JUDGED:
+            continue
+        if isinstance(node, n.Field) and not context.resolution.slot(body, node.target):
+            yield from _property(node, kinds)
+        elif isinstance(node, n.Unary) and node.op == "!":
+            yield from _check_negation(node, kinds)
+        elif isinstance(node, n.Binary) and node.op == "+" and not kinds.time_function(node):
+            yield from _number_in_concatenation(node, kinds)
+        elif isinstance(node, n.Block):
+            for statement in node.statements[:-1]:
+                yield from _discarded_value(statement, context, body)
+        elif isinstance(node, n.For | n.While) and node.body.statements:
+            yield from _discarded_value(node.body.statements[-1], context, body)
+        if isinstance(node, n.For):
+            yield from _check_iteration(node, context)
 
 
 def _source_text(node: n.Node) -> str:

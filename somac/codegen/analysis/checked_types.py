@@ -7,14 +7,21 @@ break them.
 from collections import defaultdict
 
 from ...frontend import nodes as n
+from ...frontend.program import tracked
+from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import calls
 from ...resolve.code.scopes import Var
-from ...typecheck import infer
+from ...typecheck import ProgramTypes, infer
 from ...typecheck.conversions import Action
 from ...typecheck.model import MAPS, Type
 from ...typecheck.refinements import Refinements
 from ..naming.routines import Routine, Routines
 from . import kinds as k
+
+
+@tracked
+def _refinements(types: ProgramTypes, body: Body) -> Refinements:
+    return Refinements(types, body)
 
 
 class CheckedTypes:
@@ -27,7 +34,6 @@ class CheckedTypes:
         # Markup passes for a String, but is no `str`.
         names = {call.name for routine in routines for call in calls(routine.nodes)}
         self._has_markup = not names.isdisjoint(("markup", "trusted_html"))
-        self._refinements: dict[Routine, Refinements] = {}
         self._variables: dict[Routine, dict[Var, str]] = {}
 
     @property
@@ -63,9 +69,7 @@ class CheckedTypes:
         return not checked.inexact and checked.kind in ("Int", "Float", "Bool", "List", "Lambda")
 
     def _is_refined(self, routine: Routine, node: n.Node) -> bool:
-        if routine not in self._refinements:
-            self._refinements[routine] = Refinements(self.types, routine.source)
-        return self._refinements[routine].holds(node)
+        return _refinements(self.types, routine.source).holds(node)
 
     def _kind(self, checked: Type, is_refined: bool = False) -> str:
         if checked.absence:

@@ -77,7 +77,7 @@ class ConditionLowering:
         """Return the call of the method that all queries of a slot share for its read policies."""
         lowering, (_, declared) = self._lowering, source.slot
         methods = lowering.module.queries_of(lowering.host.routine.cell)
-        shared = pipelines_of(lowering.routines.program).policy_filters(source)
+        shared = pipelines_of(lowering.routines.program).policy_filters(*source.slot)
         if (name := methods.policies_of(declared, lowering.is_straight)) is None:
             method = self._policy_method(declared, shared)
             name = methods.add_policies(declared, lowering.is_straight, method)

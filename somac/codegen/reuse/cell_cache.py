@@ -3,14 +3,15 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ...frontend.source import Span
+from ...frontend.source import Source, Span
 from ..cells.cell_modules import CellFiles, CellModules, GeneratedModule
-from .parts import Part, Position, ProgramParts
+from .parts import Part, ProgramParts
 
+Position = tuple[Source, int]
 StoredCell = tuple[list[tuple[int, int]], list[Any], dict[str, str]]
 """The locations of a cell's code, its modules and its data files, as plain data.
 
-A location is the number of a part and of one of its positions, so it moves with that part.
+A location is the number of a part and of one of its spans, so it moves with that part.
 """
 
 
@@ -48,8 +49,8 @@ def _stored(files: CellFiles, parts: Sequence[Part]) -> StoredCell | None:
     modules = [(x.filename, x.text, located(x.lines), located(x.stages)) for x in files.modules]
     locations: dict[Position, tuple[int, int]] = {}
     for number, part in enumerate(parts):
-        for at, position in enumerate(part.positions):
-            if position in numbers:
+        for at, span in enumerate(part.spans):
+            if (position := (span.source, span.start)) in numbers:
                 locations.setdefault(position, (number, at))
         if len(locations) == len(numbers):
             return [locations[position] for position in numbers], modules, files.data
@@ -58,8 +59,7 @@ def _stored(files: CellFiles, parts: Sequence[Part]) -> StoredCell | None:
 
 def _restored(stored: StoredCell, parts: Sequence[Part]) -> CellFiles:
     locations, modules, data = stored
-    positions = (parts[number].positions[at] for number, at in locations)
-    spans = [Span(source, start, start) for source, start in positions]
+    spans = [parts[number].spans[at] for number, at in locations]
 
     def moved(table: Sequence[tuple[Any, int]]) -> tuple[tuple[Any, Span], ...]:
         return tuple([(at, spans[number]) for at, number in table])

@@ -44,7 +44,7 @@ def _flatten(values: Iterable[object], scalars: list[object]) -> None:
     for value in values:
         if type(value) in _SCALARS:
             scalars.append(value)
-        elif type(value) is tuple:
+        elif isinstance(value, tuple):
             scalars.append(len(value))
             _flatten(value, scalars)
         elif isinstance(value, (n.Node, Span)):

@@ -16,6 +16,7 @@ from ...analyses.rule_checks import parts_reading
 from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.builtins import Effect
+from ...frontend.program import Program, tracked
 from ...frontend.source import Source, Span
 from ...plan.isolated_cells import isolated_cells
 from ...plan.pipelines import pipelines_of
@@ -28,9 +29,7 @@ from ..cells.cell_modules import CellModules, file_name
 from ..lowering import ModuleContext
 from ..naming.routines import Routine
 from .digests import Encoder, digest, flattened
-from .summaries import Summaries
-
-Position = tuple[Source, int]
+from .summaries import Summaries, of_nodes
 
 _CODE = (n.Handler, n.Test)
 _FOLLOWED = (*_CODE, n.Every, n.After, n.RecordFields, n.Variants)
@@ -39,17 +38,30 @@ _FOLLOWED = (*_CODE, n.Every, n.After, n.RecordFields, n.Variants)
 
 @dataclass(eq=False, repr=False)
 class Part:
-    """A part, with the `positions` of its nodes. `digest` covers no other part, and no line."""
+    """A part, with the `spans` of its nodes. `digest` covers no other part, and no line."""
 
     name: str
     digest: bytes = b""
-    positions: Sequence[Position] = ()
+    spans: Sequence[Span] = ()
     needs: list[Part] = field(default_factory=list)
+
+
+class _Code(NamedTuple):
+    """A section with the digest of its `tree`, and one that also covers its text and its types.
+
+    `words` are the names in its nodes and their types.
+    """
+
+    node: n.Node
+    tree: bytes
+    digest: bytes
+    words: set[object]
+    spans: list[Span]
 
 
 class _Section(NamedTuple):
     cell: n.Cell
-    node: n.Node
+    code: _Code
     part: Part
     routines: list[Routine]
 
@@ -115,17 +127,15 @@ class ProgramParts:
 
     def _divided(self, cell: n.Cell) -> _CellParts:
         names, sections = self._routines.names.of(cell), []
-        flows = (flow.node for flow in self._program.workflows if flow.cell == cell.name)
-        for node in (*cell.sections, *flows):
-            if not isinstance(node, n.Interior):
-                name = names.handlers.get(node.name) if isinstance(node, n.Handler) else None
-                part = Part(f"{names.class_name}.{name}")
-                routines = self._routines.among(self._resolution.written(node))
-                sections.append(_Section(cell, node, part, routines))
+        for code in _code_of(self._program, cell):
+            node = code.node
+            name = names.handlers.get(node.name) if isinstance(node, n.Handler) else None
+            routines = self._routines.among(self._resolution.written(node))
+            sections.append(_Section(cell, code, Part(f"{names.class_name}.{name}"), routines))
         declarations = [
             section.part
             for section in sections
-            if isinstance(section.node, n.Workflow) or not isinstance(section.node, _CODE)
+            if isinstance(section.code.node, n.Workflow) or not isinstance(section.code.node, _CODE)
         ]
         return _CellParts(Part(names.class_name, needs=declarations), sections)
 
@@ -153,34 +163,29 @@ class ProgramParts:
             self._shared.append((head, names.path, [*names.slots.values()]))
         indexes = self._encoded(self._summaries.of_storage(cell))
         storage.digest = digest([head, file_name(cell.span.source), indexes])
-        storage.positions = [(cell.span.source, cell.span.start)]
+        storage.spans = [cell.span]
         storage.needs += self._named_parts(cell, set(head))
         if id(cell) in isolated_cells(self._program):  # its queries stand for its indexes
             listing = pipelines_of(self._program).listing
             storage.needs += (self._part_of(x) for x in all_bodies(cell) if id(x.root) in listing)
 
     def _describe(self, section: _Section) -> None:
-        cell, node, part, routines = section
-        nodes = self._resolution.written(node)
-        tree = flattened(nodes)
-        is_property = cell.kind == "test" and isinstance(node, n.PropertyTest)
-        if not (isinstance(node, _FOLLOWED) or is_property):
-            self._shared.append((part.name, tree))
+        cell, code, part, routines = section
+        is_property = cell.kind == "test" and isinstance(code.node, n.PropertyTest)
+        if not (isinstance(code.node, _FOLLOWED) or is_property):
+            self._shared.append((part.name, code.tree))
         self._encoder.type_names = set()
-        summaries = [self._summaries.of_nodes(nodes), *map(self._summaries.of_routine, routines)]
-        decided = list(map(self._encoded, summaries))
-        words = {*tree, *self._encoder.type_names}
+        decided = [self._encoded(self._summaries.of_routine(routine)) for routine in routines]
+        words = code.words | self._encoder.type_names
         part.needs += self._named_parts(cell, words)
         for routine in routines:
             part.needs += self._used_parts(routine.source)
-        if not isinstance(node, _CODE):  # a policy, for one, names the handler of its condition
-            named = (x for x in self._cells[id(cell)].sections if isinstance(x.node, n.Handler))
-            part.needs += (x.part for x in named if getattr(x.node, "name", "") in words)
-        spans = [span for one in nodes for span in (one.span, one.site)]
-        extents = dict.fromkeys((span.source, span.start, span.end) for span in spans)
-        part.positions = [(source, start) for source, start, _ in extents]
-        needed = [one.name for one in part.needs]
-        part.digest = digest([part.name, tree, decided, needed, _texts(node.span, extents)])
+        if not isinstance(code.node, _CODE):  # a policy names the handler of its condition
+            for other in self._cells[id(cell)].sections:
+                if isinstance(other.code.node, n.Handler) and other.code.node.name in words:
+                    part.needs.append(other.part)
+        part.spans = code.spans
+        part.digest = digest([part.name, code.digest, decided, [one.name for one in part.needs]])
 
     def _named_parts(self, cell: n.Cell, words: set[object]) -> Iterator[Part]:
         """Yield the declarations of the types and slots that some words in a cell may name."""
@@ -204,6 +209,25 @@ class ProgramParts:
             if calls_stored_lambda(operation):
                 bodies += (creator for creator, _ in batched_reads(self._program).stored_lambdas)
         yield from map(self._part_of, bodies)
+
+
+@tracked
+def _code_of(program: Program, cell: n.Cell) -> list[_Code]:
+    encoder = Encoder()
+    flows = (flow.node for flow in program.workflows if flow.cell == cell.name)
+    sections = (node for node in (*cell.sections, *flows) if not isinstance(node, n.Interior))
+    return [_code(program, section, encoder) for section in sections]
+
+
+def _code(program: Program, section: n.Node, encoder: Encoder) -> _Code:
+    nodes = tuple(walk(section))
+    scalars, encoder.type_names = flattened(nodes), set()
+    tree, decided = digest(scalars), encoder.plain(list(of_nodes(program, nodes)))
+    spans = {(x.source, x.start, x.end): x for node in nodes for x in (node.span, node.site)}
+    for source in {source for source, _, _ in spans}:
+        source.note_read()
+    whole = digest([tree, decided, _texts(section.span, spans)])
+    return _Code(section, tree, whole, {*scalars, *encoder.type_names}, list(spans.values()))
 
 
 def _texts(section: Span, extents: Iterable[tuple[Source, int, int]]) -> list[object]:

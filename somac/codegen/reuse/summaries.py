@@ -17,7 +17,7 @@ from ...analyses.rule_checks import is_checked
 from ...check.storage.affinity import has_links
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import Effect
-from ...frontend.program import sections, slots_of
+from ...frontend.program import Program, per_program, sections, slots_of
 from ...plan.costs import sent_files
 from ...plan.isolated_cells import isolated_cells
 from ...plan.key_fields import key_field
@@ -40,6 +40,7 @@ from ...resolve.web.download_checks import granted_statements
 from ...resolve.web.error_statuses import rolls_back_on_error
 from ...resolve.web.request_tests import may_test_requests
 from ...resolve.web.served_handlers import is_served, only_fetches
+from ...typecheck import infer
 from ..analysis.effect_analysis import effect_of
 from ..cells.cell_classes import CellLowering
 from ..descriptions.policies import is_in_condition
@@ -51,6 +52,21 @@ from ..naming.routines import Routine
 Summary = Iterator[object]
 
 _WITH_AUDIENCE = Effect.WRITE_JOBS | Effect.EMIT | Effect.PUBLISH | Effect.STREAM
+
+
+def of_nodes(program: Program, nodes: Sequence[n.Node]) -> Summary:
+    """Yield what has been decided about each node, such as its type and its conversion."""
+    types = infer(program)
+    yield from map(types.facts.types.get, map(id, nodes))
+    yield from types.decisions(nodes)
+    for marked in _marked_nodes(program):
+        yield [at for at, node in enumerate(nodes) if id(node) in marked]
+
+
+@per_program
+def _marked_nodes(program: Program) -> list[set[int]]:
+    encoded = set(encoded_urls(program).encoded)
+    return [granted_statements(program), file_uses(program).waiting_reads, encoded]
 
 
 class Summaries:
@@ -66,15 +82,6 @@ class Summaries:
         self.bounded = {
             id(x.root) for x in graph.reachable(filter(is_declared_bounded, graph.bodies))
         }
-        self._decisions: dict[int, list[object]] = {}
-        tables = self._types.decisions()
-        tables += map(
-            dict.fromkeys, (granted_statements(program), file_uses(program).waiting_reads)
-        )
-        tables.append(dict.fromkeys(encoded_urls(program).encoded))
-        for number, table in enumerate(tables):
-            for node, decision in table.items():
-                self._decisions.setdefault(node, []).extend((number, decision))
 
     def of_program(self) -> Summary:
         """Yield what any code may depend on, besides the declarations."""
@@ -98,11 +105,6 @@ class Summaries:
         """Leave out an isolated cell, whose own queries decide. `parts.py` follows those."""
         is_isolated = id(cell) in isolated_cells(self._program)
         return [] if is_isolated else [(cell, slot) for slot in slots_of(cell).values()]
-
-    def of_nodes(self, nodes: Sequence[n.Node]) -> Summary:
-        """Yield what has been decided about each node, such as its type and its conversion."""
-        yield from map(self._types.facts.types.get, map(id, nodes))
-        yield from map(self._decisions.get, map(id, nodes))
 
     def of_routine(self, routine: Routine) -> Summary:
         """Yield what the callers of a routine have decided about it, and its users can see."""

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
 from ...frontend.catalogue.builtins import Effect
-from ...frontend.program import Program, per_program, sections
+from ...frontend.program import Program, per_program, sections, tracked
 from ..annotations.access_control import PUBLIC
 from ..code.bodies import Body
 from ..code.call_syntax import literal_string
@@ -99,9 +99,14 @@ def deciding_reads(program: Program) -> list[AbsenceCheck]:
 @per_program
 def _findings(program: Program) -> tuple[list[AbsenceCheck], list[AbsenceCheck]]:
     entries = (x for x in rights_of(program).entries if not adds_no_check(program, x))
-    finders = [_Finder(program, entry) for entry in entries]
-    checks = [*finder.checks() for finder in finders]
-    return checks, [*finder.deciding_reads() for finder in finders]
+    findings = [_findings_of(program, entry) for entry in entries]
+    return [*checks for checks, _ in findings], [*reads for _, reads in findings]
+
+
+@tracked
+def _findings_of(program: Program, body: Body) -> tuple[list[AbsenceCheck], list[AbsenceCheck]]:
+    finder = _Finder(program, body)
+    return finder.checks(), finder.deciding_reads()
 
 
 _Armed = tuple[str, AbsenceCheck, Effect]
@@ -199,7 +204,7 @@ class _Finder:
     def _value(self, node: n.Node | None) -> Flow:
         if node is None or self._present is None:
             return Flow("()", constant=None)
-        if guards_nothing(node) or table_entries(self._program, node):
+        if guards_nothing(node) or table_entries(node):
             return self._new()
         flow = self._statement(node) if isinstance(node, n.Stmt) else self._expression(node)
         if not flow.absent and len(flow.text) <= _LONGEST_TEXT:

@@ -1,7 +1,6 @@
 """Decides which code runs under row policies, and which as the system (design/serving.md)."""
 
 from collections.abc import Collection, Iterator
-from functools import cached_property
 
 from ...frontend import nodes as n
 from ...frontend.program import LoweredWorkflow, Program, per_program, slots_of
@@ -33,6 +32,7 @@ class ProgramRights:
 
     def __init__(self, program: Program) -> None:
         graph, policies = call_graph(program), policies_of(program)
+        self.analyses = program.analyses
         self._graph, self._jobs = graph, job_targets(program)
         for flow in program.workflows:  # the runtime enqueues some of them for a run's user
             (start,) = self._bodies_of(flow, [flow.spec.name])
@@ -40,7 +40,7 @@ class ProgramRights:
         requested = [x for x in client_handlers(program) if not bypasses(x)] if policies else []
         restricted = graph.reachable(requested, self.restricted_successors)
         self._restricted = {id(body.root) for body in restricted}
-        jobs = (*self._jobs[id(body.root)] for body in restricted)
+        jobs = (*self._jobs.get(id(body.root), ()) for body in restricted)
         entries = {id(body.root): body for body in (*requested, *jobs) if self.is_restricted(body)}
         self.entries = list(entries.values())
         exempt = [x for x in graph.bodies if not (self.is_restricted(x) or x.is_test)]
@@ -69,9 +69,9 @@ class ProgramRights:
 
         It then has the system's rights to that tenant's rows, and is anonymous in other slots.
         """
-        return id(body.root) in self._confined
+        return id(body.root) in self._confined()
 
-    @cached_property
+    @per_program
     def _confined(self) -> set[int]:
         calls = (call for call in job_calls(self._graph.program) if tenant_of_job(call.node))
         jobs = (job for call in calls for job in (call.callee, call.done, call.failed) if job)
@@ -84,9 +84,9 @@ class ProgramRights:
 
     def kept_slots(self, body: Body) -> tuple[n.Slot, ...]:
         """Return the slots in which a job or a callback may keep the right to a row."""
-        return tuple(self._kept.get(id(body.root), ()))
+        return tuple(self._kept().get(id(body.root), ()))
 
-    @cached_property
+    @per_program
     def _kept(self) -> dict[int, list[n.Slot]]:
         program, kept = self._graph.program, dict[int, list[n.Slot]]()
         for call in job_calls(program):
@@ -104,7 +104,7 @@ class ProgramRights:
 
     def successors(self, body: Body) -> list[Body]:
         """Return the callees of a body, and the jobs and steps that it may start."""
-        return self._graph.callees(body) + self._jobs[id(body.root)]
+        return self._graph.callees(body) + self._jobs.get(id(body.root), [])
 
     def restricted_successors(self, body: Body) -> Iterator[Body]:
         """Yield the callees and jobs that run with the rights of a body's caller."""

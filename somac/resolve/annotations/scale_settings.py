@@ -4,7 +4,7 @@ import re
 
 from ...frontend import nodes as n
 from ...frontend.declarations.program_scale import is_local, top_level_scales
-from ...frontend.program import Program, per_program, sections
+from ...frontend.program import Program, per_program, sections, tracked
 from .slot_annotations import slot_annotations, written_annotations
 
 _SIZE = re.compile(r"(\d+)(Ki|Mi|Gi|Ti|K|M|G|T|B)?")
@@ -77,22 +77,13 @@ def is_replicated(program: Program, cell: n.Cell, slot: n.Slot) -> bool:
     return scale_of(cell) is not None and not slot_annotations(program, slot).is_per_process
 
 
+@tracked
 def is_shared(program: Program, cell: n.Cell) -> bool:
     """Return whether all nodes on PostgreSQL share a cell's machines, jobs, timers and ids.
 
     That needs no `scale`, unless the cell opts out.
     """
-    decided = _shared_cells(program)
-    if id(cell) not in decided:
-        is_default = cell.kind == "cell" and not opts_out(cell)
-        decided[id(cell)] = cell, scale_of(cell) is not None or is_default
-    return decided[id(cell)][1]
-
-
-@per_program
-def _shared_cells(program: Program) -> dict[int, tuple[n.Cell, bool]]:
-    """Remembers each answer, which takes a scan of the cell, and keeps the cell's id in use."""
-    return {}
+    return scale_of(cell) is not None or (cell.kind == "cell" and not opts_out(cell))
 
 
 def opts_out(cell: n.Cell) -> bool:

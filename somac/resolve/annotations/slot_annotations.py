@@ -4,13 +4,10 @@
 `immutable` implies it, `consistent`.
 """
 
-from collections.abc import Callable
-from functools import cache
-
 from somart.core.base.lazy_dataclass import Frozen
 
 from ...frontend import nodes as n
-from ...frontend.program import Program, per_program
+from ...frontend.program import Program, tracked
 from .slot_properties import PUBLIC, REFERENCE, UNIQUE, implied_properties
 
 _NEVER_REJECT = frozenset(
@@ -77,9 +74,10 @@ class SlotAnnotations(Frozen):
         return any(name in _READ_OLD_ROW or name.startswith("max_") for name in self.names)
 
 
+@tracked
 def slot_annotations(program: Program, slot: n.Slot) -> SlotAnnotations:
     """Return the annotations that hold at run time: the written ones and all that they imply."""
-    return _resolver(program)(slot.properties)
+    return _record(slot.properties, implied_properties([prop.name for prop in slot.properties]))
 
 
 def written_annotations(slot: n.Slot | n.Drop | n.Workflow) -> SlotAnnotations:
@@ -89,16 +87,6 @@ def written_annotations(slot: n.Slot | n.Drop | n.Workflow) -> SlotAnnotations:
     depends on.
     """
     return _record(slot.properties, ())
-
-
-@per_program
-def _resolver(program: Program) -> Callable[[tuple[n.Property, ...]], SlotAnnotations]:
-
-    @cache
-    def resolved(properties: tuple[n.Property, ...]) -> SlotAnnotations:
-        return _record(properties, implied_properties([prop.name for prop in properties]))
-
-    return resolved
 
 
 def _record(properties: tuple[n.Property, ...], implied: tuple[str, ...]) -> SlotAnnotations:

@@ -12,20 +12,17 @@ from ...frontend.ast_walk import walk
 from ...frontend.expansion import wire_notes as notes
 from ...frontend.expansion.form_records import form_record, takes_form
 from ...frontend.expansion.wire_notes import note_of, option_of
-from ...frontend.program import Program
+from ...frontend.program import Program, per_program
 from .routes import EMBED, max_body_of, routed_handlers
 
 _UPLOAD_CONTENT = {"bytes", "text", "base64"}
 
 
+@per_program
 def wire_options(program: Program) -> dict[str, WireOptions]:
     """Return the options of the types that have any, and of their variants as `Type.Variant`."""
-    cached = program.analyses.get(WireOptions)
-    if not isinstance(cached, dict):
-        every = (*_options_of(program, cell) for cell in program.all_cells)
-        cached = {name: options for name, options in every if options != NO_OPTIONS}
-        program.analyses[WireOptions] = cached
-    return cached
+    every = (*_options_of(program, cell) for cell in program.all_cells)
+    return {name: options for name, options in every if options != NO_OPTIONS}
 
 
 def _options_of(program: Program, cell: n.Cell) -> Iterator[tuple[str, WireOptions]]:

@@ -6,7 +6,6 @@ runs the invariants of its memory block.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import cached_property
 
 from somart.core.base.graphs import strongly_connected_components
 from somart.core.base.lazy_dataclass import Frozen
@@ -15,7 +14,7 @@ from ...frontend import nodes as n
 from ...frontend.ast_walk import walk
 from ...frontend.catalogue.slot_operations import WRITES
 from ...frontend.declarations.foreign_keys import cascades_from
-from ...frontend.program import Program, per_program, sections
+from ...frontend.program import Program, per_program, sections, tracked
 from .bodies import Body
 from .call_syntax import literal_string
 from .name_resolution import BuiltinCall, HandlerCall, resolve
@@ -46,22 +45,19 @@ class CallGraph:
     """The call graph of one program."""
 
     def __init__(self, program: Program) -> None:
-        self.program = program
+        self.program, self.analyses = program, program.analyses
         self.resolution = resolve(program)
         self._by_root = {id(body.root): body for body in self.resolution.bodies()}
-        self._edges: dict[int, tuple[CallEdge, ...]] = {}  # by id of the body's root.
 
     @property
     def bodies(self) -> tuple[Body, ...]:
         """All bodies, cell by cell."""
         return tuple(self._by_root.values())
 
+    @tracked
     def steps(self, body: Body) -> tuple[CallEdge, ...]:
         """Return the edges to everything that `body` may call directly."""
-        if id(body.root) not in self._edges:
-            edges = (*self.edges_at(body, node) for node in self.resolution.nodes(body))
-            self._edges[id(body.root)] = tuple(edges)
-        return self._edges[id(body.root)]
+        return tuple(*self.edges_at(body, node) for node in self.resolution.nodes(body))
 
     def callees(self, body: Body) -> list[Body]:
         """Return the bodies that `body` may call directly."""
@@ -71,11 +67,12 @@ class CallGraph:
         """Return the callees without the candidates of a computed `delegate`, for warnings."""
         return [edge.callee for edge in self.steps(body) if not edge.computed]
 
+    @tracked
     def callers(self, body: Body) -> Sequence[CallEdge]:
         """Return the edges that lead to `body`."""
-        return self._incoming.get(id(body.root), ())
+        return self._incoming().get(id(body.root), ())
 
-    @cached_property
+    @per_program
     def _incoming(self) -> dict[int, list[CallEdge]]:
         found: dict[int, list[CallEdge]] = {}
         for body in self.bodies:
@@ -107,17 +104,24 @@ class CallGraph:
             for edge in self.steps(body):
                 first.setdefault(id(edge.callee.root), first[id(body.root)] or edge)
 
+    @per_program
     def components(self) -> list[list[Body]]:
         """Return the groups of mutually recursive bodies, callees first."""
-        return self._components
-
-    @cached_property
-    def _components(self) -> list[list[Body]]:
         bodies = self.bodies
         number = {root: at for at, root in enumerate(self._by_root)}
         successors = [[number[id(one.root)] for one in self.callees(body)] for body in bodies]
         found = strongly_connected_components(successors, [True] * len(bodies))
         return [[bodies[at] for at in component] for component in found]
+
+    @per_program
+    def recursive(self) -> set[int]:
+        """Return the ids of the roots of the bodies that may call themselves."""
+        return {
+            id(body.root)
+            for group in self.components()
+            for body in group
+            if len(group) > 1 or any(one.root is body.root for one in self.callees(body))
+        }
 
     def edges_at(self, body: Body, node: n.Node) -> Iterator[CallEdge]:
         """Yield the edges that start at `node`, excluding those of its descendants."""

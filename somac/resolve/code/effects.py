@@ -5,14 +5,13 @@ operations by `Effect` and never by name, so a new builtin is declared only in t
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from functools import cached_property
 from typing import NamedTuple
 
 from ...frontend import nodes as n
 from ...frontend.catalogue.builtins import HIGHER_ORDER, Builtin, Effect
 from ...frontend.catalogue.slot_operations import WRITES
 from ...frontend.declarations.foreign_keys import cascades_from
-from ...frontend.program import Program, per_program
+from ...frontend.program import Program, per_program, tracked
 from .bodies import Body, handler_body
 from .call_syntax import literal_string
 from .callgraph import CallEdge, call_graph
@@ -78,7 +77,7 @@ class ProgramEffects:
     def __init__(self, program: Program) -> None:
         self.graph = call_graph(program)
         self.resolution = self.graph.resolution
-        self._operations: dict[int, dict[int, Operation]] = {}
+        self.analyses = program.analyses
 
     def at(self, body: Body, node: n.Node) -> Operation | None:
         """Return the operation of one node."""
@@ -109,13 +108,15 @@ class ProgramEffects:
         """Return the operations with a `wanted` effect in `bodies`, without their callees."""
         return [*self.own(body, wanted) for body in bodies]
 
+    @tracked
     def on_slot(self, slot: n.Slot) -> Sequence[Operation]:
         """Return the program's operations on `slot`, including the deletions that cascade to it."""
-        return self._by_slot.get(id(slot), ())
+        return self._by_slot().get(id(slot), ())
 
+    @tracked
     def summary(self, body: Body) -> Effect:
         """Return the effects of `body` and of all that it may run in its transaction."""
-        return self._summaries[id(body.root)]
+        return self._summaries()[id(body.root)]
 
     def reached(self, body: Body, wanted: Effect) -> Iterator[tuple[Operation, CallEdge | None]]:
         """Yield the operations behind `summary(body) & wanted`, nearest first.
@@ -134,7 +135,7 @@ class ProgramEffects:
         own += [*self.cascades(one) for one in own]
         return [*own, *self.in_bodies(self.graph.reachable(callees))]
 
-    @cached_property
+    @per_program
     def _by_slot(self) -> dict[int, list[Operation]]:
         operations: dict[int, list[Operation]] = {}
         for operation in self.in_bodies(self.graph.bodies):
@@ -142,7 +143,7 @@ class ProgramEffects:
                 operations.setdefault(id(operation.slot[1]), []).append(operation)
         return operations
 
-    @cached_property
+    @per_program
     def _summaries(self) -> dict[int, Effect]:
         found = {id(body.root): combined(self.own(body)) for body in self.graph.bodies}
         pending = list(self.graph.bodies)
@@ -154,16 +155,16 @@ class ProgramEffects:
                     pending.append(edge.caller)
         return found
 
+    @tracked
     def _by_node(self, body: Body) -> dict[int, Operation]:
-        if id(body.root) not in self._operations:
-            found = self._operations[id(body.root)] = {}
-            covered: set[int] = set()
-            for node in self.resolution.nodes(body):
-                if id(node) not in covered and (one := self._classify(body, node)):
-                    found[id(node)] = one
-                    if isinstance(node, n.Field | n.Method):
-                        covered.add(id(node.target))  # `m.get(k)` does not also read all of `m`
-        return self._operations[id(body.root)]
+        operations: dict[int, Operation] = {}
+        covered: set[int] = set()
+        for node in self.resolution.nodes(body):
+            if id(node) not in covered and (one := self._classify(body, node)):
+                operations[id(node)] = one
+                if isinstance(node, n.Field | n.Method):
+                    covered.add(id(node.target))  # `m.get(k)` does not also read all of `m`
+        return operations
 
     def _classify(self, body: Body, node: n.Node) -> Operation | None:
         if type(node) in _STATEMENTS:

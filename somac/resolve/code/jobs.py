@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from somart.core.base.lazy_dataclass import Frozen
 
 from ...frontend import nodes as n
-from ...frontend.program import Program, handlers_of, per_program, python_of
+from ...frontend.program import Program, handlers_of, per_program, python_of, tracked
 from ..annotations.routes import is_published, unrouted_handlers
 from .bodies import Body
 from .each_loops import in_steps
@@ -71,13 +71,15 @@ def tenant_of_job(node: n.Later) -> n.Expr | None:
 @per_program
 def job_calls(program: Program) -> tuple[JobCall, ...]:
     """Return every `later` and `cancel` in the program, body by body."""
+    return tuple(*jobs_in(program, body) for body in resolve(program).bodies())
+
+
+@tracked
+def jobs_in(program: Program, body: Body) -> list[JobCall]:
+    """Return every `later` and `cancel` in one body."""
     resolution = resolve(program)
-    return tuple(
-        _job_call(resolution, body, node)
-        for body in resolution.bodies()
-        for node in resolution.nodes(body)
-        if isinstance(node, n.Later)
-    )
+    laters = (node for node in resolution.nodes(body) if isinstance(node, n.Later))
+    return [_job_call(resolution, body, node) for node in laters]
 
 
 @per_program

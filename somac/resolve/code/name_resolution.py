@@ -24,7 +24,7 @@ from ...frontend.catalogue.builtins import (
     further_form,
 )
 from ...frontend.expansion.builtin_names import yields_to_handlers
-from ...frontend.program import Program, VariantInfo, per_program, sections, slots_of
+from ...frontend.program import Program, VariantInfo, per_program, sections, slots_of, tracked
 from .bodies import Body, all_bodies, handler_bodies
 from .call_syntax import calls, literal_string
 from .scopes import ScopeResolver, Scopes, Var
@@ -78,7 +78,7 @@ class Resolution:
     """The name resolution of one program."""
 
     def __init__(self, program: Program) -> None:
-        self.program = program
+        self.program, self.analyses = program, program.analyses
         self._bodies = [*all_bodies(cell) for cell in program.all_cells]
         self._handlers = {(id(body.cell), body.name): body for body in self._bodies if body.handler}
         self._slots = {id(cell): slots_of(cell) for cell in program.all_cells}
@@ -89,10 +89,6 @@ class Resolution:
             for child in interior.cells
         }
         self._machine_owners = [c for c in program.live for _ in sections(c, n.Machine)]
-        self._targets: dict[int, tuple[Target, n.Node, n.Call]] = {}  # the call reserves its id
-        self._scopes: dict[int, Scopes] = {}
-        self._written: dict[int, tuple[n.Node, ...]] = {}
-        self._running: dict[int, tuple[n.Node, ...]] = {}
 
     def bodies(self) -> Iterator[Body]:
         """Return every body of every cell, including interior and test cells."""
@@ -100,31 +96,21 @@ class Resolution:
 
     # --- Bodies -----------------------------------------------------------------------------------
 
+    @tracked
     def scopes(self, body: Body) -> Scopes:
         """Return the scopes and variables of a body."""
-        found = self._scopes.get(id(body.root))
-        if found is None:
-            resolver = ScopeResolver(_BodyEnvironment(self, body))
-            nodes = self.written(body.root)
-            found = self._scopes[id(body.root)] = resolver.resolve(body.params, nodes)
-        return found
+        resolver = ScopeResolver(_BodyEnvironment(self, body))
+        return resolver.resolve(body.params, self.written(body.root))
 
+    @tracked
     def nodes(self, body: Body) -> tuple[n.Node, ...]:
         """Return the body's nodes, parents first, except in interpolations that stay literal."""
         scopes = self.scopes(body)
-        if not scopes.uninterpolated:
-            return self.written(body.root)
-        found = self._running.get(id(body.root))
-        if found is None:
-            found = self._running[id(body.root)] = tuple(walk(body.root, scopes.runs))
-        return found
+        return tuple(walk(body.root, scopes.runs if scopes.uninterpolated else None))
 
     def written(self, root: n.Node) -> tuple[n.Node, ...]:
-        """Return all nodes of a tree, parents first. The result is cached."""
-        found = self._written.get(id(root))
-        if found is None:
-            found = self._written[id(root)] = tuple(walk(root))
-        return found
+        """Return all nodes of a tree, parents first."""
+        return tuple(walk(root))
 
     # --- Names ------------------------------------------------------------------------------------
 
@@ -191,12 +177,15 @@ class Resolution:
 
     def call(self, body: Body, call: n.Call) -> Target:
         """Resolve a call."""
-        known = self._targets.get(id(call))
-        if known is None or known[1] is not body.root:  # bodies may share a node
-            var = self.scopes(body).var(call)
-            target = LocalCall(var) if var is not None else self.function(body, call)
-            known = self._targets[id(call)] = target, body.root, call
-        return known[0]
+        return self._targets(body).get(id(call)) or self._target(body, call)
+
+    @tracked
+    def _targets(self, body: Body) -> dict[int, Target]:
+        return {id(call): self._target(body, call) for call in calls(self.nodes(body))}
+
+    def _target(self, body: Body, call: n.Call) -> Target:
+        var = self.scopes(body).var(call)
+        return LocalCall(var) if var is not None else self.function(body, call)
 
     def builtin(self, body: Body, node: n.Node) -> Builtin | None:
         """Return the builtin that `node` calls, or None if it is no call of one."""

@@ -6,26 +6,19 @@ Analyses that follow each call into its helpers would otherwise visit every entr
 from collections.abc import Callable, Collection, Iterator, Mapping
 
 from ...frontend import nodes as n
-from ...frontend.ast_walk import walk
 from ...frontend.base.limits import TABLE_ENTRIES
-from ...frontend.program import Program, per_program
 from .call_syntax import literal_string
 
 
-def table_entries(program: Program, node: n.Node) -> Mapping[str, n.Expr] | None:
+def table_entries(node: n.Node) -> Mapping[str, n.Expr] | None:
     """Return the values of a long Map of fixed strings by their keys, or None for other nodes."""
-    return _string_tables(program).get(id(node)) if type(node) is n.MapLit else None
-
-
-@per_program
-def _string_tables(program: Program) -> dict[int, dict[str, n.Expr]]:
-    return {
-        id(node): {literal_string(key) or "": value for key, value in node.entries}
-        for cell in program.cells
-        for node in walk(cell)
-        if type(node) is n.MapLit and len(node.args) > 2 * TABLE_ENTRIES
-        if None not in map(literal_string, node.args)
-    }
+    if type(node) is not n.MapLit or len(node.args) <= 2 * TABLE_ENTRIES:
+        return None
+    if node.cached_table is None:
+        is_fixed = None not in map(literal_string, node.args)
+        entries = {literal_string(key): value for key, value in node.entries} if is_fixed else {}
+        object.__setattr__(node, "cached_table", entries)
+    return node.cached_table or None
 
 
 class LazyEntries[V](Mapping[str, V]):

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from ...frontend import nodes as n
 from ...frontend.ast_walk import bound_names, walk
 from ...frontend.catalogue.builtins import Effect
-from ...frontend.program import Program
+from ...frontend.program import Program, per_program
 from ..code.bodies import Body
 from ..code.call_syntax import written_entries, written_fields
 from ..code.callgraph import call_graph
@@ -25,12 +25,14 @@ _RELEVANT = Effect.NEXT_ID | Effect.WRITE_SLOT
 _CONVERSIONS = ("to_string", "str")
 
 
+@per_program
+def _fresh_keys(program: Program) -> dict[int, dict[str, bool]]:
+    return _FreshKeys(program).keys
+
+
 def inserting_handlers(program: Program, key: n.Node) -> tuple[str, ...] | None:
     """Return the handlers in whose calls a write's key is new: () for all, and None for none."""
-    found = program.analyses.get(_FreshKeys)
-    if not isinstance(found, _FreshKeys):
-        found = program.analyses[_FreshKeys] = _FreshKeys(program)
-    by_handler = found.keys.get(id(key), {})
+    by_handler = _fresh_keys(program).get(id(key), {})
     fresh = tuple(name for name, is_fresh in by_handler.items() if is_fresh)
     return None if not fresh else () if len(fresh) == len(by_handler) else fresh
 

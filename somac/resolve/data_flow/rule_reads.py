@@ -15,7 +15,7 @@ from ...frontend.catalogue.builtins import Effect
 from ...frontend.catalogue.operators import COMPARISONS
 from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS
 from ...frontend.expansion.builtin_types import tuple_key
-from ...frontend.program import Program, sections
+from ...frontend.program import Program, sections, tracked
 from ..code.bodies import Body, is_about_changes, rule_body
 from ..code.call_syntax import literal_string
 from ..code.effects import Operation, effects_of
@@ -122,18 +122,14 @@ def rule_reads(program: Program, cell: n.Cell, rule: n.DataRule) -> RuleReads:
     return found
 
 
+@tracked
 def rule_parts(program: Program, body: Body) -> list[RuleReads]:
     """Return the operands of `&&` in a rule or an invariant, which are checked one by one."""
-    known = program.analyses.setdefault(RuleReads, {})
-    assert isinstance(known, dict)
-    if id(body.root) not in known:
-        nodes = list(_operands(body.root, "&&"))
-        is_uniform = all(n.Name(body.params[-1]) in walk(one) for one in nodes)
-        if is_uniform or not all(_is_bool(program, body, one) for one in nodes):
-            nodes = [body.root]
-        known[id(body.root)] = [_part(program, body, one) for one in nodes]
-    parts: list[RuleReads] = known[id(body.root)]
-    return parts
+    nodes = list(_operands(body.root, "&&"))
+    is_uniform = all(n.Name(body.params[-1]) in walk(one) for one in nodes)
+    if is_uniform or not all(_is_bool(program, body, one) for one in nodes):
+        nodes = [body.root]
+    return [_part(program, body, one) for one in nodes]
 
 
 def _part(program: Program, body: Body, node: n.Node) -> RuleReads:

@@ -66,7 +66,7 @@ class Backfills:
     """The `slots` of each migration with a backfill, and what each migration `waits_for`."""
 
     def __init__(self, program: Program) -> None:
-        self._program = program
+        self._program, self.analyses = program, program.analyses
         self._names = stored_names(program)
         self.migrations = {
             self.id_of(cell, migration): (cell, migration)

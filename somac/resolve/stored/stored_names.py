@@ -17,6 +17,7 @@ class StoredNames:
     """The stored names of one program."""
 
     def __init__(self, program: Program) -> None:
+        self.analyses = program.analyses
         self._paths: dict[int, str] = {}
         self._by_written_path: dict[str, str] = {}
         self.cells: dict[str, n.Cell] = {}

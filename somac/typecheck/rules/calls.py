@@ -49,7 +49,7 @@ def call(context: BodyContext, node: n.Call) -> Type:
         context.infer(argument)
     if isinstance(target, HandlerCall):
         found = _handler_call(context, target.body, args, converts=True)
-        if found.kind == "Never" or _always_fails(target.body):
+        if found.kind == "Never" or context.signatures.always_fails(target.body):
             context.flow.reachable = False
             return t.NEVER
         layouts, handler = context.declarations.layouts, target.body.handler
@@ -100,12 +100,6 @@ def _convert_body(context: BodyContext, status: n.Expr, content: n.Expr) -> Type
     for leaf, kind in context.results(content):
         context.coerce(leaf, kind, how)
     return wanted
-
-
-def _always_fails(callee: Body) -> bool:
-    """Return whether a handler only rejects its caller, by `require false else …`."""
-    first = callee.block.statements[:1]
-    return any(isinstance(one, n.Fail) for one in first)
 
 
 def _handler_call(

@@ -5,10 +5,11 @@ from collections.abc import Sequence
 from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
 from ...frontend.catalogue.builtins import Effect, builtins_with
-from ...frontend.program import python_of
+from ...frontend.program import Program, per_program, python_of
 from ...resolve.code.bodies import Body
 from ...resolve.code.call_syntax import literal_string
 from ...resolve.code.jobs import is_outside
+from ...resolve.code.name_resolution import resolve
 from .. import model as t
 from ..context import BodyContext
 from ..model import Type
@@ -34,16 +35,21 @@ def double_call(context: BodyContext, name: str, args: Sequence[n.Expr]) -> Type
     return t.LIST if name == "calls" else t.UNIT
 
 
+@per_program
+def _replaceable(program: Program) -> dict[str, Body]:
+    return {
+        written: body
+        for body in resolve(program).bodies()
+        if is_outside(body) or (body.handler and python_of(body.handler))
+        for written in (body.name, f"{body.cell.name}.{body.name}")
+    }
+
+
 def _handler(context: BodyContext, target: n.Expr) -> Body | None:
     name = literal_string(target)
     if name is None or " " in name or name == "*" or name in _CONNECTIONS:
         return None
-    known = {
-        written: body
-        for body in context.resolution.bodies()
-        if is_outside(body) or (body.handler and python_of(body.handler))
-        for written in (body.name, f"{body.cell.name}.{body.name}")
-    }
+    known = _replaceable(context.resolution.program)
     if name not in known:
         near = nearest(name, known)
         fix = f'write "{near}"' if near else 'name one, or a request such as "POST https://…"'

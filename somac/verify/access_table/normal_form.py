@@ -69,7 +69,7 @@ class NormalEvaluator(Evaluator):
 
     def _unconverted(self, node: n.Node) -> Value:
         match node:
-            case n.MapLit() if table_entries(self._program, node):
+            case n.MapLit() if table_entries(node):
                 return self._table(node)
             case n.Str(parts=(n.Hole(expr=n.Call("translate", is_builtin=True) as text),)):
                 return self.value(text)  # a title that a page has wrapped in order to translate it

@@ -6,7 +6,7 @@ from unittest.mock import patch
 import pytest
 
 from somac.check import check
-from somac.flow.term_graph import term_graph
+from somac.flow.term_evaluator import TermEvaluator
 from somac.flow.texts import TextFinder
 from somac.load import load_text
 from somac.manifest import Manifest
@@ -216,8 +216,10 @@ def test_only_the_bodies_that_can_reach_a_use_are_evaluated():
         on unrelated(s: String) [GET "/b"] { s }
     }"""
     program = load_text(text, "app.cell").program
-    assert check(program, Manifest()) == ()
-    assert len(term_graph(program)._evaluations) == 1
+    spy = patch.object(TermEvaluator, "evaluate", autospec=True, side_effect=TermEvaluator.evaluate)
+    with spy as evaluate:
+        assert check(program, Manifest()) == ()
+    assert evaluate.call_count == 1
 
 
 COUNTER = """cell type Pair { a: Int, b: Int }

@@ -1,7 +1,6 @@
 """A cell's code is generated again if it depends on an edit in another file, however indirectly."""
 
 import sys
-from dataclasses import replace
 from unittest.mock import patch
 
 import pytest
@@ -39,27 +38,30 @@ def test_the_call_of_a_parameter_does_not_depend_on_similar_handlers():
 
 
 SUMMARIZED = """
-    BodyChecker._note_layout Code.replaced_fields sent_events KeyMethods.begin_handler
-    ProgramEffects._by_slot ProgramPlans._used_bodies ProgramRights.__init__ ProgramTypes.__init__
-    protected_flow ProtectedFlow._protected Signatures._anonymous
-    Signatures.is_called_indirectly StraightLineCode._predecessors WireOptions _FreshKeys
-    _FreshKeys.__init__ _condition_roots _ends_call _own_plans _shared_cells _stored_field_names
+    Signatures.is_called Code.replaced_fields sent_events KeyMethods.begin_handler
+    ProgramEffects._by_slot ProgramPlans._used_bodies ProgramRights.__init__ ProgramTypes.checked
+    protected_flow ProtectedFlow._protected _anonymous _jobs _unrouted
+    Signatures.is_called_indirectly StraightLineCode._predecessors wire_options _fresh_keys
+    _FreshKeys.__init__ _condition_roots _ends_call _own_plans _stored_field_names
     batched_jobs client_handlers file_uses granted_statements has_links infer
     internal_handlers isolated_cells plans_of rights_of _served_bodies _responding_with_errors
     _bodies_of_requesting_jobs roles_handler url_values encoded_urls
     _commit_checks _Write.may_change _routes_by_redraw
-    TermGraph.__init__ TermGraph._arguments _makers _role _waits term_graph written_values
+    TermGraph.__init__ TermGraph._arguments _makers _role term_graph written_values
+    CallGraph._incoming FileUses.waiting_reads ProgramRights._kept ProgramTypes.are_enforced
+    ProgramTypes.reads_failures TermGraph._entries TermGraph._jobs has_decimals
 """
 """These have their results in `somac/codegen/reuse/summaries.py`."""
 
 OF_USED_PARTS = """
-    _ui_cells _clauses_by_conditions _costly_by_instance _read_plans
+    _ui_cells _clauses_by_conditions _costly_by_instance
     BatchedReads.stored_lambdas ProgramEffects._summaries ProgramPipelines.__init__
     ResponseAnalysis.__init__ ResponseAnalysis._propagate Routines.__init__ Routines.first_recursion
-    Routines.looping _Analysis _cascades_by_parent _closed_policies
-    _contested_names _costs_by_plans _has_converging_cell _resolver
+    Routines.looping _analysis _cascades_by_parent _closed_policies
+    _contested_names _costs_by_plans _has_converging_cell
     backfills_of batched_reads call_graph effects_of checked_parts job_calls open_repetitions
     pipelines_of policies_of resolve stored_names tenant_of _parts_by_slot
+    CallGraph.components CallGraph.recursive _summaries_so_far code_of
 """
 """What these say of some code depends only on the declarations, and on the parts that it needs."""
 
@@ -71,23 +73,12 @@ NEVER_CACHED = """
 """Only `CellLowering.declarations` and the modules of the whole program use these."""
 
 
-class RecordedAnalyses(dict):
-    def __init__(self, names):
-        super().__init__()
-        self._names = names
-
-    def __contains__(self, analysis):
-        self._names.add(analysis.__name__)
-        return super().__contains__(analysis)
-
-    def get(self, analysis):
-        self._names.add(analysis.__name__)
-        return super().get(analysis)
+GRAPH_FILE = CallGraph.callees.__code__.co_filename
 
 
 def recording(method, names):
     def record(*args):
-        if (caller := sys._getframe(1).f_code).co_filename != CallGraph.steps.__code__.co_filename:
+        if (caller := sys._getframe(1).f_code).co_filename != GRAPH_FILE:
             names.add(caller.co_qualname.partition(".<")[0])
         return method(*args)
 
@@ -109,5 +100,7 @@ def test_all_that_lowering_reads_of_the_whole_program_has_been_reviewed():
         for case in CASES.values():
             case.write(2)
             program = load("main.cell").program
-            generate(replace(program, analyses=RecordedAnalyses(names)), Manifest())
+            generate(program, Manifest())
+            calls = (result.call for result in program.analyses.results.values())
+            names.update(call[1].__qualname__ for call in calls if not call[0])
     assert names == set(f"{SUMMARIZED} {OF_USED_PARTS} {NEVER_CACHED}".split())

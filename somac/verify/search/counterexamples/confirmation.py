@@ -9,7 +9,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import cast
 
 import trio
 
@@ -22,7 +21,7 @@ from somart.samples.entry import with_sample_settings
 
 from ....codegen import generate, load_in_memory
 from ....frontend import nodes as n
-from ....frontend.program import Program
+from ....frontend.program import Program, per_program
 from ....manifest import Manifest
 from ....properties.data_rules import as_handlers
 from ....resolve.stored.stored_names import without_former_names
@@ -145,17 +144,14 @@ class Confirmation:
         """
         program = self._program
         manifest = self._manifest
-        key = (Confirmation, with_rule_handlers)
-        known = cast("tuple[Manifest, Compiled] | None", program.analyses.get(key))
-        if known is not None:
-            known_manifest, compiled = known
-            if known_manifest is manifest:
-                return compiled
+        known = _compiled_programs(program).get(with_rule_handlers)
+        if known is not None and known[0] is manifest:
+            return known[1]
         with self._model.world.meter.paused():
             runnable, rules = as_handlers(program) if with_rule_handlers else (program, {})
             generated = generate(without_former_names(runnable), manifest, runtime="somart")
             compiled = with_sample_settings(load_in_memory(generated)), rules
-        program.analyses[key] = manifest, compiled
+        _compiled_programs(program)[with_rule_handlers] = manifest, compiled
         return compiled
 
     def _replay(
@@ -197,3 +193,8 @@ async def _follow(plan: Plan, nodes: Sequence[ReplayNode], stubs: ReplayStubs) -
         await nodes[step.node].take(step)
         for node, rows in zip(nodes, step.received, strict=False):
             await node.receive(rows)
+
+
+@per_program
+def _compiled_programs(_program: Program) -> dict[bool, tuple[Manifest, Compiled]]:
+    return {}
