@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 lazy from somart.core.txn.program import ProgramSpec
 
@@ -65,6 +65,8 @@ class ProgramStore:
         variant: str = "",
     ) -> None:
         self.path, self.also, self.purpose = path, also, purpose
+        self.is_shared = True
+        """Whether other processes get the compilations that are saved."""
         self._form = f"program {bool(also)} {purpose.name} {variant}"
 
     @cached_property
@@ -83,5 +85,7 @@ class ProgramStore:
     def save(self, compilation: Compilation) -> None:
         """Replace the latest compilation. If the cache is unwritable, this object still has it."""
         self.latest = compilation
-        (modules, *facts), *others = compilation
-        store_bytes(self.path, self._form, marshal.dumps((tuple(modules), facts, others)))
+        if self.is_shared:
+            (modules, *facts), *others = compilation
+            data: Any = tuple(modules), facts, others
+            store_bytes(self.path, self._form, marshal.dumps(data))

@@ -1,6 +1,5 @@
 """`soma test`: runs the test cells in a thread with a deep stack, once or after each edit."""
 
-import gc
 import signal
 import sys
 from collections.abc import Callable
@@ -31,9 +30,9 @@ lazy from ..pipeline.compile_pipeline import (
     compile_modules,
     read_runnable,
     runnable,
-    unit_of,
 )
 lazy from ..pipeline.module_cache import load_incrementally
+lazy from ..pipeline.watched_program import WatchedProgram
 lazy from .coverage_report import with_coverage
 lazy from .junit import write_junit
 
@@ -74,19 +73,19 @@ def watch_tests(tests: CellTestOptions) -> int:
     for name in ("api", "cell_tests.entry", "embedded"):  # or each run would import them again
         import_module(f"somart.{name}")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that it stops its child
-    store = None
+    watched = None
     while True:
         main, also = with_test_files(tests.path)
-        if store is None or (store.path, store.also) != (main, also):
-            store = ProgramStore(main, also, Purpose.IN_MEMORY)
+        if watched is None or (watched.store.path, watched.store.also) != (main, also):
+            watched = WatchedProgram(ProgramStore(main, also, Purpose.IN_MEMORY))
         loaded = load_incrementally(main, also)
         files = FileWatcher(loaded)
         try:
-            code = _test_in_child(tests, loaded, store)
+            code = _test_in_child(tests, loaded, watched)
         except KeyboardInterrupt:
             return INTERRUPTED
         del loaded
-        gc.collect()  # frees the syntax trees while nobody is waiting
+        watched.collect_garbage()  # while nobody is waiting
         try:
             while code != INTERRUPTED and not (changed := files.changed()):
                 if added := set(with_test_files(tests.path)[1]) - set(also):
@@ -99,7 +98,7 @@ def watch_tests(tests: CellTestOptions) -> int:
         print_stderr(f"\n{changed} changed")
 
 
-def _test_in_child(tests: CellTestOptions, loaded: LoadResult, store: ProgramStore) -> int:
+def _test_in_child(tests: CellTestOptions, loaded: LoadResult, watched: WatchedProgram) -> int:
     """Run the tests with freshly imported Python modules. Many cannot be imported twice."""
     if not IS_UNIX:
         sys.stdout.flush()
@@ -107,10 +106,10 @@ def _test_in_child(tests: CellTestOptions, loaded: LoadResult, store: ProgramSto
     runs: list[Callable[[], int]] = []
 
     def prepare() -> int:
-        if (unit := runnable(unit_of(store.path, loaded, store))) is None:
+        if (unit := runnable(watched.unit(loaded))) is None:
             return 1
         modules = compile_modules(unit)
-        runs.append(partial(_test_compiled, tests, store.path, modules, unit))
+        runs.append(partial(_test_compiled, tests, watched.store.path, modules, unit))
         return 0
 
     with gc_paused():
