@@ -118,3 +118,63 @@ class Editor:
 
 
 KINDS = [name for name in vars(Editor) if not name.startswith("_")]
+
+
+class BodyEditor(Editor):
+    """Adds edits that leave all declarations as they are."""
+
+    def _statements(self, handlers=None):
+        return [*block.statements for block in self._in_handlers(n.Block, handlers)]
+
+    def message(self):
+        plain = [x for x in self._in_handlers(n.Str) if x.span.text.startswith('"') and x.value]
+        return self._replace(plain, lambda text: f'"x{text[1:]}')
+
+    def misspelling(self):
+        return self._replace(self._in_handlers(n.Name | n.Field), lambda text: f"{text}x")
+
+    def condition(self):
+        tests = [x for x in self._in_handlers(n.Binary) if x.op in ("==", "!=", "<", ">", "&&")]
+        return self._replace(tests, self._rng.choice(["!({})".format, lambda _: "true"]))
+
+    def result(self):
+        """Change the type that callers get."""
+        helpers = [x for x in self._nodes(n.Handler) if not x.returns and not x.routes]
+        value = self._rng.choice(["1", '"text"', "[1.5]", "{ id: 1 }", "()"])
+        return self._replace([x.body for x in helpers], lambda text: f"{text[:-1]}\n{value}\n}}")
+
+    def copied_statement(self):
+        """Give a body the call, the write or the job of another."""
+        if not (statements := self._statements()):
+            return None
+        target = self._rng.choice(statements)
+        near = [x for x in statements if x.span.source is target.span.source]
+        return self._replace([target], lambda text: f"{self._rng.choice(near).span.text}\n{text}")
+
+    def copied_body(self):
+        """Give a handler the body of another that has the same parameters."""
+        handlers = self._nodes(n.Handler)
+        model = self._rng.choice(handlers)
+        bodies = [x.body for x in handlers if x.params == model.params and x is not model]
+        return self._replace(bodies, lambda _: model.body.span.text)
+
+    def order(self):
+        calls = [x for x in self._in_handlers(n.Call) if x.name in ("filter", "take")]
+        return self._replace(calls, lambda text: f"reverse() |> {text}")
+
+    def warning(self):
+        added = self._rng.choice(['let unused = "${x}"', "sleep(5)", "let spare = 1 == 1"])
+        return self._replace(self._statements(), lambda text: f"{added}\n{text}")
+
+    def comment(self):
+        return self._replace(self._statements(), lambda text: f"// moved\n  {text}")
+
+    def test(self):
+        bodies = [test.body for test in self._nodes(n.Test)]
+        return self._replace(bodies, lambda text: f"{{\nassert 1 < 2\n{text[1:]}")
+
+
+KINDS_IN_BODIES = [
+    *("literal", "statement", "body", "helper", "lines", "query", "constant"),
+    *(name for name in vars(BodyEditor) if not name.startswith("_")),
+]

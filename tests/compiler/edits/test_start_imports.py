@@ -1,4 +1,4 @@
-"""A node, a test and a check import only the features of the runtime that their program has needed."""
+"""A node, a test and a check import only the features of the runtime that they need."""
 
 import subprocess
 import sys
