@@ -20,8 +20,7 @@ from contextlib import chdir
 from pathlib import Path
 from statistics import median
 
-HERE = Path(__file__).resolve().parent
-sys.path.append(str(HERE / "grown"))
+sys.path.append(str(Path(__file__).resolve().parent / "grown"))
 
 from django_project import DJANGO_EDITS, write_django_project
 from generator import grow
@@ -65,7 +64,7 @@ def write_program(name, soma, folder):
     if name == "starter":
         run(soma, "new", str(folder), "--template", "product")
     elif name == "rentals":
-        shutil.copytree(HERE.parent / "examples" / "rentals", folder)
+        shutil.copytree(Path(__file__).resolve().parents[1] / "examples" / "rentals", folder)
     else:
         grow(folder, 38)
     (folder / "revision.cell").write_text(REVISION)
@@ -143,8 +142,9 @@ def main():
         os.environ["SOMA_CACHE_DIR"] = str(folder / "cache")
         if options.only != "commands":
             show("Django reloads", django := django_reloads(folder / "django", port))
+        steps = [options.only] if options.only else ["reloads", "commands"]
         for program in options.programs or EDITS:
-            for step in [options.only] if options.only else ["reloads", "commands"]:
+            for step in steps:
                 project = folder / f"{program}-{step}" / "app"
                 project.parent.mkdir()
                 write_program(program, soma, project)

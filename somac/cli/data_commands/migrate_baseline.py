@@ -151,7 +151,7 @@ def default_baseline(new: Version, replaces: bool = False) -> Baseline:
     if has_head := has_program("HEAD", main):
         with checked_out("HEAD", main) as path:
             unit = read_unit(str(path), copy_of=main)
-            head = unit and version_of(unit, is_checked=False)
+            head = None if unit is None else version_of(unit, is_checked=False)
     if head is not None:
         committed = SchemaFile(entries_of(head.schema, head.history))
         if lost := committed.lacking_migration(new.history):
