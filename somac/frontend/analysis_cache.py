@@ -7,8 +7,6 @@ This computes one plan for each body. In a `KeptProgram`, the plan also outlives
 changes neither the code that it has read, nor the result of an analysis that it has called.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from enum import Enum
 from functools import wraps
