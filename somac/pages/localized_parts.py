@@ -6,7 +6,7 @@ role: display(m.role)       →   role: display(m.role, _view)
 """
 
 from dataclasses import replace
-from typing import Any
+from typing import Any, cast
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
@@ -50,7 +50,7 @@ def localized(pages: CellPages, page: n.Page) -> n.Page:
     def statement[S: n.Node](node: S) -> S:
         match node:
             case n.ExprStmt():
-                return rewrite(_with_local_values(node), shown)
+                return cast("S", rewrite(_with_local_values(node), shown))
             case n.If(_, then, n.Block() as otherwise):
                 return replace(node, then=block(then), otherwise=block(otherwise))
             case n.If(_, then, otherwise):

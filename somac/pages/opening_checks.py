@@ -13,6 +13,7 @@ Other statements are left out, and so is each check that depends on one of them.
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
+from typing import cast
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -239,7 +240,9 @@ def _statements(body: n.Node) -> Sequence[n.Stmt]:
     """Return the statements of the arm of a `match`."""
     if isinstance(body, n.Block):
         return body.statements
-    return [body if isinstance(body, n.Require | n.If) else n.ExprStmt(body, span=body.span)]
+    if isinstance(body, n.Require | n.If):
+        return [body]
+    return [n.ExprStmt(cast("n.Expr", body), span=body.span)]
 
 
 def _is_error_response(value: n.Node) -> bool:
