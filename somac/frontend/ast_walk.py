@@ -7,7 +7,7 @@ inspects no others. Traversal is iterative, and the parser limits the depth of t
 import re
 from annotationlib import type_repr
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
+from copy import replace
 from functools import cache
 from itertools import chain
 from typing import Any, cast
@@ -40,7 +40,8 @@ def _find_child_fields(kind: type[Node]) -> tuple[str, ...]:
 
 def children(node: Node) -> list[Node]:
     """Return the direct children of a node, including those in pairs such as record fields."""
-    return list(reversed(_last_to_first(node)))
+    below = node.cached_children
+    return list((_last_to_first(node) if below is None else below)[::-1])
 
 
 def _last_to_first(node: Node) -> Sequence[Node]:
@@ -53,7 +54,7 @@ def _last_to_first(node: Node) -> Sequence[Node]:
         value = getattr(node, name)
         if isinstance(value, Node):
             found.append(value)
-        elif type(value) is tuple:
+        elif isinstance(value, tuple):
             _gather(value, found)
     cached = tuple(reversed(found))
     object.__setattr__(node, "cached_children", cached)
@@ -102,7 +103,9 @@ def rewrite[N: Node](root: N, change: Callable[[Node], Node], nodes: Sequence[No
     changed: dict[int, Node] = {}
 
     def updated(value: Any) -> Any:
-        return tuple(map(updated, value)) if type(value) is tuple else changed.get(id(value), value)
+        if isinstance(value, tuple):
+            return tuple(map(updated, value))
+        return changed.get(id(value), value)
 
     changed_ids = changed.keys()
     for node in reversed(nodes or list(walk(root))):

@@ -10,6 +10,8 @@ if ok { work() } else { fail(403, "No") }   require ok else 403 "No";  work()
 
 from collections import Counter
 from collections.abc import Callable, Sequence
+from copy import copy
+from dataclasses import replace
 from itertools import product
 from math import prod
 
@@ -26,6 +28,7 @@ from ...resolve.code.bodies import Body
 from ...resolve.code.callgraph import call_graph
 from ...resolve.code.jobs import job_calls
 from ...resolve.code.page_parts import guards_nothing, only_draws
+from ...resolve.code.string_tables import LazyEntries, table_entries
 
 CLAUSES_MAX = 16
 """The most clauses into which one condition is multiplied out."""
@@ -66,6 +69,8 @@ class NormalEvaluator(Evaluator):
 
     def _unconverted(self, node: n.Node) -> Value:
         match node:
+            case n.MapLit() if table_entries(node):
+                return self._table(node)
             case n.Str(parts=(n.Hole(expr=n.Call("translate", is_builtin=True) as text),)):
                 return self.value(text)  # a title that a page has wrapped in order to translate it
         value = _in_any_language(_folded(super()._unconverted(node)))
@@ -87,6 +92,17 @@ class NormalEvaluator(Evaluator):
             case n.If() | n.Match() | n.Call(), "if", _ if self._types.of(node).kind == "Bool":
                 return _as_test(value)
         return value
+
+    def _table(self, node: n.MapLit) -> Value:
+        """Return a long Map of fixed strings, which is evaluated only once for all routes."""
+        tables = _evaluated_tables(self._program)
+        if id(node) in tables:
+            self._nodes += len(node.args)
+        else:
+            tables[id(node)] = super()._unconverted(node)
+        fields = tables[id(node)].fields or {}
+        # `v.choice` tells values apart by their identity, so each evaluation needs its own.
+        return replace(tables[id(node)], fields=LazyEntries(fields, lambda x: copy(fields[x])))
 
     def _control(self, node: n.Node) -> Value:
         if guards_nothing(node):
@@ -136,6 +152,11 @@ class NormalEvaluator(Evaluator):
         holds = v.outcome(f"until {sorted(options)}", self.value(test))
         self._trace.reject(Condition(holds, self.text(test)).opposite, test)
         return UNIT
+
+
+@per_program
+def _evaluated_tables(_program: Program) -> dict[int, Value]:
+    return {}
 
 
 @per_program
