@@ -138,12 +138,12 @@ def start_contenders(rig, sizes, german):
     url = rig.database("django")
     node = rig.node([sys.executable, HERE / "peer_django.py", url], url)
     yield Contender(rig, "Django", node, sizes)
-    for title, program, url in (
+    for title, program, url, *options in (
         ("Soma, embedded", HERE / "parts.cell", None),
-        ("The same in German", german, None),
+        ("The same in German", german, None, "--data", german.parent / "data"),
         ("Soma on PostgreSQL", HERE / "parts.cell", rig.database("soma")),
     ):
-        yield Contender(rig, title, rig.serve(program, url), sizes)
+        yield Contender(rig, title, rig.serve(program, url, *options), sizes)
 
 
 def main():
