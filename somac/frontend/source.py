@@ -6,6 +6,10 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 
 
+def _note_nothing() -> None:
+    """Unlike a lambda, this can be sent to a worker of the verifier."""
+
+
 @dataclass(frozen=True, eq=False)
 class Source:
     """A source file. Offsets and columns are measured in characters, not bytes."""
@@ -13,7 +17,7 @@ class Source:
     path: str  # as the user wrote it, or relative to the importing file
     text: str
     line_starts: tuple[int, ...] = field(init=False, repr=False)
-    note_read: Callable[[], None] = field(default=lambda: None, repr=False)
+    note_read: Callable[[], None] = field(default=_note_nothing, repr=False)
     """Makes the running analysis of a kept program depend on this text, as on a line number."""
 
     def __post_init__(self) -> None:
