@@ -18,6 +18,7 @@ from ..core.values.number_notation import NumberNotation
 
 _CURRENCY = "\N{CURRENCY SIGN}"
 _SPACE = "\N{NO-BREAK SPACE}"
+_places_of = lru_cache(maxsize=256)(get_currency_precision)
 
 
 class LocalNotation(Notation):
@@ -30,7 +31,7 @@ class LocalNotation(Notation):
         self.numbers = NumberNotation(symbols["decimal"], symbols["group"], *sizes)
         self._minus: str = symbols["minusSign"]
         self._amounts = locale.currency_formats["standard"]
-        self._signs = locale.currency_symbols
+        self._signs = dict(locale.currency_symbols)
         self._dates, self._times = locale.date_formats["medium"], locale.time_formats["short"]
         self._date_and_time: str = locale.datetime_formats["short"].replace("'", "")
 
@@ -43,7 +44,7 @@ class LocalNotation(Notation):
     def amount(self, digits: str, currency: str) -> str:
         is_negative = digits.startswith("-")
         whole, _, fraction = digits.removeprefix("-").partition(".")
-        fraction = fraction.ljust(get_currency_precision(currency), "0")
+        fraction = fraction.ljust(_places_of(currency), "0")
         grouped = self.numbers.grouped(f"{whole}.{fraction}" if fraction else whole)
         sign = self.currency_sign(currency)
         before: str = self._amounts.prefix[is_negative]

@@ -15,7 +15,9 @@ from ...values import Value
 
 def language_in(locale: Value) -> str | None:
     language = locale.get("language") if type(locale) is dict else locale
-    return text(language) if language else None
+    if not language:
+        return None
+    return language if type(language) is str else text(language)
 
 
 def words_in(locale: Value) -> Mapping[str, str]:
@@ -43,7 +45,9 @@ def catalogues_for(locale: Value) -> Iterator[Catalogue]:
     if (language := language_in(locale)) is None:
         return
     tags, catalogues = fallbacks(language), current_codecs().types.catalogues
-    yield from (catalogues[tag] for tag in tags if tag in catalogues)
+    for tag in tags:
+        if tag in catalogues:
+            yield catalogues[tag]
     if own := parts.load("locales").own_catalogue(tags[-1]):
         yield own
 
