@@ -416,7 +416,7 @@ class CellLowering:
     def _body(self, routine: Routine, span: Span, copy: Instance | None = None) -> list[CodeLine]:
         out = CodeWriter(span)
         if not self._has_code:
-            out.add("raise NotImplementedError")
+            out.add('raise RuntimeError("this program was compiled only for its schema")')
             return out.lines
         free_temporaries = routine.names.checkpoint()
         lowering = RoutineLowering(self._module, routine, out, copy)

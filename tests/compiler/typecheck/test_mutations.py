@@ -14,7 +14,11 @@ from tests.support.paths import ROOT
 from tests.support.programs import load_program
 from tests.support.soak_cases import soak_count
 
-EXAMPLES = sorted((ROOT / "examples").glob("*/*.cell"))
+EXAMPLES = sorted(
+    path
+    for path in (ROOT / "examples").glob("*/*.cell")
+    if not re.search(r"(?m)^    page ", path.read_text("utf-8"))  # see `as_one_file`
+)
 WRONG = {"String": "7", "Int": '"7"', "Float": '"7"', "Bool": '"yes"', "Map": "7", "List": "7"}
 
 

@@ -163,7 +163,7 @@ def _present(value):
 def _compile(main):
     """Return a version's spec, and save its modules, so that no node has to compile them."""
     modules = compile_modules(read_runnable(str(main)))
-    Path(f"{main}.pickle").write_bytes(pickle.dumps(modules))
+    Path(f"{main}.pickle").write_bytes(pickle.dumps(modules._replace(bytecode={})))
     return modules.load()
 
 
