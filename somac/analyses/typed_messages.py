@@ -20,17 +20,22 @@ Formats = dict[str, tuple[str, str | None]]
 
 
 def typed_messages(program: Program) -> dict[str, Formats]:
-    """Return the formats by template. Messages of one template must agree on a placeholder."""
+    """Return the formats by template. Messages with the same words must agree on each format."""
     types, messages = infer(program), dict[str, Formats]()
+    agreed: dict[tuple[str | None, ...], list[tuple[str, str | None] | None]] = {}
+    templates = []
     for parts in _interpolated_messages(program):
-        names = placeholder_names(parts)
-        holes = (part for part in parts if isinstance(part, n.Hole))
-        described = ((names[x.text], x.expr and _format_of(types.of(x.expr))) for x in holes)
-        formats = {name: description for name, description in described if description}
-        (template,) = templates_of([parts])
-        earlier = messages.get(template, formats)
-        messages[template] = {name: x for name, x in formats.items() if earlier.get(name) == x}
-    return {template: formats for template, formats in messages.items() if formats}
+        names, holes = placeholder_names(parts), [x for x in parts if isinstance(x, n.Hole)]
+        own = [_format_of(types.of(x.expr)) if x.expr else None for x in holes]
+        words = tuple(part if isinstance(part, str) else None for part in parts)
+        pairs = zip(agreed.get(words, own), own, strict=True)
+        agreed[words] = [a if a == b else None for a, b in pairs]
+        templates.append((templates_of([parts])[0], words, [names[x.text] for x in holes]))
+    for template, words, placeholders in templates:
+        described = zip(placeholders, agreed[words], strict=True)
+        if formats := {name: description for name, description in described if description}:
+            messages[template] = formats
+    return messages
 
 
 def _interpolated_messages(program: Program) -> Iterator[tuple[str | n.Hole, ...]]:

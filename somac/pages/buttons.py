@@ -149,7 +149,7 @@ class LoweredButton:
 
     def _obstacle(self) -> n.Expr | None:
         """Return the message with which the route would reject this caller, or `()`."""
-        if (opening := self._target.opening()) is None:
+        if (opening := self._target.opening(shows_row=self._button.is_form)) is None:
             return None
         obstacle, is_anonymous = self._refusal(opening, n.Unit()), self._lacks_login()
         return obstacle if is_anonymous is None else choice(is_anonymous, n.Unit(), obstacle)

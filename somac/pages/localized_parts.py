@@ -91,6 +91,8 @@ def _with_local_values(shown: Any) -> Any:
         case n.If(_, then, otherwise):
             then, otherwise = map(_with_local_values, (then, otherwise))
             return replace(shown, then=then, otherwise=otherwise)
+        case n.Binary("+" | "??", left, right):
+            return replace(shown, left=_with_local_values(left), right=_with_local_values(right))
         case n.Block((*earlier, last)):
             return replace(shown, statements=(*earlier, _with_local_values(last)))
         case n.Match(_, arms):

@@ -11,12 +11,12 @@ They are copied to a read-only handler, which runs before a form shows anything 
 Other statements are left out, and so is each check that depends on one of them.
 """
 
-from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from typing import cast
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
+from ..frontend.ast_walk import children, conjuncts, walk
 from ..frontend.catalogue.builtins import Effect
 from ..frontend.program import Program
 from ..resolve.access.policies import BYPASS
@@ -40,21 +40,42 @@ AddHandler = Callable[[n.Cell, n.Handler], str]
 
 @dataclass
 class _Unknown:
-    """The `names` whose values depend on the input, and the `effects` of the code left out."""
+    """What the code that is left out has decided: whole `names`, or only their `fields`."""
 
     names: set[str]
+    fields: set[tuple[str, str]] = field(default_factory=set)
     effects: Effect = Effect.NONE
 
     def copy(self) -> _Unknown:
-        return _Unknown(set(self.names), self.effects)
+        return _Unknown(set(self.names), set(self.fields), self.effects)
 
     def include(self, other: _Unknown) -> None:
         self.names |= other.names
+        self.fields |= other.fields
         self.effects |= other.effects
 
     @property
     def has_changes(self) -> bool:
         return bool(self.effects & ~_WITHOUT_TRACE)
+
+    def is_used_by(self, code: n.Node) -> bool:
+        nodes, partly = list(walk(code)), {name for name, _ in self.fields}
+        read = {id(x.target): x.name for x in nodes if isinstance(x, n.Field)}
+        uses = (x for x in nodes if isinstance(x, n.Name) and x.name in partly)
+        if any(id(x) not in read or (x.name, read[id(x)]) in self.fields for x in uses):
+            return True
+        return not self.names.isdisjoint(names_in([code]))
+
+    def add_tested(self, line: n.Node) -> None:
+        """Add the values that later code may use only after this line has found them present."""
+        for node in walk(line):
+            match node:
+                case _ if isinstance(node, n.Binary | n.Method) and names_in([node]) & self.names:
+                    pass
+                case n.Binary("==" | "!=", n.Field(n.Name(name), member), n.Unit()):
+                    self.fields.add((name, member))
+                case n.Binary("==" | "!=", value, n.Unit()) | n.Method(value, "has"):
+                    self.names |= names_in([value])
 
 
 class OpeningChecks:
@@ -81,6 +102,8 @@ class OpeningChecks:
         lets = (node.name for node in walk(body.root) if isinstance(node, n.Let))
         self._variables = {*lets, *(param.name for param in self._route.params)}
         self._helper_calls: set[str] = set()
+        self._gives_response = True
+        """Whether its result is that of the route."""
 
     def leading(self) -> s.Lines:
         """Return the checks before any test of the input, which may guard later messages."""
@@ -97,9 +120,12 @@ class OpeningChecks:
                 break
         return self._up_to_last_check(lines)
 
-    def all(self) -> s.Lines:
-        """Return the leading and the later checks, whose messages the caller must not see."""
-        unknown = _Unknown(set(self._inputs))
+    def all(self, earlier: Effect = Effect.NONE) -> s.Lines:
+        """Return the leading and the later checks, whose messages the caller must not see.
+
+        A helper runs after the `earlier` effects of its callers.
+        """
+        unknown = _Unknown(set(self._inputs), effects=earlier)
         lines, _ = self._checks(self._route.body.statements, unknown, is_branch=False)
         return self._up_to_last_check(lines)
 
@@ -118,16 +144,31 @@ class OpeningChecks:
         for line in written:
             if copied := self._with_checked_branches(line, unknown):
                 lines.append(copied)
-            elif is_branch and self._turns_away(line, unknown):
+            elif self._turns_away(line, unknown, is_branch):
                 return [*lines, s.reject(403, s.text(IS_REFUSED))], True
             elif self._is_check(line, unknown):
                 lines.append(line)
+            elif isinstance(line, n.Require):
+                lines += self._known_conditions(line, unknown)
             else:
-                lines += self._checks_of_helper(line, unknown)
+                for call in _certain_calls(line):
+                    lines += self._checks_of_helper(line, call, unknown)
                 self._leave_out(line, unknown)
                 if self._may_finish(line, unknown):
                     return lines, False
         return lines, True
+
+    def _known_conditions(self, line: n.Require, unknown: _Unknown) -> s.Lines:
+        """Return the known parts of a `require` whose message or other parts need the input."""
+        if isinstance(line, n.Fail):
+            return [s.reject(403, s.text(IS_REFUSED))]
+        lines: s.Lines = []
+        for test in conjuncts(line.constraint):
+            if self._is_check(test, unknown):
+                lines.append(n.Require(test, "", n.Refusal(403, s.text(IS_REFUSED))))
+            else:
+                self._leave_out(test, unknown)
+        return lines
 
     def _with_checked_branches(self, line: n.Stmt, unknown: _Unknown) -> n.Stmt | None:
         """Return an `if` or a `match` whose choice is known, with the checks of each branch."""
@@ -141,43 +182,59 @@ class OpeningChecks:
         match line:
             case n.If(test, then, otherwise) if self._is_check(test, unknown):
                 return s.when(test, checks(then.statements), checks(branch_of(otherwise)))
-            case n.ExprStmt(n.Match(subject, arms) as choice):
+            case n.ExprStmt(n.Match(subject, arms) as choice) if not self._is_check(line, unknown):
                 tests = filter(None, (subject, *(arm.guard for arm in arms)))
                 if all(self._is_check(test, unknown) for test in tests):
-                    bodies = ([*checks(_statements(x.body)), s.do(n.Unit())] for x in arms)
+                    lines = (with_discards(checks(_statements(x.body))) for x in arms)
+                    bodies = ([*own, s.do(n.Unit())] for own in lines)
                     pairs = zip(arms, bodies, strict=True)
                     copies = tuple(replace(arm, body=s.block(body)) for arm, body in pairs)
                     return s.do(replace(choice, arms=copies))
         return None
 
-    def _checks_of_helper(self, line: n.Stmt, unknown: _Unknown) -> s.Lines:
+    def _checks_of_helper(self, line: n.Stmt, call: n.Call, unknown: _Unknown) -> s.Lines:
         """Return a call of the checks of a helper that cannot be called whole."""
-        call = getattr(line, "value", None)
-        if type(call) is not n.Call or unknown.has_changes:
-            return []
         target = resolve(self._program).function(self._body, call)
         callers = [*self._callers, self._body]
         if not isinstance(target, HandlerCall) or len(callers) > _HELPER_DEPTH:
             return []
+        is_last = isinstance(line, n.Return) or line is self._route.body.statements[-1]
+        gives_response = self._gives_response and is_last and call is getattr(line, "value", None)
         helper = target.body
-        if helper.handler is None or not self._may_reject(line):
+        if helper.handler is None or not (gives_response or self._may_reject(call)):
             return []
+        if not gives_response and self._is_check(call, unknown):
+            self._helper_calls.add(call.name)
+            return [s.do(call)]
         pairs = zip(helper.handler.params, call.args, strict=False)
         known = {param.name: value for param, value in pairs if self._is_check(value, unknown)}
         inputs = {param.name for param in helper.handler.params} - known.keys()
         checks = OpeningChecks(self._program, helper, self._add, inputs, callers=callers)
-        if not (lines := checks.all()):
+        checks._gives_response = gives_response
+        if not (lines := checks.all(unknown.effects)):
             return []
         handler = checks.handler(f"_{helper.handler.name.lstrip('_')}_checks", lines)
         name = f"{helper.cell.name}.{self._add(helper.cell, handler)}"
         self._helper_calls.add(name)
         return [s.do(s.call(name, *(known[param.name] for param in handler.params)))]
 
-    def _leave_out(self, line: n.Stmt, unknown: _Unknown) -> None:
-        assigned = (node.name for node in walk(line) if isinstance(node, n.Assign))
-        declared = [line.name] if isinstance(line, n.Let) else []
-        unknown.names |= {*assigned, *declared, *_tested_for_presence(line, unknown.names)}
+    def _leave_out(self, line: n.Node, unknown: _Unknown) -> None:
+        for node in walk(line):
+            if isinstance(node, n.Assign) and (merged := self._merged_fields(node)):
+                unknown.fields |= {(node.name, part.name) for part in merged}
+            elif isinstance(node, n.Assign) or (node is line and isinstance(node, n.Let)):
+                unknown.names.add(node.name)
+        unknown.add_tested(line)
         unknown.effects |= combined(self._operations(line))
+
+    def _merged_fields(self, line: n.Assign) -> Sequence[n.Param]:
+        """Return the fields of `draft` in `row = { ...row, ...draft }`, if it is a parameter."""
+        match line.value:
+            case n.Merge(args=(n.Call(args=(n.Name(row),)), n.Call(args=(n.Name(draft),)))):
+                types = {param.name: param.type.name for param in self._route.params}
+                if row == line.name and types.get(draft) in self._program.records:
+                    return self._program.records[types[draft]].fields
+        return ()
 
     def _may_finish(self, line: n.Stmt, unknown: _Unknown) -> bool:
         """Return whether the handler may have done its work here, without the later checks."""
@@ -187,22 +244,21 @@ class OpeningChecks:
         may_succeed = not all(map(_is_error_response, results))
         return may_succeed and (unknown.has_changes or bool(self._callers))
 
-    def _turns_away(self, line: n.Stmt, unknown: _Unknown) -> bool:
-        """Return whether a branch ends the route without having used the input."""
+    def _turns_away(self, line: n.Stmt, unknown: _Unknown, is_branch: bool) -> bool:
+        """Return whether a statement ends the route with an error, or without doing its work."""
         match line:
-            case _ if self._callers:  # its caller may go on
+            case _ if not self._gives_response:
                 return False
             case n.Return(value) | n.ExprStmt(value) if _is_error_response(value):
-                return True
-            case n.Return(value):
-                return not unknown.has_changes and self._is_check(value, unknown)
+                return is_branch or unknown.has_changes
+            case n.Return(value) | n.ExprStmt(n.Call("redirect") as value):
+                return is_branch and not unknown.has_changes and self._is_check(value, unknown)
         return False
 
     def _is_check(self, node: n.Node, unknown: _Unknown) -> bool:
-        names = names_in([node])
-        used = names & self._variables
+        used = names_in([node]) & self._variables
         tests_fields = bool(used) and used <= self._fields and not isinstance(node, n.Let)
-        if names & unknown.names or tests_fields or _has(node, n.Propagate):
+        if unknown.is_used_by(node) or tests_fields or _has(node, n.Propagate):
             return False
         if unknown.has_changes and self._reads_changes(node):
             return False
@@ -210,7 +266,8 @@ class OpeningChecks:
 
     def _reads_changes(self, node: n.Node) -> bool:
         """Return whether some code reads anything that the route may have changed."""
-        changes = self._operations(self._body.root, Effect.WRITE_SLOT)
+        route = (*self._callers, self._body)[0]
+        changes = [change for change, _ in self._effects.reached(route, Effect.WRITE_SLOT)]
         changes += (*self._effects.cascades(change) for change in tuple(changes))
         changed = {id(change.slot[1]) for change in changes if change.slot}
         reads = self._operations(node, Effect.READ_SLOT | Effect.READ_STATE)
@@ -228,12 +285,20 @@ class OpeningChecks:
             lines.pop()
         return lines
 
-    def _may_reject(self, line: n.Stmt) -> bool:
+    def _may_reject(self, line: n.Node) -> bool:
         graph = self._effects.graph
         calls = (edge.callee for node in walk(line) for edge in graph.edges_at(self._body, node))
         code = (line, *(callee.root for callee in graph.reachable(calls)))
         has_helper = not self._helper_calls.isdisjoint(names_in([line]))
         return has_helper or any(_has(root, n.Require) for root in code)
+
+
+def _certain_calls(node: n.Node) -> Iterator[n.Call]:
+    """Yield the calls that a statement makes whatever its values are, in their order."""
+    if isinstance(node, n.Let | n.Assign | n.Return | n.ExprStmt | n.Call | n.Eager):
+        yield from (*_certain_calls(child) for child in children(node))
+    if type(node) is n.Call:
+        yield node
 
 
 def _statements(body: n.Node) -> Sequence[n.Stmt]:
@@ -250,16 +315,6 @@ def _is_error_response(value: n.Node) -> bool:
         case n.Call("response" | "html", (n.Int(status), *_)):
             return status >= 400
     return False
-
-
-def _tested_for_presence(line: n.Stmt, inputs: set[str]) -> set[str]:
-    """Return the variables and slots whose values later code may use only after this line."""
-    names: set[str] = set()
-    for node in walk(line):
-        match node:
-            case n.Binary("==" | "!=", value, n.Unit()) | n.Method(value, "has"):
-                names |= names_in([value]) if names_in([node]).isdisjoint(inputs) else set()
-    return names
 
 
 def _has(root: n.Node, *kinds: type[n.Node]) -> bool:

@@ -171,30 +171,41 @@ class Target:
         """Whether the route's messages may show hidden rows, or tell whether a guess is right."""
         return BYPASS in self.handler.annotations or bool(rate_limit_notes(self.handler))
 
-    def opening(self) -> n.Call | None:
+    def opening(self, shows_row: bool = True) -> n.Call | None:
         """Return a call that fails as the route would for this caller, whatever the input.
 
-        With secret messages, it is only worth trying for a form that shows a stored row.
+        With secret messages, it is only worth trying for a form that shows a stored row. Only
+        what `shows_row` needs the later checks, and not each link in a table.
         """
         if self.has_secret_messages and self._button.row is None:
             return None
-        if (handler := self._opening_handler) is None:
+        handler = self._with_later_checks if shows_row else self._leading_checks
+        if handler is None:
             return None
         args = (self.given[param.name] for param in handler.params)
         return s.call(f"{self.cell.name}.{handler.name}", *args)
 
     @cached_property
-    def _opening_handler(self) -> n.Handler | None:
+    def _checks(self) -> OpeningChecks:
         inputs = {param.name for param in self.handler.params} - self.given.keys()
         body = handler_body(self.cell, self.handler)
-        checks = OpeningChecks(self._pages.program, body, self._add_to, inputs)
-        lines = checks.leading()
+        return OpeningChecks(self._pages.program, body, self._add_to, inputs)
+
+    @cached_property
+    def _leading_checks(self) -> n.Handler | None:
+        lines, name = self._checks.leading(), f"_{self.handler.name}_opening"
+        return self._add(self._checks.handler(name, lines)) if lines else None
+
+    @cached_property
+    def _with_later_checks(self) -> n.Handler | None:
+        checks, lines = self._checks, self._checks.leading()
         every = checks.all() if self._button.row is not None else []
-        if len(every) > len(lines):
-            later = self._add(checks.handler(f"_{self.handler.name}_checks", every))
-            outcome = n.Try(s.call(later.name, *(param.name for param in later.params)))
-            lines.append(s.require(s.is_absent(s.field(outcome, "error")), 403, s.text(IS_REFUSED)))
-        return self._add(checks.handler(f"_{self.handler.name}_opening", lines)) if lines else None
+        if len(every) <= len(lines):
+            return self._leading_checks
+        later = self._add(checks.handler(f"_{self.handler.name}_checks", every))
+        outcome = n.Try(s.call(later.name, *(param.name for param in later.params)))
+        lines.append(s.require(s.is_absent(s.field(outcome, "error")), 403, s.text(IS_REFUSED)))
+        return self._add(checks.handler(f"_{self.handler.name}_opening", lines))
 
     def _add(self, handler: n.Handler) -> n.Handler:
         return replace(handler, name=self._add_to(self.cell, handler))

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from ...frontend import nodes as n
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.source import Source, Span
 from ...resolve.code.bodies import Body
@@ -47,6 +48,11 @@ def find_traps(context: CheckContext) -> Iterator[Diagnostic]:
     yield from findings_in(context, check_variables, check_misread_literals)
 
 
+def _copies_checks(body: Body) -> bool:
+    """Return whether a body is a part of a page, which may copy a route without its work."""
+    return body.handler is not None and body.handler.page_role in (n.PAGE_PART, n.USERS_CHECKS)
+
+
 def _futile_code(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     """Yield the effects, values and conditions that cannot do what they say."""
     program = context.program
@@ -56,7 +62,8 @@ def _futile_code(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
     yield from check_framework_habits(context, body)
     # The lowering of a workflow copies its statements, and moves its variables to a slot.
     if not (program.is_generated(body.name) or body.name in program.workflows_of(body.cell)):
-        yield from check_unused_values(context, body)
+        if not _copies_checks(body):
+            yield from check_unused_values(context, body)
         yield from check_constant_conditions(context, body)
 
 

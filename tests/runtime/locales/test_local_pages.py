@@ -259,10 +259,14 @@ cell Lots [public, frame(german)] {
         let l = lots[id] ?? fail(404, "No lot.")
         require kilos <= l.kilos else 409 "{l.code} has {l.kilos} kg for {l.price} until {l.due}."
     }
+    on weigh(l: Lot) [POST "/api/weigh"] { require l.id > 0 else 409 "At most {l.kilos} kg." }
+    on price(l: Lot) [POST "/api/price"] { require l.id > 0 else 409 "Only {l.price} left." }
+    on pick(id: Int, n: Int) [POST "/api/{id}/pick"] { require n < 0 else 409 "Only {id} left." }
     page home() [GET "/"] {
         table for l in lots {
             "Text": if l.id > 0 { "{l.kilos} kg" } else { "" }
             "Link": Ui.link("{l.kilos}", "/")
+            button "Pick" pick(l.id)
             button "Ship" ship(l.id) [confirm("At most {l.kilos} kg.")]
         }
     }
@@ -281,6 +285,16 @@ def test_a_value_in_a_sentence_has_the_notation_of_its_page():
     assert "7.500 has 1,125 kg for 1.234,50\xa0€ until 01.03.2027." in rejected.source
     refusal = visitor.api("POST", "/api/1/ship", {"kilos": "2"}).json["error"]
     assert refusal == "7.500 has 1.125 kg for 1234.5 until 2027-03-01."
+    assert "Only 1 left." in page.press("Pick").press("Pick", n="1").source
+    visitor.api("PUT", "/api/lot", lot | {"kilos": "1125"})
+    assert "At most 1.125 kg." in visitor.get("/").press("Ship").source
+
+
+def test_without_a_language_an_interpolation_is_plain():
+    visitor = Visitor(Served(LOTS.replace('language: "de"', "").replace("{l.kilos}", "{l.price}")))
+    lot = {"id": 1, "kilos": "1", "price": "1234.5", "due": "2027-03-01", "code": ""}
+    visitor.api("PUT", "/api/lot", lot)
+    assert visitor.get("/").texts("tbody td")[:2] == ["1234.5 kg", "1234.5"]
 
 
 def test_json_and_handwritten_forms_are_neutral(served):

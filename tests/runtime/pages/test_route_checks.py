@@ -57,7 +57,7 @@ OPTIONS = {
         'if hr.has(req.user) { hr.set("edited", true) } else { fail(403, "carla@example.com") }',
     ),
     "early return": ("", f'if draft.salary < 1 {{ return response(422, "No.") }}  {REQUIRE}'),
-    "assignment": ("", f"let name = draft.name  name += draft.name  {REQUIRE}"),
+    "assignment": ("", f"let key = 9  key += draft.salary  {REQUIRE}  people.delete(key)"),
     "flag": (
         "",
         'let ok = false  if hr.has(req.user) { ok = true }  require ok else "carla@example.com"',
@@ -66,7 +66,25 @@ OPTIONS = {
         "",
         'match hr.has(req.user) { true -> people.delete(9)  _ -> fail(403, "carla@example.com") }',
     ),
-    "helper": ("", "_save(req.user, id, draft)"),
+    "helper": ("", "people.delete(9)  _save(req.user, id, draft)"),
+    "message": ("", 'require hr.has(req.user) else 403 "{draft.name} is for carla@example.com."'),
+    "both": ("", 'require draft.salary > 0 && hr.has(req.user) else 403 "carla@example.com"'),
+    "merged": (
+        "",
+        """let old = people[id] ?? fail(404, "Nobody.")
+        old = { ...old, ...draft }
+        require old.id > 0 && hr.has("{req.user}") || old.id < 0 else 403 "carla@example.com"
+        people.set(id, old)""",
+    ),
+    "unused": (
+        "",
+        f"""let old = people[id]
+        if old == () {{ fail(404, "No {{draft.name}}.") }}
+        let next = 1
+        if old.id > 1 {{ next = 2 }}
+        {REQUIRE}
+        people.delete(next + 8)""",
+    ),
     "after a write": ("", f"people.set(id, {{ id, ...draft }})  {REQUIRE}"),
     "limited": (', rate_limit(99, "1h", user)', REQUIRE),
     "exempt": (", bypass_policies", REQUIRE),
@@ -84,7 +102,7 @@ def visitor_of(served, name=None):
 @pytest.fixture(scope="module", params=OPTIONS)
 def staff(request):
     source = STAFF % OPTIONS[request.param]
-    assert [x.message for x in diagnostics(source) if x.code in ("A371", "A370")] == []
+    assert [x.message for x in diagnostics(source) if x.code in ("A371", "A370", "A512")] == []
     served = Served(source)
     visitor_of(served).api("POST", "/seed")
     return request.param, served

@@ -34,8 +34,11 @@ def translate(english: Value, *rest: Value) -> Value:
 
 
 def _typed_message(message: str, locale: Value) -> str | None:
-    """Translate a message of the program, with its amounts and times in the locale's notation."""
-    if language_in(locale) is None:
+    """Translate a message of the program, with its amounts and times in the locale's notation.
+
+    `ui` passes only a language for a text that may have local numbers already.
+    """
+    if type(locale) is not dict or language_in(locale) is None:
         return None
     for template, formats in current_codecs().types.typed_messages:
         if template.is_sentence and (values := template.values_in(message)) is not None:
@@ -55,6 +58,8 @@ def typed_translate(values: _Values, template: str, *rest: Value) -> Value:
         translated = _counted(template, rest[0], rest[1], locale)
     else:
         translated = translation(template, locale) or template
+    if language_in(locale) is None:
+        return filled(translated, {name: text(value[-1]) for name, value in values.items()})
     texts = {name: text(shown(*value, locale, names_zone=True)) for name, value in values.items()}
     return filled(translated, texts)
 

@@ -4,6 +4,7 @@
 # mypy: disable-error-code="misc"
 
 from ._somart import (
+    FAILURES,
     Cell,
     Lambda,
     PolicySpec,
@@ -216,6 +217,22 @@ class _NotesBase(Cell):
             "runs_as": "caller",
             "changes": False,
         },
+        "_replace_note_checks": {
+            "responses": ("404",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "tenant_scope": "leaves",
+            "changes": False,
+        },
+        "_replace_note_opening": {
+            "responses": ("403", "404"),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "tenant_scope": "leaves",
+            "changes": False,
+        },
         "_policy_0_notes": {
             "requests": ("caller",),
             "memory_only": True,
@@ -377,6 +394,23 @@ class _NotesBase(Cell):
             or await self.app.Orgs.is_admin(note["org"], ops.entry(caller, "user"))
         )
 
+    @handler("_replace_note_checks", "id: Int")
+    async def _replace_note_checks(self: Notes, id_: int) -> Value:
+        """on _replace_note_checks(id: Int) — main.cell"""
+        await self.show_note(id_)
+        return None
+
+    @handler("_replace_note_opening", "id: Int")
+    async def _replace_note_opening(self: Notes, id_: int) -> Value:
+        """on _replace_note_opening(id: Int) — main.cell"""
+        try:
+            _replace_note_checks_outcome = ops.succeeded(await self._replace_note_checks(id_))
+        except FAILURES as _error:
+            _replace_note_checks_outcome = self.soma_caught(_error)
+        if _replace_note_checks_outcome.get("error") is not None:
+            raise ops.rejected(403, "This is not possible.")
+        return None
+
     @handler(
         "_policy_0_notes", "caller: Request", "_row_key: Any", "_own_row: Note", returns="Bool"
     )
@@ -397,6 +431,25 @@ class _NotesBase(Cell):
         if _note is None:
             raise ops.rejected(404, "There is no such note.")
         return _note
+
+    def soma_straight__replace_note_checks(
+        self: Notes, soma_rows: std.Snapshot, id_: Value
+    ) -> Value:
+        self.soma_straight_show_note(soma_rows, id_)
+        return None
+
+    def soma_straight__replace_note_opening(
+        self: Notes, soma_rows: std.Snapshot, id_: Value
+    ) -> Value:
+        try:
+            _replace_note_checks_outcome = ops.succeeded(
+                self.soma_straight__replace_note_checks(soma_rows, id_)
+            )
+        except FAILURES as _error:
+            _replace_note_checks_outcome = self.soma_caught(_error)
+        if _replace_note_checks_outcome.get("error") is not None:
+            raise ops.rejected(403, "This is not possible.")
+        return None
 
     def soma_straight__policy_0_notes(
         self: Notes, soma_rows: std.Snapshot, caller: Value, _row_key: Value, _own_row: Value
@@ -461,6 +514,16 @@ class _NotesBase(Cell):
         note: Value = None,
     ) -> None:
         soma_keys.call(self.app.Orgs.soma_keys_is_admin, note["org"], ops.entry(caller, "user"))
+
+    def soma_keys__replace_note_checks(
+        self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_show_note, id_)
+
+    def soma_keys__replace_note_opening(
+        self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys__replace_note_checks, id_)
 
     def soma_keys__policy_0_notes(
         self: Notes,
