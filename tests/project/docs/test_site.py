@@ -203,7 +203,7 @@ def test_its_examples_fit_and_its_search_finds_sections(site: Path) -> None:
             first_three = page.locator("[role=listbox] > li:nth-child(-n+3)")
             links = ", ".join(f'a[href*="{url}"]' for url in urls)
             first_three.locator(links).first.wait_for()
-            page.get_by_role("combobox").fill("xyzzy")
+            page.get_by_role("combobox").fill("qjxqjxqjx")  # the search forgives two letters
             page.get_by_text("No results").wait_for()
     assert foreign_urls == []
 
@@ -218,5 +218,5 @@ def test_the_search_of_a_program_works_without_a_server(tmp_path: Path) -> None:
         page.goto((tmp_path / "index.html").as_uri())
         page.get_by_label("Search").fill("takes order")
         expect(page.locator("#found a").first).to_contain_text("buy")
-        page.get_by_label("Search").fill("xyzzy")
+        page.get_by_label("Search").fill("qjxqjxqjx")  # the search forgives two letters
         page.get_by_text("Nothing found.").wait_for()
