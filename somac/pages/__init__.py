@@ -19,5 +19,5 @@ def with_pages_lowered(program: Program) -> tuple[Program, list[Diagnostic]]:
     if first_page(program.all_cells) is not None:
         program, errors = expand(with_tenant_scopes(program))
     if has_own_redraws and not errors:
-        program = with_opening_handlers(program)
+        program, errors = with_opening_handlers(program)
     return program, errors

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from ..frontend import nodes as n
-from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, handlers_of, sections
 from .cell_pages import CellPages, Output
 from .library import LIBRARY, first_page
@@ -11,7 +11,7 @@ from .localized_parts import localized
 from .lookups import Lookups
 from .page_handlers import LoweredPage
 from .page_scope import PageScope
-from .syntax import InvalidPage, keyword_span
+from .syntax import InvalidPage, page_error
 
 
 def expand(program: Program) -> tuple[Program, list[Diagnostic]]:
@@ -25,7 +25,7 @@ def expand(program: Program) -> tuple[Program, list[Diagnostic]]:
         try:
             pages = CellPages(output, cell, _library(program, cell, first))
         except InvalidPage as invalid:
-            errors.append(_error(*invalid.args))
+            errors.append(page_error(*invalid.args))
             continue
         lookups = Lookups(pages)
         for page in sections(cell, n.Page):
@@ -33,13 +33,13 @@ def expand(program: Program) -> tuple[Program, list[Diagnostic]]:
                 scope = PageScope(pages, lookups, localized(pages, page))
                 lowered[id(page)] = LoweredPage(scope).handler()
             except InvalidPage as invalid:
-                errors.append(_error(*invalid.args))
+                errors.append(page_error(*invalid.args))
         if errors:  # a page that has failed may use the lookups
             continue
         for lookup in lookups.unused():
             message = f"no form, filter or column of this cell has a field '{lookup.field}'"
             errors.append(
-                _error(message, lookup, "name the field that holds the key, or remove it")
+                page_error(message, lookup, "name the field that holds the key, or remove it")
             )
     if errors:
         return program, list(dict.fromkeys(errors))
@@ -73,9 +73,3 @@ def _library(program: Program, cell: n.Cell, first: n.Node) -> str:
     raise InvalidPage(
         message, first, f"rename that file, or start it from `soma explain {LIBRARY}`"
     )
-
-
-def _error(message: str, node: n.Node, fix: str) -> Diagnostic:
-    is_large = isinstance(node, n.Page | n.Lookup | n.If)
-    span = keyword_span(node) if is_large else node.span
-    return Diagnostic("E630", Severity.ERROR, message, span, fix=fix)

@@ -8,7 +8,8 @@
     }
 
 They are copied to a read-only handler, which runs before a form shows anything that is stored.
-Other statements are left out, and so is each check that depends on one of them.
+Other statements are left out, and so is each check that depends on one of them. A check of access
+that needs only the result of a helper that writes is an error, since it cannot be left out safely.
 """
 
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -25,7 +26,7 @@ from ..resolve.code.effects import Operation, combined, effects_of
 from ..resolve.code.name_resolution import HandlerCall, resolve
 from ..workflows import syntax as s
 from .statements import branch_of, cannot_fail, with_discards
-from .syntax import names_in
+from .syntax import InvalidPage, names_in
 
 IS_REFUSED = "This is not possible."
 _COPIED = (BYPASS, "scan")
@@ -34,25 +35,31 @@ _HARMLESS = Effect.REPEATABLE | Effect.INDIRECT_CALL
 _WITHOUT_TRACE = _HARMLESS | Effect.NEXT_ID | Effect.RANDOM | Effect.PRINT | Effect.WORKER
 """The effects of a statement that can be left out without changing what the later ones read."""
 _HELPER_DEPTH = 4
+_DENIALS = (401, 403, 404)
 AddHandler = Callable[[n.Cell, n.Handler], str]
 """Adds a handler to a cell, and returns the name that it has got."""
 
 
 @dataclass
 class _Unknown:
-    """What the code that is left out has decided: whole `names`, or only their `fields`."""
+    """What the code that is left out has decided: whole `names`, or only their `fields`.
+
+    The names in `of_writers` do not depend on the input, but on a helper that also writes.
+    """
 
     names: set[str]
     fields: set[tuple[str, str]] = field(default_factory=set)
     effects: Effect = Effect.NONE
+    of_writers: set[str] = field(default_factory=set)
 
     def copy(self) -> _Unknown:
-        return _Unknown(set(self.names), set(self.fields), self.effects)
+        return _Unknown(set(self.names), set(self.fields), self.effects, set(self.of_writers))
 
     def include(self, other: _Unknown) -> None:
         self.names |= other.names
         self.fields |= other.fields
         self.effects |= other.effects
+        self.of_writers |= other.of_writers
 
     @property
     def has_changes(self) -> bool:
@@ -65,6 +72,13 @@ class _Unknown:
         if any(id(x) not in read or (x.name, read[id(x)]) in self.fields for x in uses):
             return True
         return not self.names.isdisjoint(names_in([code]))
+
+    def add_name(self, name: str, is_of_writer: bool) -> None:
+        self.names.add(name)
+        if is_of_writer:
+            self.of_writers.add(name)
+        else:
+            self.of_writers.discard(name)
 
     def add_tested(self, line: n.Node) -> None:
         """Add the values that later code may use only after this line has found them present."""
@@ -120,12 +134,13 @@ class OpeningChecks:
                 break
         return self._up_to_last_check(lines)
 
-    def all(self, earlier: Effect = Effect.NONE) -> s.Lines:
+    def all(self, earlier: Effect = Effect.NONE, of_writers: Collection[str] = ()) -> s.Lines:
         """Return the leading and the later checks, whose messages the caller must not see.
 
-        A helper runs after the `earlier` effects of its callers.
+        A helper runs after the `earlier` effects of its callers, who may pass values `of_writers`.
+        Raises InvalidPage.
         """
-        unknown = _Unknown(set(self._inputs), effects=earlier)
+        unknown = _Unknown(set(self._inputs), effects=earlier, of_writers=set(of_writers))
         lines, _ = self._checks(self._route.body.statements, unknown, is_branch=False)
         return self._up_to_last_check(lines)
 
@@ -142,6 +157,7 @@ class OpeningChecks:
         """Return the checks among some statements, and whether those after them apply too."""
         lines: s.Lines = []
         for line in written:
+            self._refuse_checks_of_writers(line, unknown)
             if copied := self._with_checked_branches(line, unknown):
                 lines.append(copied)
             elif self._turns_away(line, unknown, is_branch):
@@ -157,6 +173,26 @@ class OpeningChecks:
                 if self._may_finish(line, unknown):
                     return lines, False
         return lines, True
+
+    def _refuse_checks_of_writers(self, line: n.Stmt, unknown: _Unknown) -> None:
+        for test in _access_tests(line):
+            if self._is_of_writer(test, unknown):
+                route = (*self._callers, self._body)[0]
+                message = (
+                    f"this check decides who may see the form of '{route.name}', but it needs"
+                    " the result of a helper that also writes"
+                )
+                raise InvalidPage(message, test, "test a value that is read without that helper")
+
+    def _is_of_writer(self, value: n.Node, unknown: _Unknown) -> bool:
+        """Return whether a value is unknown only because a helper that it needs also writes."""
+        used = names_in([value])
+        if used & (unknown.names - unknown.of_writers) or used & self._fields:
+            return False
+        graph = self._effects.graph
+        edges = (*graph.edges_at(self._body, node) for node in walk(value))
+        writes = any(self._effects.summary(edge.callee) & Effect.WRITE_SLOT for edge in edges)
+        return writes or bool(used & unknown.of_writers)
 
     def _known_conditions(self, line: n.Require, unknown: _Unknown) -> s.Lines:
         """Return the known parts of a `require` whose message or other parts need the input."""
@@ -206,12 +242,13 @@ class OpeningChecks:
         if not gives_response and self._is_check(call, unknown):
             self._helper_calls.add(call.name)
             return [s.do(call)]
-        pairs = zip(helper.handler.params, call.args, strict=False)
+        pairs = list(zip(helper.handler.params, call.args, strict=False))
+        of_writers = {param.name for param, value in pairs if self._is_of_writer(value, unknown)}
         known = {param.name: value for param, value in pairs if self._is_check(value, unknown)}
         inputs = {param.name for param in helper.handler.params} - known.keys()
         checks = OpeningChecks(self._program, helper, self._add, inputs, callers=callers)
         checks._gives_response = gives_response
-        if not (lines := checks.all(unknown.effects)):
+        if not (lines := checks.all(unknown.effects, of_writers)):
             return []
         handler = checks.handler(f"_{helper.handler.name.lstrip('_')}_checks", lines)
         name = f"{helper.cell.name}.{self._add(helper.cell, handler)}"
@@ -223,7 +260,7 @@ class OpeningChecks:
             if isinstance(node, n.Assign) and (merged := self._merged_fields(node)):
                 unknown.fields |= {(node.name, part.name) for part in merged}
             elif isinstance(node, n.Assign) or (node is line and isinstance(node, n.Let)):
-                unknown.names.add(node.name)
+                unknown.add_name(node.name, self._is_of_writer(line, unknown))
         unknown.add_tested(line)
         unknown.effects |= combined(self._operations(line))
 
@@ -291,6 +328,29 @@ class OpeningChecks:
         code = (line, *(callee.root for callee in graph.reachable(calls)))
         has_helper = not self._helper_calls.isdisjoint(names_in([line]))
         return has_helper or any(_has(root, n.Require) for root in code)
+
+
+def _access_tests(line: n.Stmt) -> Sequence[n.Node]:
+    """Return the values by which a statement decides to deny access."""
+    match line:
+        case n.Require(constraint) if _denies_access(line):
+            return list(conjuncts(constraint))
+        case n.If(test) | n.ExprStmt(n.Match(test)) if _denies_access(line):
+            return [test]
+    choices = (node for node in walk(line) if isinstance(node, n.Binary) and node.op == "??")
+    return [choice.left for choice in choices if _denies_access(choice.right)]
+
+
+def _denies_access(code: n.Node) -> bool:
+    """Return whether some code has a rejection that is not evidently one of a quota or an input."""
+    for node in walk(code):
+        match node:
+            case n.Require(refusal=None):
+                return True
+            case n.Refusal(status) | n.Call("response" | "html", (n.Int(status), *_)):
+                if status in _DENIALS:
+                    return True
+    return False
 
 
 def _certain_calls(node: n.Node) -> Iterator[n.Call]:

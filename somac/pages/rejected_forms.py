@@ -11,6 +11,7 @@ from somart.core.model.page_handlers import OPENING_OF
 
 from ..frontend import nodes as n
 from ..frontend.catalogue.builtins import Effect
+from ..frontend.diagnostics import Diagnostic
 from ..frontend.expansion.form_records import BUILT_IN_FORM, FORM
 from ..frontend.program import Program, handlers_of
 from ..resolve.annotations.routes import redraw_handler
@@ -19,23 +20,27 @@ from ..resolve.code.bodies import handler_body
 from ..resolve.code.effects import effects_of
 from .cell_pages import Output
 from .opening_checks import OpeningChecks
-from .syntax import keyword_span
+from .syntax import InvalidPage, keyword_span, page_error
 
 _REVEALS_NOTHING = Effect.CLOCK | Effect.RANDOM | Effect.PRINT | Effect.INDIRECT_CALL
 
 
-def with_opening_handlers(program: Program) -> Program:
-    """Return the program with the handlers that guard its `rejected_to` handlers."""
+def with_opening_handlers(program: Program) -> tuple[Program, list[Diagnostic]]:
+    """Return the program with the handlers that guard its `rejected_to` handlers, and errors."""
     output = Output(program)
+    errors: list[Diagnostic] = []
     for cell in program.cells:
         for route in handlers_of(cell).values():
-            _add_opening_handler(output, cell, route)
+            try:
+                _add_opening_handler(output, cell, route)
+            except InvalidPage as invalid:
+                errors.append(page_error(*invalid.args))
 
     def extended(cell: n.Cell) -> n.Cell:
         added = output.handlers.get(cell.name)
         return replace(cell, sections=(*cell.sections, *added)) if added else cell
 
-    return program.with_cells(tuple(map(extended, program.cells)))
+    return program.with_cells(tuple(map(extended, program.cells))), errors
 
 
 def _add_opening_handler(output: Output, cell: n.Cell, route: n.Handler) -> None:

@@ -6,6 +6,7 @@ from copy import replace
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
 from ..frontend.expansion.form_records import BUILT_IN_FORM, NEW_FORM
+from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.source import NOWHERE, Span
 from ..frontend.syntax.printer import expr_text, is_name, quoted
 from ..frontend.syntax.shorthands import type_value
@@ -17,6 +18,13 @@ VIEW = "_view"
 
 class InvalidPage(Exception):
     """The arguments are a message, the node that it is about, and a fix."""
+
+
+def page_error(message: str, node: n.Node, fix: str) -> Diagnostic:
+    """Return the diagnostic for the arguments of an `InvalidPage`."""
+    is_large = isinstance(node, n.Page | n.Lookup | n.If)
+    span = keyword_span(node) if is_large else node.span
+    return Diagnostic("E630", Severity.ERROR, message, span, fix=fix)
 
 
 def keyword_span(node: n.Node) -> Span:

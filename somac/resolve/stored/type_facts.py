@@ -69,6 +69,7 @@ def type_facts(program: Program) -> dict[str, Any]:
         for field in record.fields
     }
     payloads = {name: _payload(info.decl) for name, info in program.variants.items()}
+    currencies = [(name, note_of(x, CURRENCY) or "") for name, x in _fields(program)]
     return {
         "payloads": {name: fields for name, fields in payloads.items() if fields},
         "constrained": {name: declared for name, declared in fields.items() if "[" in declared},
@@ -86,11 +87,8 @@ def type_facts(program: Program) -> dict[str, Any]:
         },
         "labels": dict(_labels(program)),
         "multiline": [name for name, x in _fields(program) if note_of(x, MULTILINE) is not None],
-        "currencies": {
-            name: code
-            for name, declared in _fields(program)
-            if (code := note_of(declared, CURRENCY)) and code.isalpha()
-        },
+        "currencies": {name: code for name, code in currencies if code.isalpha()},
+        "currency_fields": {name: code[1:] for name, code in currencies if code.startswith(".")},
     }
 
 

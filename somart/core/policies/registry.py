@@ -113,6 +113,8 @@ class Policies(LoopExtension):
     def owned(self, job: Job, audience: AudienceSpec, tenant: str | None = None) -> Job | None:
         """See `PolicyHost`."""
         caller = current_caller()
+        if (policy := self.slots.get(audience.table)) and (key := policy.key_of(audience.value)):
+            policy.check_job_about(key)
         if tenant is not None and tenant != tenant_of(caller):
             if is_restricted(caller):
                 raise rejected(403, "forbidden: only the system can enqueue a job within a tenant")

@@ -312,6 +312,15 @@ class SlotPolicy:
         personal = (test for test in self._tests(caller, READ) if test.spec.of_caller)
         return not all(predicate.holds(caller, key, row.value) for predicate in personal)
 
+    def check_job_about(self, key: Key) -> None:
+        """Reject a job about a row outside the page's tenant, since the job has no such limit."""
+        caller, test = current_caller(), self._within_page
+        if test is None or type(caller) is not ScopedCaller or not self.may_read(caller, key):
+            return
+        if (row := self.latest(key)) and not test.holds(caller, key, row.value):
+            self._explain(caller, test, UPDATE, key, row)
+            raise self._rejection(test.spec.name, UPDATE, key)
+
     def may_change(self, key: Key) -> bool:
         """Return whether the caller may update or delete a visible row."""
         caller, row = current_caller(), self.latest(key)

@@ -37,6 +37,7 @@ _NOT_STORED = {
     "labels",
     "multiline",
     "currencies",
+    "currency_fields",
     "catalogues",
 }
 """Members that matter only in the schema of the program that reads the data."""

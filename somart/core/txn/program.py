@@ -130,6 +130,7 @@ class ProgramSpec:
             labels=facts.labels,
             multiline=facts.multiline,
             currencies=facts.currencies,
+            currency_fields=facts.currency_fields,
             catalogues={tag: Catalogue(**content) for tag, content in self.catalogues.items()},
             typed_messages=[(Template(x), kinds) for x, kinds in self.typed_messages.items()],
         )

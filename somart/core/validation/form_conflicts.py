@@ -13,7 +13,7 @@ from .declared_types import RecordType
 from .form_controls import Control, controls_of
 from .form_descriptions import description, field_label
 from .form_messages import FormError, Segment, conflict
-from .form_values import items_of, shown_texts
+from .form_values import Fields, items_of, shown_texts
 from .forms import Form
 from .subforms import subform_value
 from .text_passages import differing_passages
@@ -25,6 +25,14 @@ def conflict_with(
     """Return the error for a control whose `stored` value another user has changed too."""
     mine = "\n".join(_strings_in(sent)).replace("\r\n", "\n")
     return conflict(_TheirVersion(mine, conventions).of(record, control, stored))
+
+
+def conflict_with_amount(
+    record: RecordType, pair: Iterable[Control], row: Fields, conventions: Conventions
+) -> FormError:
+    """Return the error for the `pair` of an amount and its currency, which quotes both."""
+    theirs = _TheirVersion("", conventions)
+    return conflict(_joined(" ", (theirs.of(record, part, row.get(part.field)) for part in pair)))
 
 
 def _strings_in(sent: Iterable[Value]) -> Iterator[str]:

@@ -7,18 +7,22 @@ and a variant.
     any          unchanged    the user's value
     unchanged    changed      the stored value
     changed      changed      a conflict, unless both values are equal
+
+An amount and the field with its currency are also in conflict if each side has changed one of them.
 """
 
 from collections.abc import Iterator
 from contextlib import suppress
+from enum import Enum, auto
 from hashlib import sha256
 from urllib.parse import parse_qsl, urlencode
 
 from ..values import Value, text
+from ..values.markup import SHOWS_ROW
 from .browser_controls import Conventions, as_browsers_send, item_type, normalized
 from .declared_types import RecordType
 from .form_binding import UNBOUND, Binding, is_sent_as_subform, nested_form, stored_field
-from .form_conflicts import conflict_with
+from .form_conflicts import conflict_with, conflict_with_amount
 from .form_controls import Control, controls_of
 from .form_messages import FormError
 from .form_values import Fields, items_of, shown_texts, shown_values
@@ -32,12 +36,11 @@ _DIGEST_LENGTH = 12
 
 def seen_digests(record: RecordType, stored: Fields, conventions: Conventions) -> str:
     """Return the value of `_seen` for a page that shows a row."""
-    return urlencode(
-        [
-            (control.name, _digest(control, _as_sent(control, value, conventions), conventions))
-            for control, value in _merged_fields(record, stored, None)
-        ]
-    )
+    digests = [
+        (control.name, _digest(control, _as_sent(control, value, conventions), conventions))
+        for control, value in _merged_fields(record, stored, None)
+    ]
+    return f"{SHOWS_ROW}&{urlencode(digests)}" if stored and digests else urlencode(digests)
 
 
 def _merged_fields(
@@ -52,12 +55,20 @@ def _merged_fields(
             yield control, shown.get(control.field)
 
 
+class _Changed(Enum):
+    """Who has made the user's value of a field differ from the stored one."""
+
+    BY_USER = auto()
+    BY_OTHERS = auto()
+
+
 class Merge:
     """The merge of one submission. `conflicts` are the errors, by the names of their controls."""
 
     def __init__(self, seen: str, binding: Binding) -> None:
         self._seen = dict(parse_qsl(seen))
         self._binding = binding
+        self._changes: dict[str, _Changed] = {}
         self.conflicts: dict[str, FormError] = {}
 
     def form(self, record: RecordType, form: Form, stored: Value, parent: Control | None) -> Form:
@@ -80,7 +91,23 @@ class Merge:
                     form[control.wire_name] = merged
                 else:
                     form.pop(control.wire_name, None)
+        self._keep_amounts_with_currencies(record, stored, parent)
         return form
+
+    def _keep_amounts_with_currencies(
+        self, record: RecordType, stored: Value, parent: Control | None
+    ) -> None:
+        controls = {control.field: control for control in controls_of(record, parent)}
+        row = shown_values(record, stored)
+        for field, amount in controls.items():
+            code = record.types.currency_fields.get(f"{record.full_name}.{field}", "")
+            if code not in controls:
+                continue
+            pair = amount, controls[code]
+            changed = {self._changes.get(control.name): control for control in pair}
+            if changed.keys() == {_Changed.BY_USER, _Changed.BY_OTHERS}:
+                error = conflict_with_amount(record, pair, row, self._binding.conventions)
+                self.conflicts[changed[_Changed.BY_USER].name] = error
 
     def _field(
         self, record: RecordType, control: Control, sent: list[Value], stored: Value
@@ -89,7 +116,16 @@ class Merge:
         current = _as_sent(control, stored, binding.conventions)
         mine, theirs = (_digest(control, each, binding.conventions) for each in (sent, current))
         is_on_page = sent or control.is_list or unsent_control(control.type) is not None
-        if theirs in (seen, mine) or not is_on_page:
+        if not is_on_page:
+            mine = seen
+        if theirs == mine:
+            return sent
+        if theirs == seen:
+            self._changes[control.name] = _Changed.BY_USER
+            return sent
+        if mine == seen:
+            self._changes[control.name] = _Changed.BY_OTHERS
+        if not is_on_page:
             return sent
         if mine == seen and not binding.removes_from(control):
             binding.forget_versions(control)

@@ -11,6 +11,9 @@ from ..base.pacing import paced_matches, paced_sub
 from .value_types import MARKUP_TYPE, Value, Variant
 
 TYPE = MARKUP_TYPE
+SHOWS_ROW = "_row=1"
+"""Begins the value of `_seen` in a form that was filled from a row."""
+_EDIT_INPUT = f"<input type='hidden' name='_seen' value='{SHOWS_ROW}"
 _NAME = "markup"
 _HTMX = '<script src="https://unpkg.com/htmx.org@2.0.4"></script>'
 _NOT_IN_XML = lazy_pattern(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
@@ -62,7 +65,27 @@ def _html_fragment(value: Value) -> str | None:
     return escaped(value) if type(value) is str else None
 
 
-def with_htmx(page: str) -> str:
+def as_served(page: str) -> str:
+    """Return a page with what its edit forms and its htmx attributes need."""
+    return _with_htmx(_without_restored_edits(page))
+
+
+def _without_restored_edits(page: str) -> str:
+    """Give `autocomplete='off'` to each form that edits a row, unless it has that attribute.
+
+    After Back, a browser would put old input beside the new digests, and so hide a conflict.
+    """
+    *heads, rest = page.split(_EDIT_INPUT)
+    for number, head in enumerate(heads):
+        start = max(head.rfind("<form"), head.rfind("<FORM"))
+        tag = _TAG.match(head, start) if start >= 0 else None
+        if tag and "autocomplete" not in _QUOTED.sub("", tag[0]).lower():
+            end = start + len("<form")
+            heads[number] = f"{head[:end]} autocomplete='off'{head[end:]}"
+    return _EDIT_INPUT.join([*heads, rest]) if heads else page
+
+
+def _with_htmx(page: str) -> str:
     """Add the htmx script to a whole page that uses htmx attributes but does not load it."""
     whole = any(tag in page for tag in ("<html", "<!DOCTYPE", "<!doctype"))
     if not whole or "hx-" not in page or "htmx.org" in page:

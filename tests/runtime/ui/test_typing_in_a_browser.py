@@ -125,6 +125,18 @@ def test_back_after_a_save_does_not_overwrite_a_later_change(node, page):
     assert "Mine" not in page.evaluate(STORAGE)
 
 
+def test_back_does_not_hide_a_conflict_in_a_handwritten_form(node, page):
+    assert "autocomplete" not in page.request.get("/by-hand?is_new=true").text()
+    page.goto("/by-hand")
+    type_into(page, title="Mine")
+    save(page)
+    node.request("PUT", "/api/bills/1", BILL | {"title": "Theirs"})
+    with page.expect_navigation(url="**/by-hand", wait_until="commit"):
+        go_back(page)
+    save(page)
+    assert stored(node)[0]["title"] == "Theirs"
+
+
 @in_both_languages
 def test_back_after_a_failed_save_has_the_text_and_finds_a_conflict(node, page):
     follow(page, "Edit")

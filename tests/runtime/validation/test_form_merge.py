@@ -14,6 +14,7 @@ cell type Site { city: String [min_length(1)] }
 cell type Job {
     title: String [min_length(1)], body: String, urgent: Bool, stages: List<Stage>, due: DateTime?,
     api_key: String?, site: Site?, lines: List<Line>,
+    fee: Decimal [currency(code)], code: String,
 }
 cell A {
     memory { jobs: Map<Int, Job> [persistent] }
@@ -29,14 +30,15 @@ cell A {
     on _page(form: Form<Job>) {
         let f = form.fields
         let lines = f.lines |> map(line => line.item)
-        let fields = [f.title, f.body, f.urgent, f.stages, f.due, f.site.city, ...lines]
+        let fields = [f.title, f.body, f.urgent, f.stages, f.due, f.site.city, f.fee, f.code,
+            ...lines]
         { fields, hidden: to_string(hidden_fields(form)), errors: form.errors }
     }
 }
 """
 SCAN = {"name": "a.png", "content_type": "image/png", "content": "eA=="}
 JOB = {"title": "Paint", "body": "a\nb", "urgent": True, "stages": ["open"], "api_key": "hunter2"}
-JOB |= {"due": "2028-07-01T07:30:00.000Z", "site": None}
+JOB |= {"due": "2028-07-01T07:30:00.000Z", "site": None, "fee": "10", "code": "EUR"}
 JOB |= {"lines": [{"item": "brush", "scan": SCAN}, {"item": "tin", "scan": None}]}
 ROLLER = {"item": "roller", "scan": None}
 
@@ -135,3 +137,24 @@ def test_a_secret_has_no_digest():
     tab.others_store(api_key="another")
     tab.send()
     assert tab.values["_seen"] == before
+
+
+@pytest.mark.parametrize(
+    ("mine", "theirs", "quoted"),
+    [({"fee": "12"}, {"code": "JPY"}, "10 JPY"), ({"code": "JPY"}, {"fee": "12"}, "12 EUR")],
+)
+def test_an_amount_is_not_merged_with_the_currency_of_somebody_else(mine, theirs, quoted):
+    tab = Tab()
+    tab.others_store(**theirs)
+    assert tab.send(mine).items() >= ({"fee": "10", "code": "EUR"} | theirs).items()
+    ((name, (code, message)),) = tab.errors.items()
+    assert (name in mine, code, message.endswith(quoted)) == (True, "conflict", True)
+    assert tab.send().items() >= (mine | theirs).items()
+
+
+def test_one_side_may_change_both_an_amount_and_its_currency():
+    for mine, theirs in (({"fee": "12", "code": "JPY"}, {}), ({}, {"fee": "12", "code": "JPY"})):
+        tab = Tab()
+        tab.others_store(**theirs)
+        assert tab.send(mine | {"title": "Wash"}).items() >= (mine | theirs).items()
+        assert tab.errors == {}

@@ -21,7 +21,7 @@ from ...values.byte_strings import TYPE as BINARY
 from ...values.dates import http_date
 from ...values.file_references import file_source
 from ...values.json_codec import json_bytes, to_json
-from ...values.markup import as_xml, is_markup, with_htmx
+from ...values.markup import as_xml, is_markup, as_served
 from ...values.media_types import essence, is_json
 from ...values.response_marker import PROGRESS_STREAM, SET_COOKIE, STATUS, STREAM, has_marker
 from ...values.row_source import row_source
@@ -67,7 +67,7 @@ def reply(value: Value, status: int = 200) -> Response:
     if type(value) is bytes:
         return Response(status, value, BINARY, is_binary=True)
     if is_markup(value):
-        return Response(status, _encode(with_htmx(text(value))), HTML_TYPE)
+        return Response(status, _encode(as_served(text(value))), HTML_TYPE)
     return Response(status, body_of(value))
 
 

@@ -8,7 +8,7 @@ from ...model.header_syntax import CONTROL_CHARACTER
 from ...ops import rejected, text
 from ...txn.outcomes.error_values import unhandled_error
 from ...validation.results import BODY, is_document, is_response
-from ...values.markup import is_markup, with_htmx
+from ...values.markup import is_markup, as_served
 from ...values.response_marker import (
     REDIRECT_STATUSES,
     SET_COOKIE,
@@ -45,7 +45,7 @@ def html(*args: Value) -> dict[str, Value]:
         raise unhandled_error(body)  # it may be from a `try` or a slot, unlike in `error_pages.py`
     return {
         STATUS: status,
-        "_body": with_htmx(text(body)),
+        "_body": as_served(text(body)),
         "_content_type": "text/html; charset=utf-8",
     }
 
