@@ -5,8 +5,8 @@ from copy import replace
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
-from ..frontend.expansion.form_records import BUILT_IN_FORM, NEW_FORM
 from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.expansion.form_records import BUILT_IN_FORM, NEW_FORM
 from ..frontend.source import NOWHERE, Span
 from ..frontend.syntax.printer import expr_text, is_name, quoted
 from ..frontend.syntax.shorthands import type_value

@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import chain
-from typing import Any, NamedTuple
+from typing import Any
 
 from somart.core.model.rule_spec import AT_MOST_ONE, ONCE, TOGETHER, StateRule, qualified_title
 
@@ -19,15 +19,6 @@ from ..resolve.data_flow.rule_reads import RULE_HANDLER
 
 TRANSITION = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 _BY_KEY = builtins_with(Effect.READ_STATE) | {"get", "has"}
-
-
-class ClientCall(NamedTuple):
-    """A call of a public handler, with runtime values as arguments and its authenticated user."""
-
-    cell: str
-    handler: str
-    args: tuple[object, ...]
-    user: str = ""
 
 
 @per_program

@@ -26,7 +26,7 @@ WARNINGS_MAX = 7  # failures have no such limits
 LINES_MAX = 25
 LARGE = 30  # with more properties in several files, those that pass are counted by module
 MACHINES_MAX = 3
-HINTS = ("bug", "hint", "add", "fix", "needs", "assumes", "continue")
+HINTS = ("bug", "hint", "fix", "needs", "assumes", "continue")
 """The remarks that say what to do next."""
 BRIEF_REMARKS = ("replicas",)  # `--full` also has lemmas and the like
 VERDICTS = ("proved", "checked", "unchecked", "enforced", "inconclusive", "violated")
@@ -314,7 +314,7 @@ class SummaryRenderer:
     def remark(self, label: str, text: str) -> list[str]:
         """Return the lines of a remark. A rule or a command is not wrapped, so it can be pasted."""
         line = f"{label}: {text}"
-        return [f"      {line}"] if label in ("add", "continue") else self.wrapped(line, "      ")
+        return [f"      {line}"] if label == "continue" else self.wrapped(line, "      ")
 
     def problem(self, entry: SummaryEntry) -> Iterator[str]:
         """Yield a problem's number, description and source line."""

@@ -57,26 +57,6 @@ COUNTER_ATTEMPTS = 64
 """The unrefuted ones among them that the solver gets."""
 COUNTER_RESOURCES = 3_000_000
 """The resources after which no further guess about a counter is tried for one property."""
-EXAMPLE_KEYS = 3
-"""The rows of each table, and the items of each List, in the state that a hint shows."""
-EXAMPLE_STEPS = 6
-"""The steps for which such a state is looked for."""
-EXAMPLE_BOUNDS = ((0, 3), (-9, 9), (-200, 200))
-"""The ever wider ranges in which the numbers of that state are looked for."""
-EXAMPLE_TERMS = 20_000
-"""The terms with sums that are written out for that state."""
-EXAMPLE_RESOURCES = 1_500_000
-"""The resources after which that state is made no smaller."""
-EXAMPLE_NUMBERS = 16
-"""The numbers that are made small one by one, if not all of them can be."""
-HINT_FACTS = 8
-"""The facts about the state before a failed step that a hint shows."""
-SEARCH_DEPTH = 8
-"""The steps of the symbolic search for a counterexample."""
-UNROLLING_RESOURCES = 600_000
-"""The resources after which that search tries no further step."""
-LONGEST_INPUT = 200
-"""The length of a String or List that it proposes as an argument."""
 LOOP_NUMBERS = 4
 """The numeric variables of one loop about which invariants are guessed."""
 LOOP_BOUNDS = 3

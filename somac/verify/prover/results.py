@@ -8,8 +8,6 @@ from somart.core.base.lazy_dataclass import Frozen
 from ...frontend.source import Span
 from ..model_checker.results.findings import PropertyKind
 
-ANY_VALUE = ...
-"""Stands for a part of an example that does not matter."""
 SeenState = Mapping[tuple[str, str], Mapping[str, object]]
 """A state that the program has reached: the rows by key, by cell and slot or state machine."""
 
@@ -30,32 +28,6 @@ class ConcurrentSearch(Protocol):
         """Start further rounds, because only a costly search for lemmas can give more proofs."""
 
 
-class ExampleVariant(NamedTuple):
-    type_name: str
-    name: str
-    fields: Mapping[str, object]
-
-
-class ExampleRow(NamedTuple):
-    """A row of a slot, or the state of an entity. A tuple key is a list."""
-
-    cell: str
-    table: str
-    key: object
-    value: object
-
-
-class Example(NamedTuple):
-    """A state and a call. `caller` has a user and roles, or is None for the system."""
-
-    rows: tuple[ExampleRow, ...]
-    cell: str
-    handler: str
-    args: tuple[object, ...]
-    caller: object
-    is_job: bool
-
-
 class Approximation(NamedTuple):
     """A construct that the prover does not model exactly."""
 
@@ -69,23 +41,15 @@ class Obstacle(Frozen):
     `kind` is "unmodelled" for a construct that the prover does not translate, "limit" for a
     resource limit, "consistency" if it is proved for one node but not for concurrent writers, and
     "induction" if a step breaks the property from some state, which may be unreachable. `message`
-    is a complete clause. For "induction", `step` is the step, such as `ship("a")`, and `state`
-    has one fact about the state before it per item, such as `stock["a"] = 0`. `span` is then the
-    write in `handler`, and `suggestion` the source of a rule from which the property would follow.
-
-    The step and the state may be shown only once a node has confirmed their `example`. If it does
-    not, nobody knows whether the handler or the prover is at fault, and the `note` is shown.
+    is a complete clause. For "induction", `span` is the write in `handler`. Nobody then knows
+    whether the handler or the prover is at fault, and the `note` says what the prover approximates.
     """
 
     kind: Literal["unmodelled", "limit", "consistency", "induction"]
     message: str
     span: Span | None = None
-    step: str = ""
-    state: tuple[str, ...] = ()
     handler: str = ""
-    suggestion: str = ""
     is_cut_short: bool = False  # whether a larger budget would allow further attempts
-    example: Example | None = None
     note: Approximation | None = None
     is_over_budget: bool = False  # whether the budget of the whole run has ended its attempts
 

@@ -1,25 +1,16 @@
 """The search for counterexamples to data properties, on a second core beside their proofs."""
 
-import re
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
-from decimal import Decimal
 from functools import cached_property
 
-from ...frontend import nodes as n
-from ...frontend.program import Program, sections
+from ...frontend.program import Program
 from ...manifest import Manifest
-from ..prover.goals.bounded_search import committing_calls
-from ..prover.goals.program_proofs import ProgramProofs
-from ..prover.results import Obstacle, Proof, SeenState
+from ..prover.results import Proof, SeenState
 from ..search import ExplorationResult, PriorResults, SearchBudget
 from ..search.explorer import ProgramExplorer
 from ..search.model.findings import TracedFinding
-from ..search.model.input_values import NUMBERS
-from ..search.searches.results import Candidates, Handlers, Lead
-
-_NUMBER = re.compile(r"(?<![\w.])-?\d+(?:\.\d+)?")
 
 
 class RuleSearch:
@@ -36,8 +27,6 @@ class RuleSearch:
         self._skipped = skipped
         self._program, self._manifest, self._budget = program, manifest, budget
         self._on_violation = on_violation
-        rules = (*sections(cell, n.DataRule) for cell in program.all_cells)
-        self._enforced = {rule.name for rule in rules if rule.enforced}
         self._pause = ExitStack()
 
     @cached_property
@@ -69,28 +58,17 @@ class RuleSearch:
         with self._running() as explorer:
             explorer.search_before_lemmas(self._budget, {*proved, *self._skipped})
 
-    def last_rounds(self, known: PriorResults, unproved: Collection[str]) -> ExplorationResult:
+    def last_rounds(self, known: PriorResults) -> ExplorationResult:
         """Search for what is not `known`, and return all findings."""
         prior = replace(
             known,
             proved={*known.proved, *self._skipped},
-            solve=lambda names, idle: self._candidates(set(unproved).intersection(names), idle),
             on_violation=self._on_violation,
         )
         with self._running() as explorer:
             result = explorer.findings(self._budget, prior)
         explorer.close()
         return replace(result, findings=tuple(map(_with_plain_trace, result.findings)))
-
-    def _candidates(self, unproved: set[str], idle: Handlers) -> Candidates:
-        """Return the calls that the solver proposes for open properties and for idle handlers."""
-        names = unproved - self._enforced  # It proposes requests, which may rely on those.
-        if not names:
-            return []
-        prover = ProgramProofs(self._program, self._manifest, None)
-        examples = list(committing_calls(prover.model, idle)) if idle else []
-        candidates = prover.candidates(names)
-        return [*candidates, ("", examples)] if examples else candidates
 
 
 def prior_results(proofs: Mapping[str, Proof]) -> PriorResults:
@@ -99,18 +77,8 @@ def prior_results(proofs: Mapping[str, Proof]) -> PriorResults:
     return PriorResults(
         proved=[name for name in proofs if name not in obstacles],
         proved_alone=[name for name, x in obstacles.items() if x.kind == "consistency"],
-        leads=[(name, _lead(obstacle)) for name, obstacle in obstacles.items()],
+        leads=[(name, obstacle.handler) for name, obstacle in obstacles.items()],
     )
-
-
-def _lead(obstacle: Obstacle) -> Lead:
-    """Return what a failed induction suggests to the search, which tries small numbers anyway."""
-    if obstacle.example is None:
-        # The numbers of any other model depend on the cache, and a verdict must not.
-        return Lead(obstacle.handler)
-    words: Sequence[str] = _NUMBER.findall(" ".join((obstacle.step, *obstacle.state)))
-    numbers = dict.fromkeys(Decimal(word) if "." in word else int(word) for word in words)
-    return Lead(obstacle.handler, tuple(number for number in numbers if number not in NUMBERS))
 
 
 def _with_plain_trace(finding: TracedFinding) -> TracedFinding:

@@ -31,7 +31,6 @@ from .progress import Progress, Stage
 from .proof_plan import ProofPlan, proof_plan
 lazy from ..search.explorer import compiled_program
 lazy from ..search.model.properties import compared_statuses
-lazy from .checked_hints import with_checked_hints
 lazy from .rule_search import RuleSearch, prior_results
 
 Results = tuple[ExplorationResult, dict[str, Proof]]
@@ -91,7 +90,6 @@ class RuleVerification(ExitStack):
         self._earlier_failures: Mapping[str, Proof] = {}
         self._earlier_search: ExplorationResult | None = None
         self.results: dict[str, Proof] = {}
-        """The results so far, and in the end with their checked hints."""
         self.searches: dict[str, TracedFinding] = {}
         """The findings on the properties that were searched to the end."""
 
@@ -185,7 +183,7 @@ class RuleVerification(ExitStack):
     def finish(self, budget: WorkBudget) -> Callable[[], Results]:
         """Prove the open properties, and return a function that waits for the end of their search.
 
-        If the run trusts proofs, there is no search when all are proved, and no hint may be shown.
+        If the run trusts proofs, there is no search when all are proved.
         """
         proofs, trusts_proofs = self.proofs(budget), self._options.trusts_proofs
         shown = {x: y for x, y in proofs.items() if y.proved or x not in self.plan.tried_once}
@@ -195,27 +193,18 @@ class RuleVerification(ExitStack):
             return lambda: (result, proofs)
         self.continue_for_unproved()
         known = prior_results(proofs)
-        # The solver's candidates are part of the budget.
-        unproved = [x.name for x in proofs.values() if not (x.proved or x.is_over_budget)]
         if self._budget.is_deep:  # It trusts no proof.
             distrusted = *known.proved, *known.proved_alone
             known = replace(known, proved=(), proved_alone=(), distrusted=distrusted)
-        last_rounds = self._search.submit(RuleSearch.last_rounds, known, unproved)
+        last_rounds = self._search.submit(RuleSearch.last_rounds, known)
 
         def finish() -> Results:
             result = last_rounds()
             findings = tuple(map(self._own_finding, result.findings))
-            violated = {finding.prop for finding in findings if finding.trace}
-            hinted = shown
-            if self._prover and not trusts_proofs:
-                new = {x: y for x, y in shown.items() if x not in self._earlier_failures}
-                hinted = shown | with_checked_hints(
-                    self._program, self._manifest, self._options, new, violated
-                )
-            self.results = proofs | hinted
-            is_open = hinted.keys() - known.proved
+            self.results = proofs
+            is_open = shown.keys() - known.proved
             self.searches = {x.prop: x for x in findings if x.prop in is_open}
-            return replace(result, findings=findings), hinted
+            return replace(result, findings=findings), shown
 
         return finish
 

@@ -22,7 +22,6 @@ from ...frontend.program import Program
 from ...manifest import Manifest
 from ...plan.pipelines import pipelines_of
 from ...properties.data_rules import (
-    ClientCall,
     as_handlers,
     as_verified,
     final_states_of,
@@ -51,10 +50,10 @@ from .model.timer_actions import keeps_job_keys
 from .model.trace_runner import NodeModel
 from .model.trace_step import RESTART, TraceEvent, starts_from_test
 from .searches.fault_injection import FaultInjector, has_each_loop, volatile_tables
-from .searches.guided_search import GuidedSearch, minimal_violation
+from .searches.guided_search import GuidedSearch
 from .searches.lost_updates import LostUpdate, LostUpdateSearch
 from .searches.replicas import ReplicaModel, merged_tables, nodes_differ, search_replicas
-from .searches.results import Candidates, CombinedResults, PriorResults, combine_results
+from .searches.results import CombinedResults, PriorResults, combine_results
 from .searches.search import SearchResult, StateSearch, Violation
 from .searches.search_schedule import (
     BEFORE_LEMMAS,
@@ -83,8 +82,6 @@ BEFORE_REPEATING = 3
 """Maximum number of setup steps before a call is repeated."""
 LOST_UPDATES = 0.1
 """The share of the budget that is added for the search for lost updates."""
-WITH_EXAMPLES = 0.25
-"""The share that is added for a search from the arguments that the solver proposes."""
 RoundResults = list[tuple[SearchRound, SearchResult]]
 """The rounds that have run, each with its result."""
 
@@ -114,7 +111,6 @@ class ProgramExplorer:
         self._source_words = words_of(program) if interchangeable(program, self.hints.ids) else None
         """The words of the source, or None if symmetry reduction would be unsound."""
         self._skipped_handlers: list[str] = []
-        self._public: set[tuple[str, str]] = set()
         self._guided: dict[str, GuidedSearch] = {}
         self._prior = PriorResults()
         self._unproved: set[str] = set()
@@ -202,11 +198,10 @@ class ProgramExplorer:
             budget = replace(budget, seconds=budget.seconds * SHORT)
         normal_budget = _normal(budget)
         self._guided.clear()  # The later searches have other properties, and the prover's leads.
-        done = [*self._early, *self._replay_candidates(prior.candidates, props)]
+        done = list(self._early)
         done += self._rounds(
             normal_budget if budget.is_deep else budget, _undecided(props, done), prior
         )
-        self._consult_solver(done, normal_budget, props)
         if not budget.is_short:
             self._extend(done, normal_budget, props, prior)
         undecided = _undecided(props, done)
@@ -249,47 +244,6 @@ class ProgramExplorer:
                     (round_, self._run_round(round_, replace(budget, seconds=seconds), undecided))
                 )
         return done
-
-    def _consult_solver(
-        self, done: RoundResults, budget: SearchBudget, props: list[StateProperty]
-    ) -> None:
-        """Replay the solver's calls for the open properties, then search on from its arguments."""
-        undecided = _undecided(props, done)
-        solve = self._prior.solve
-        if solve is None or not undecided:
-            return
-        needed = {*self._slices[prop.name].handlers for prop in undecided}
-        shown = {violation.prop.name for _, result in done for violation in result.violations}
-        with self.world.meter.paused():
-            idle = sorted(needed & self._public - self.world.committed)
-            candidates = solve({prop.name for prop in undecided} - shown, idle)
-        done += self._replay_candidates(candidates, undecided)
-        undecided = _applicable(_undecided(props, done), ONE_NODE, self._prior)
-        if candidates and undecided and (search := self._guided.get(ONE_NODE)):
-            search.add_examples(*_events(calls) for _, calls in candidates)
-            round_ = SearchRound(GUIDED, 0)
-            seconds = budget.seconds * WITH_EXAMPLES
-            extra_budget = replace(budget, seconds=seconds, states=2 * budget.states)
-            done.append((round_, self._run_round(round_, extra_budget, undecided)))
-
-    def _replay_candidates(
-        self, candidates: Candidates, props: list[StateProperty]
-    ) -> Iterator[tuple[SearchRound, SearchResult]]:
-        """Yield the violations that the real handlers show for the prover's calls."""
-        environments = self._environments() if candidates else []
-        for name, calls in candidates:
-            wanted = [prop for prop in props if prop.name == name]
-            events = _events(calls)
-            if not wanted:
-                continue
-            for environment in environments:
-                with self.model(environment, wanted) as model:
-                    trace = model.complete(model.props[0], events) if model.props else None
-                    violation = minimal_violation(model, model.props[0], trace) if trace else None
-                if violation:
-                    result = self._confirmed(SearchResult([violation]), environment)
-                    yield SearchRound(GUIDED, 0, environment=environment), result
-                    break
 
     def _rounds(
         self,
@@ -420,7 +374,6 @@ class ProgramExplorer:
         values = ValueGenerator(self.hints, edges, count)
         actions = FaultInjector(self.world, self.program, values, faulty=False)
         self._skipped_handlers = actions.skipped_handlers
-        self._public = {entry.name for entry in actions.entry_points}
         wanted = self.props.all if props is None else props
         with self._isolated(self.world, wanted):
             return self._search(actions, wanted, budget, use_symmetry).run()
@@ -621,10 +574,6 @@ def _normal(budget: SearchBudget) -> SearchBudget:
 def _has_stated_rule(prop: StateProperty) -> bool:
     """Return whether a property is a rule, and no foreign key, on which a job too may rely."""
     return prop.rule is not None and REFERENCES not in prop.rule.annotations
-
-
-def _events(calls: Sequence[ClientCall]) -> list[TraceEvent]:
-    return [TraceEvent("", call.cell, call.handler, call.args, user=call.user) for call in calls]
 
 
 def _undecided(props: list[StateProperty], done: RoundResults) -> list[StateProperty]:

@@ -3,7 +3,6 @@
 A violation that the explorer has replayed always wins over a proof.
 """
 
-import re
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -44,7 +43,6 @@ lazy from .policy_verdicts import PolicyVerdicts
 
 Remark = tuple[str, str]
 
-_LONG_ID = re.compile(r"(?<![\w.])-?\d{20,}(?![\w.])")
 _WEAK = ("eventual", "causal")
 _OF_GOALS: dict[Status, VerdictKind] = {"pass": PROVED, "warning": INCONCLUSIVE, "fail": VIOLATED}
 _BY_REJECTION = "holds by rejection: a transaction that would violate it is rolled back"
@@ -236,7 +234,7 @@ class _Judge:
         if proof is None and is_enforced:
             yield "budget", _ON_REQUEST
         if proof and proof.obstacle:
-            yield from _hints(proof.obstacle, is_enforced)
+            yield from _hints(proof.obstacle)
         if proof and proof.is_over_budget:
             yield continuation(self._program, "--rule", proof.name)
 
@@ -329,31 +327,11 @@ def _line(span: Span | None) -> str:
     return f" ({span.source.path}:{span.line})" if span else ""
 
 
-def _hints(obstacle: Obstacle, is_enforced: bool = False) -> Iterator[Remark]:
-    """Say why there is no proof, and for a failed induction what would give one."""
-    span = obstacle.span
-    if obstacle.kind != "induction" or not obstacle.step:
-        hint = f"no proof, because {obstacle.message}{_line(span)}"
-        if note := obstacle.note:
-            hint += (
-                f"; if it cannot, note that the prover approximates {note.what}{_line(note.span)}"
-            )
-        yield "hint", hint
-    else:
-        line = f" at {span.source.path}:{span.line}" if span else ""
-        rows = f"where {', '.join(obstacle.state)}" if obstacle.state else "that has no rows for it"
-        outcome = "a node rejects that call"
-        if not is_enforced:
-            outcome = "no rule excludes that state, though it may be unreachable"
-        hint = f"no proof, because `{obstacle.step}`{line} breaks it from a state {rows}; {outcome}"
-        yield "hint", _with_short_ids(hint)
+def _hints(obstacle: Obstacle) -> Iterator[Remark]:
+    """Say why there is no proof."""
+    hint = f"no proof, because {obstacle.message}{_line(obstacle.span)}"
+    if note := obstacle.note:
+        hint += f"; if it cannot, note that the prover approximates {note.what}{_line(note.span)}"
+    yield "hint", hint
     if obstacle.is_cut_short:
         yield "budget", "the prover stopped early; `[proved]` or `--deep` gives it more time"
-    if obstacle.suggestion:
-        yield "add", obstacle.suggestion
-
-
-def _with_short_ids(hint: str) -> str:
-    """Replace the solver's ids of twenty or more digits with `ID1`, `ID2` and so on."""
-    names: dict[str, str] = {}
-    return _LONG_ID.sub(lambda match: names.setdefault(match[0], f"ID{len(names) + 1}"), hint)

@@ -28,7 +28,7 @@ def proofs_of(text):
 )
 def test_a_hint_does_not_depend_on_a_name(slot, parameter):
     text = PROGRAM.replace("SLOT", slot).replace("PARAMETER", parameter)
-    assert proofs_of(text).prove()["r"].obstacle.example.handler == "use"
+    assert proofs_of(text).prove()["r"].obstacle.handler == "use"
 
 
 def test_the_text_of_a_page_is_in_no_formula():

@@ -11,7 +11,6 @@ from somac.cli.pipeline.compile_pipeline import read
 from somac.manifest import Manifest
 from somac.verify.model_checker.logic.model_cache import ModelCache
 from somac.verify.prover import prove
-from somac.verify.prover.goals.program_proofs import ProgramProofs
 from somac.verify.prover.invariants import induction
 from somac.verify.prover.symbolic import assumptions
 from tests.support.paths import TESTS
@@ -326,17 +325,10 @@ def test_enforced_rules_do_not_prove_each_other():
     assert {name for name, proof in proofs.items() if proof.proved} == {"t"}
 
 
-def test_a_hint_shows_one_value_for_a_row_of_any_type():
-    body = f'{SLOTS} rule "r" to_string(m.get("a")) != "8" on f() {{ m.set("a", n.get("a")) }} '
-    obstacle = proof_of(body + 'on g() { n.set("a", true) } on h() { n.set("a", 8) }').obstacle
-    assert [fact for fact in obstacle.state if fact.startswith("n.")] == ['n.get("a") = 8']
-
-
-def test_a_failed_induction_shows_the_step_and_its_state():
+def test_a_failed_induction_names_its_handler():
     body = f'{SLOTS} rule "r" n.get("a") != 8 on f(x: Int) {{ require x == 3 else "no" '
     obstacle = proof_of(body + 'n.set("a", (n.get("a") ?? 2) + x) }').obstacle
-    assert (obstacle.kind, obstacle.step) == ("induction", "f(3)")
-    assert 'n.get("a") = 5' in obstacle.state
+    assert (obstacle.kind, obstacle.handler) == ("induction", "f")
 
 
 def test_a_construct_that_is_not_modelled_is_named():
@@ -371,19 +363,6 @@ def test_weaker_sufficient_consistency_is_reported(change, confluent):
     template = PAIRS["concurrent decrements"][0].replace("eventual", "strong")
     proof = proof_of(template.replace(" ? ", f" {change} "))
     assert (proof.proved, proof.confluent) == (True, confluent)
-
-
-def test_the_symbolic_search_finds_an_exact_amount():
-    program = program_of(
-        f'{SLOTS} {POSITIVE} on put(x: Int) {{ require x > 0 else "no"  m.set(1, x * 3 + 1) }}'
-        "on take(id: String) { if m.get(1) == 21742 { n.set(id, -1) } }"
-    )
-    ((name, calls),) = ProgramProofs(program, Manifest(), None).candidates({"r"})
-    assert (name, [call.handler for call in calls], calls[0].args) == (
-        "r",
-        ["put", "take"],
-        (7247,),
-    )
 
 
 @pytest.mark.slow

@@ -170,7 +170,7 @@ FAULTS = {
 @pytest.fixture(autouse=True)
 def no_later_stages(monkeypatch):
     """They would take most of the time for a false rule."""
-    for stage in ("_search", "_with_suggestion", "_with_example"):
+    for stage in ("_search", "_with_hint"):
         monkeypatch.setattr(Prover, stage, lambda prover, prop, _: prover._open[prop])
 
 

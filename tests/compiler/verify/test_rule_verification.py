@@ -1,4 +1,4 @@
-"""The order of search and proof, the cache of the solver's replies, and suggested rules."""
+"""The order of search and proof, and the cache of the solver's replies."""
 
 import json
 import sys
@@ -14,7 +14,6 @@ from somac.verify.prover.goals.prover import Prover
 from somac.verify.prover.smt.solver import Solver
 from somac.verify.scheduler.options import RunOptions
 from somac.verify.scheduler.order import with_verdicts
-from somac.verify.scheduler.suggested_rules import is_helpful
 from somac.verify.search import SearchBudget, explore
 from tests.support.paths import ROOT
 
@@ -39,7 +38,6 @@ def short_searches(monkeypatch):
         return SearchBudget(600, 600, states=60)
 
     monkeypatch.setattr("somac.verify.scheduler.order.SearchBudget", budget)
-    monkeypatch.setattr("somac.verify.scheduler.suggested_rules.SearchBudget", budget)
 
 
 def program_of(body, mark=""):
@@ -137,18 +135,6 @@ def test_a_required_proof_gets_the_full_budget(monkeypatch):
     monkeypatch.setattr(program_proofs, "RULE_RESOURCES", 0)
     assert "--deep" in dict(verdict_on(COPY % "x").remarks)["budget"]
     assert verdict_on(COPY % "x", mark="[proved]").verdict == "proved"
-
-
-@pytest.mark.parametrize(
-    ("condition", "is_kept"),
-    [("row >= 0", True), ("row > 0", False), ("row > -5", False), ("rwo", False)],
-)
-def test_a_suggested_rule_survives_the_search_and_gives_the_proof(condition, is_kept):
-    rule = f'rule "m" [enforced] for row in m {{ {condition} }}'
-    assert (
-        is_helpful(program_of(COPY % "floor(sqrt(x))"), Manifest(), rule, "r", RunOptions())
-        == is_kept
-    )
 
 
 @pytest.mark.parametrize(

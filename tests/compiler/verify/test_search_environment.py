@@ -4,7 +4,6 @@ import pytest
 
 from somac.load import load
 from somac.manifest import Manifest
-from somac.properties.data_rules import ClientCall
 from somac.verify.search import PriorResults, SearchBudget, explore
 from somac.verify.search.model.trace_step import RESUMED, with_names
 from somac.verify.search.replay import broken_after
@@ -334,22 +333,6 @@ def test_only_an_overwritten_read_modify_write_is_a_lost_update(statement, is_lo
     found = search(f"{EVENTUAL}  on go(id: String, amount: Int) {{ {statement} }}")
     assert [one.sentence.startswith("lost update") for one in found] == ([True] if is_lost else [])
     assert not any(one.fails_strict for one in found)
-
-
-SECRET = f"""{AT_MOST_ONE}
-    on go(id: String, code: Int) {{ if code * code == 769129 {{ later finish(id) [in 1h] }} }}
-    on finish(id: String) [outside] {{ http_request("GET", {URL}) }}
-    on finish_failed(id: String, error: Map) {{ n.set(id, 2) }}"""
-
-
-@pytest.mark.parametrize(("code", "status"), [(877, "fail"), (876, "pass"), ("x", "pass")])
-def test_suggested_calls_count_only_if_the_handlers_confirm_them(code, status, search):
-    calls = [ClientCall("App", "go", ("k", 5)), ClientCall("App", "go", ("k", code))]
-    [found] = search(SECRET, PriorResults(candidates=[("r", calls)]), states=20)
-    assert found.status == status
-    assert [step.args for step in found.trace if step.handler] == (
-        [("a", 877)] if status == "fail" else []
-    )
 
 
 def test_a_rule_that_is_proved_for_one_node_is_searched_on_two(search):

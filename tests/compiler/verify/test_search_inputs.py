@@ -1,13 +1,10 @@
-"""The search builds valid arguments, follows leads, and checks rules about changes."""
+"""The search builds valid arguments, and checks rules about changes."""
 
 import pytest
 
 from somac.load import load_text
 from somac.manifest import Manifest
-from somac.verify.prover.goals.bounded_search import committing_calls
-from somac.verify.prover.goals.program_model import ProgramModel
 from somac.verify.search import PriorResults, SearchBudget, explore
-from somac.verify.search.searches.results import Lead
 
 pytestmark = pytest.mark.slow
 BANK = """cell type Transfer { from: String, to: String, amount: Int, fee: Int? }
@@ -45,28 +42,6 @@ def test_several_fields_vary_together(kind, condition):
     pay = f'on pay(x: {kind}) {{ require {condition} else 422 "no"  cash.set("k", -1) }}'
     found = finding(bank(pay))
     assert (found.status, len(found.trace)) == ("fail", 1)
-
-
-def test_the_solver_supplies_the_arguments_of_a_handler_that_never_commits():
-    program = bank("""on open() { cash.set(uuid(), 0) }
-        on pay(t: Transfer) {
-            require cash.has(t.from) && t.amount + (t.fee ?? 0) == 7001 else 422 "no"
-            require t.amount - (t.fee ?? 0) == 1233 else 422 "no"
-            cash.set(t.from, -1)
-        }""")
-
-    def solve(_, idle):
-        return [("", list(committing_calls(ProgramModel(program, Manifest()), idle)))]
-
-    assert finding(program, 30).status == "pass"
-    assert finding(program, 30, solve=solve).trace[-1].args[0]["amount"] == 4117
-
-
-def test_the_state_of_a_failed_induction_is_tried():
-    program = bank("""on put(id: String, n: Int) { cash.set(id, abs(n)) }
-        on fold(id: String) { cash.set(id, abs(((cash[id] ?? 0) + 500) * 3 - 23241) - 1) }""")
-    assert finding(program).status == "pass"
-    assert finding(program, leads=[("r", Lead("fold", (7247,)))]).status == "fail"
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,6 @@ from somac.verify.model_checker.results.report import VerifyReport
 from somac.verify.prover.goals.program_proofs import ProgramProofs
 from somac.verify.prover.results import Obstacle, Proof
 from somac.verify.prover.smt import workers
-from somac.verify.scheduler import checked_hints
 from somac.verify.scheduler.options import RunOptions
 from somac.verify.scheduler.order import with_verdicts
 from somac.verify.scheduler.rule_search import RuleSearch
@@ -94,7 +93,6 @@ def rule_in_json(small_search, source, **more):
     ids=range(9),
 )
 def test_all_formats_agree(small_search, monkeypatch, source, mark, verdict, codes):
-    monkeypatch.setattr(RuleSearch, "_candidates", lambda *_: [])  # most of the time
     code, piped = small_search(source, "verify", "--full")
     line = next(line for line in piped.splitlines() if "no debt" in line)
     assert line.startswith(f"  {mark} no debt — ")
@@ -297,13 +295,6 @@ def test_a_vacuous_rule_is_a_warning(small_search, monkeypatch):
         0,
         1,
     )
-
-
-def test_a_suggested_rule_is_shown_on_one_line(small_search, monkeypatch):
-    rule = f'rule "{"long " * 30}" true'
-    pretend(monkeypatch, obstacle=Obstacle("induction", "", None, "give()", suggestion=rule))
-    monkeypatch.setattr(checked_hints, "is_helpful", lambda *_: True)
-    assert f"      add: {rule}\n" in small_search(till(), "verify", "--rule", "debt")[1]
 
 
 @pytest.mark.slow

@@ -12,15 +12,12 @@ from ..symbolic.steps import Step
 _OPERATORS = {"product": "*", "quotient": "/", "divided": "/", "remainder": "%"}
 
 
-def of_proof(step: Step, rule: Property) -> Approximation | None:
-    """Return what the proof approximates, but a small example treats exactly."""
+def approximation(context: Context, step: Step, rule: Property) -> Approximation | None:
+    """Return the likeliest construct to make a step seem to break a rule that it preserves."""
     read = set(rule.run.tables_read)
     loops = sorted(step.run.now.loops, key=lambda x: read.isdisjoint(y.name for y in x.tables))
-    return Approximation("the effect of a loop", loops[0].span) if loops else None
-
-
-def of_example(context: Context, step: Step, rule: Property) -> Approximation | None:
-    """Return what even a small example approximates."""
+    if loops:
+        return Approximation("the effect of a loop", loops[0].span)
     caller = step.run.caller
     if step.body and step.run.is_job and caller and caller.is_system is not t.TRUE:
         return Approximation(f"the user for whom the job `{step.name}` runs", step.body.root.span)

@@ -6,7 +6,6 @@ from contextlib import suppress
 
 from ....frontend.program import Program
 from ....manifest import Manifest
-from ....properties.data_rules import ClientCall
 from ...model_checker.logic.model_cache import ModelCache
 from ..budget import WorkBudget
 from ..invariants.induction import FAILURES, Induction
@@ -14,8 +13,6 @@ from ..invariants.properties import Property
 from ..limits import RULE_RESOURCES, WIDE_CONE_TABLES
 from ..results import ConcurrentSearch, Proof
 from ..smt.reply_cache import ReplyCache
-from ..smt.solver import Solver, SolverError
-from .bounded_search import find_calls
 from .program_model import model_of
 from .prover import ONE_ATTEMPT, fact_of
 from .verdicts import Verdicts
@@ -118,12 +115,3 @@ class ProgramProofs:
             tables = self.model.context.tables.by_name
             return Induction(self._replies(), duties, facts, tables).proves(lambda *_: None)
         return False
-
-    def candidates(self, names: Collection[str]) -> list[tuple[str, list[ClientCall]]]:
-        """Return calls that may violate the named properties. Only a replay can tell if they do."""
-        solver, candidates = Solver(), []
-        for one in (one for one in self.model.properties if one.name in names and one.gap is None):
-            with suppress(RecursionError, SolverError):
-                if calls := find_calls(self.model, solver, one):
-                    candidates.append((one.name, calls))
-        return candidates

@@ -29,7 +29,6 @@ from ..invariants.row_facts import unique_facts
 from ..limits import (
     CONE_TABLES,
     COUNTER_RESOURCES,
-    EXAMPLE_STEPS,
     FACTS,
     FEW_FACTS,
     HELPERS,
@@ -48,9 +47,8 @@ from ..smt.terms import Term
 from ..smt.workers import CRASHED, in_parallel
 from ..symbolic.execution import Unmodelled
 from ..symbolic.steps import Step
-from . import imprecision
-from .hints import explain, suggestions
-from .small_examples import small_example
+from .hints import explain
+from .imprecision import approximation
 
 
 class Effort(IntEnum):
@@ -76,7 +74,6 @@ class Outcome:
     spent: int = 0  # by all attempts so far
     loop: str = ""  # at whose head the property fails
     step: int | None = None  # the index of the step after which it fails
-    counters: list[Fact] = field(default_factory=list)  # lemmas that a hint must respect
     cost: int = 0  # of the latest round, for the budget of the run
     is_over_budget: bool = False  # whether that round has used all of its share
 
@@ -244,9 +241,7 @@ class Prover:
         goals = [x for x in self._hopeful() if x in self._goals and x not in self._over_budget]
         optional = [x for x in goals if self._allowances.get(x, ONE_ATTEMPT) != ONE_ATTEMPT]
         explained = [x for x in goals if x not in self._allowances or x in optional[:HINTS]]
-        yield from self._round(self._with_suggestion, explained)
-        with self._budget.apart():  # An example has limits of its own.
-            yield from self._round(self._with_example, explained)
+        yield from self._round(self._with_hint, explained)
 
     def _with_shared_lemmas(self, search: ConcurrentSearch | None) -> Outcomes:
         if self._effort >= Effort.CHEAP_FACTS and self._pursued():
@@ -384,7 +379,7 @@ class Prover:
         def refuted(step: Step, query: InductionQuery, ground: GroundQuery) -> None:
             outcome.obstacle = Obstacle("induction", f"it may not hold after `{step.name}`")
             if self._explains:
-                outcome.obstacle = explain(prop, step, query, ground, solver, self._tables)
+                outcome.obstacle = explain(prop, step, query, ground, solver)
             outcome.loop, outcome.step = query.loop, self._steps.index(step)
             outcome.is_final = not ground.assumed  # No lemma can help at the first start.
 
@@ -625,7 +620,7 @@ class Prover:
                     return Outcome(used=[*names for names in used])
                 if not outcome.is_limited:
                     failure = outcome
-        return replace(failure, counters=[facts[0] for facts in proofs.values()])
+        return failure
 
     def _counter_proofs(
         self, states: Sequence[SeenState], prop: Property, helpers: Sequence[Fact], solver: Solver
@@ -688,38 +683,18 @@ class Prover:
 
     # --- Hints ------------------------------------------------------------------------------------
 
-    def _with_suggestion(self, prop: Property, solver: Solver) -> Outcome:
-        """Add a rule to the hint from which the property would follow, if there is one."""
-        outcome, cone = self._open[prop], set(self._cone(prop, 1))
-        if not self._is_worth_guessing(prop):
-            return outcome
-        near = [fact for fact in self._lemmas.refuted.values() if fact.tables <= cone]
-        options = dict(suggestions(self._context.program, near, self._steps, self._tables))
-        if outcome.obstacle is None or outcome.is_limited or not options:
-            return outcome
-        known = [fact_of(prop), *(x for x in self._helpers(prop) if x.is_given), *self._given(prop)]
-        facts = [*known, *(replace(fact, is_given=True) for fact in options)]
-        at = Induction(solver, self._duties, facts, self._tables).sufficient(len(known))
-        text = "" if at is None else list(options.values())[at - len(known)]
-        return replace(outcome, obstacle=replace(outcome.obstacle, suggestion=text))
-
-    def _with_example(self, prop: Property, solver: Solver) -> Outcome:
-        """Replace the state of a failed induction by one that a node can try."""
+    def _with_hint(self, prop: Property, solver: Solver) -> Outcome:
+        """Name a rule from which a property would follow, or else what the prover approximates."""
         outcome = self._open[prop]
         hint = outcome.obstacle
         if hint is None or outcome.step is None or hint.kind != "induction" or not hint.handler:
             return outcome
         unproved = [x for x in (*self._open, *self._violated) if x is not prop and not x.change]
         with suppress(Unmodelled, *FAILURES):
-            better = self._missing_premise(prop, unproved, solver) or self._example(
-                prop, self._steps[outcome.step], unproved
-            )
-            if better is None:
-                hint = replace(hint, note=imprecision.of_proof(self._steps[outcome.step], prop))
-            else:
-                handler = better.handler or hint.handler
-                hint = replace(better, handler=handler, suggestion=hint.suggestion)
-        return replace(outcome, obstacle=hint)
+            if premise := self._missing_premise(prop, unproved, solver):
+                return replace(outcome, obstacle=replace(premise, handler=hint.handler))
+        note = approximation(self._context, self._steps[outcome.step], prop)
+        return replace(outcome, obstacle=replace(hint, note=note))
 
     def _missing_premise(
         self, prop: Property, unproved: Sequence[Property], solver: Solver
@@ -740,34 +715,6 @@ class Prover:
                 message = f'it would follow from "{other.name}", which is not proved'
                 return Obstacle("induction", message, other.span)
         return None
-
-    def _example(
-        self, prop: Property, suspect: Step, unproved: Sequence[Property]
-    ) -> Obstacle | None:
-        """Return a small state from which the `suspect`, or else another step, breaks a property.
-
-        An induction ends at its first failure, which may hide a real fault in a later step.
-        """
-        if not self._is_callable(suspect):
-            return None
-        facts = [fact_of(prop), *self._lemmas.proved.values(), *self._unique]
-        facts += self._open[prop].counters
-        facts += (used[0] for used in self.proved.values())
-        others = (*unproved, *(other for other in self._spare if other.is_foreign_key))
-        facts += (replace(fact_of(other), is_rejected=other.is_checked) for other in others)
-        facts = [facts[0], *(fact for fact in facts[1:] if fact.scope in ("states", "unique"))]
-        later = self._steps[self._steps.index(suspect) + 1 :]
-        writers = [x for x in later if x.may_write(prop.tables) and self._is_callable(x)]
-        for step in (suspect, *writers)[:EXAMPLE_STEPS]:
-            # Earlier queries would influence the model, and the cache decides which have run.
-            if hint := small_example(self._context, step, prop, facts, self._new_solver()):
-                return replace(hint, note=imprecision.of_example(self._context, step, prop))
-        return None
-
-    def _is_callable(self, step: Step) -> bool:
-        """Only the runtime can start a timer or a step of a workflow."""
-        body = step.body
-        return bool(body and body.handler and not self._context.program.is_generated(body.name))
 
 
 def fact_of(prop: Property) -> Fact:

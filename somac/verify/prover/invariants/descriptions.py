@@ -1,31 +1,18 @@
-"""Renders lemmas and failed inductions in the notation of the language."""
+"""Renders lemmas, and the values of a counterexample, in the notation of the language."""
 
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from fractions import Fraction
 
-from ..limits import HINT_FACTS, LONGEST_INPUT
-from ..memory_model.finite_sums import is_example_key
-from ..memory_model.state import BEFORE, HAS
+from ..memory_model.state import HAS
 from ..memory_model.tables import Table
 from ..memory_model.values import ANY
 from ..smt import terms as t
 from ..smt.solver import Script, Solver
 from ..smt.terms import ITEM, Term
-from ..symbolic.steps import Step
 from ..symbolic.times import SCALES
-from .properties import KEY
-from .queries import GOAL
 
 _OR, _AND, _COMPARISON, _SUM, _PRODUCT, _ATOM = range(6)
-_CONTENTS = {
-    "int": ("Int",),
-    "real": ("Decimal", "Float"),
-    "atom": ("String", "Variant"),
-    "truth": ("Bool",),
-    "size": ("List", "Map"),
-}
-"""The types whose content each part of a value is."""
 _OPERATORS = {"product": "*", "remainder": "%"}
 
 
@@ -141,31 +128,6 @@ class LemmaPrinter:
         return f"{text}.has({positions[0]})" if positions else text
 
 
-class RulePrinter(LemmaPrinter):
-    """Prints a fact about the rows of one slot as the source of a rule that excludes it."""
-
-    def __init__(self, tables: Mapping[str, Table], slot: str) -> None:
-        super().__init__(tables)
-        self._slot, self._uses_key = slot, False
-
-    def rule(self, fact: Term) -> str:
-        test = self.lemma([t.replace(fact, {BEFORE.has(self._slot, KEY): t.TRUE})])
-        name = f"{self._slot}: {test}".replace('"', "'")
-        row = "(key, row)" if self._uses_key else "row"
-        return f'rule "{name}" [enforced] for {row} in {self._slot} {{ {test} }}'
-
-    def _leveled(self, term: Term) -> tuple[str, int]:
-        is_number = term.op == "=" and term.args[0].op == "text" and term.args[1] is KEY
-        if is_number and not self._tables[self._slot].has_int_keys:
-            term = t.eq(t.pure("to_string", "String", term.args[0]), KEY)
-        self._uses_key |= term is KEY
-        return ("key", _ATOM) if term is KEY else super()._leveled(term)
-
-    def location(self, term: Term, keys: list[str] | None = None) -> str:
-        is_own = term.data.name == self._slot and term.args[0] is KEY
-        return "row" + "".join(term.data.path) if is_own else super().location(term, keys)
-
-
 def literal(value: object) -> str:
     if isinstance(value, Fraction):
         return str(value.numerator if value.denominator == 1 else float(value))
@@ -232,77 +194,8 @@ class Model:
                 return parts if one.op == "text" else f"({parts})"
         return literal(self.value(term))
 
-    def spell_out(self, terms: Iterable[Term]) -> None:
-        """Choose Strings that fit the lengths, numbers and concatenations among these terms."""
-        for term in terms:
-            if term.op == "apply" and term.data == t.Symbol("pure", "len"):
-                atom, length = term.args[0], min(int(str(self.value(term))), LONGEST_INPUT)
-                text = f"{len(self._strings):x}".ljust(length, "x")[:length]
-            elif term.op == "text" or t.is_concat(term):
-                atom, text = term, "".join(str(self.value(part)) for part in term.args)
-            else:
-                continue
-            self._strings.setdefault(self._solver.values([self._script.name(atom)])[0], text)
-
     def knows(self, term: Term) -> bool:
         return term.op == "constant" or term in self._script
-
-
-def describe_failure(
-    step: Step, involved: list[Term], model: Model, tables: Mapping[str, Table], uses_id: bool
-) -> tuple[str, tuple[str, ...]]:
-    """Return the step of a failed induction with its arguments, and facts about its state."""
-    args = []
-    for arg in step.args:
-        parts = {"Int": arg.number, "Decimal": arg.number, "String": arg.atom, "Bool": arg.truth}
-        part = parts.get(" ".join(arg.cases))
-        args.append(literal(model.value(part)) if part and model.knows(part) else "…")
-    printer, facts = LemmaPrinter(tables), dict[str, None]()
-    if uses_id and model.knows(GOAL):
-        facts[f"_id = {model.key(GOAL)}"] = None
-    versions = [x.data.version for x in involved if t.has_role(x, "column")]
-    for term in involved:
-        symbol = term.data
-        # Inside a loop, the rows are those at the start of the failing iteration.
-        is_shown = t.has_role(term, "column") and (symbol.version or not any(versions))
-        if is_shown and len(term.args) == 1:
-            table = tables[symbol.name]
-            has = t.apply(symbol._replace(path=(), part=HAS), "Bool", *term.args)
-            if table.kind in ("slot", "machine") and model.knows(has) and len(facts) < HINT_FACTS:
-                facts.update(dict.fromkeys(_row_fact(term, table, has, model, printer)))
-    # A field of a row already shows that it exists.
-    fields = [fact.replace(".get(", ".has(", 1) for fact in facts if " = " in fact]
-    shown = (x for x in facts if " = " in x or not any(field.startswith(x) for field in fields))
-    is_call = step.body is not None and step.body.kind == "handler"
-    return f"{step.name}({', '.join(args)})" if is_call else step.name, tuple(shown)
-
-
-def _is_meaningful(column: Term, model: Model) -> bool:
-    """Return whether a column is the content of a value, given the type of that value."""
-    flags = {name: t.apply(column.data._replace(part=name), "Bool", *column.args) for name in ANY}
-    known = {name: model.value(flag) for name, flag in flags.items() if model.knows(flag)}
-    # The first flag that is set decides, and the last possible type has none.
-    types = [name for name in known if known[name]][:1] or [n for n in ANY if n not in known]
-    return any(name in types for name in _CONTENTS.get(column.data.part, ()))
-
-
-def _row_fact(
-    term: Term, table: Table, has: Term, model: Model, printer: LemmaPrinter
-) -> list[str]:
-    key = model.key(term.args[0])
-    if not model.value(has):
-        if is_example_key(term.args[0]):  # It only pads a sum.
-            return []
-        missing = literal(table.states[0]) if table.states else "()"
-        row = f"get_status({key})" if table.states else f"{table.name}.get({key})"
-        return [f"{row} = {missing}"]
-    if term is has and table.components:
-        return [f"{table.name}.has({key})"]
-    if not _is_meaningful(term, model):
-        return []
-    location = _measured(term, printer.location(term, [key]))
-    content = literal(model.value(term))
-    return [] if term.data.path == (".id",) and content == key else [f"{location} = {content}"]
 
 
 def _measured(column: Term, location: str) -> str:

@@ -281,23 +281,3 @@ class Induction:
         guarded = (f"(=> {x} {_assumption(ground.assumed, [one])})" for x, one in flags.items())
         self._solver.load(ground.script, [_assumption(ground.assumed, known), *guarded], flags)
         return flags
-
-    def sufficient(self, first: int) -> int | None:
-        """Return a fact from `first` on that completes the proof and blocks no step."""
-        lemmas = self.candidates.lemmas()
-        known, options = lemmas[:first], lemmas[first:]
-        try:
-            for query in (query for query in self._steps if options):
-                query.restrict(self.candidates.live)
-                ground = query.ground
-                flags, broken = self._load(ground, known, options), ground.goal.names[0]
-                if self._is_satisfiable(query, broken):
-                    options = [
-                        lemma
-                        for flag, lemma in flags.items()
-                        if not self._is_satisfiable(query, broken, [flag])
-                        and self._is_satisfiable(query, "true", [flag])
-                    ]
-        except FAILURES:
-            return None
-        return options[0][0] if options else None

@@ -154,8 +154,6 @@ class Execution:
     """One step or rule in execution. `name` distinguishes its symbols from those of others.
 
     Nothing expires while an `instant` execution runs. `gaps` explains unknown symbols by name.
-    With `counts_ids`, which no proof may use, `next_id` returns 1, 2, 3 as it does on one node.
-    Neither may a proof use an execution that `unrolls` its loops for a few items.
     Only liveness uses the validated `arguments`, what a node has `checked` of them, what `paths`
     guarantee, when they are `sendable`, and the `id_formats` that static types guarantee (see
     `input_checks.py` and `request_values.py`).
@@ -165,8 +163,6 @@ class Execution:
     types: RowTypes
     instant: bool = False
     is_job: bool = False
-    counts_ids: bool = False
-    unrolls: bool = False
     now: Progress = field(default_factory=Progress)
     gaps: dict[str, Gap] = field(default_factory=dict)
     tables_read: dict[str, None] = field(default_factory=dict)

@@ -4,7 +4,7 @@ Iterations that do not depend on each other are summarized exactly, as one itera
 arbitrary position. Any other loop is proved by induction: the invariant must hold at its head.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from ....frontend import nodes as n
@@ -12,7 +12,6 @@ from ....frontend.ast_walk import walk
 from ....resolve.code.scopes import Var
 from ..limits import UNROLLED_ITEMS
 from ..memory_model import values as v
-from ..memory_model.finite_sums import positions_in
 from ..memory_model.state import Layer
 from ..memory_model.tables import Table
 from ..memory_model.values import EXACT, LIST, NULL, Value
@@ -129,11 +128,7 @@ class Loops:
         if isinstance(node, n.Each):
             return run_each(code, self._memory, node, items)
         if items.elements is not None and len(items.elements) <= UNROLLED_ITEMS:
-            self._unroll(node, [(TRUE, element) for element in items.elements])
-        elif self._run.unrolls:
-            position = t.variable("unrolled item")
-            keys = positions_in(items.member(position), position)
-            self._unroll(node, [(items.member(key), v.item_of(items, key)) for key in keys])
+            self._unroll(node, items.elements)
         else:
             self._for(node, items)
         return self._run.unknown(gap=Gap("the value of a loop", node.span))
@@ -166,15 +161,10 @@ class Loops:
         self._run.now.path = t.and_(path, holds)
         return t.or_(self._iteration(node, None), t.and_(path, t.not_(holds)))
 
-    def _unroll(self, node: n.For, items: list[tuple[Term, Value]]) -> None:
-        """Run the body for each item, under the condition that the List has it."""
+    def _unroll(self, node: n.For, items: Iterable[Value]) -> None:
+        """Run the body for each item of a literal List."""
         entry, returns = self._run.now.path, len(self._code.frame.returns)
-        breaks = []
-        for is_member, item in items:
-            skips = t.and_(self._run.now.path, t.not_(is_member))
-            self._run.now.path = t.and_(self._run.now.path, is_member)
-            breaks.append(self._iteration(node, item))
-            self._run.now.path = t.or_(self._run.now.path, skips)
+        breaks = [self._iteration(node, item) for item in items]
         has_returned = len(self._code.frame.returns) > returns
         self._run.now.path = t.or_(self._run.now.path, *breaks) if has_returned else entry
 

@@ -450,8 +450,6 @@ class Memory:
         if names.counter(body) == names.path(body.cell):
             table = self._tables.of("ids", body.cell)
             run.assume(t.not_(run.has(table, t.text(found))))
-            if run.counts_ids:
-                run.assume(t.eq(found, t.add(self._rows(table).size, t.ONE)))
             run.write(table, t.text(found), NULL, None)
         return v.of_int(found)
 

@@ -92,9 +92,8 @@ class Step:
         commits = (x for x in own if self.local and x.goal.tables is None)
         return (*own, *(on_other_process(commit, self.local) for commit in commits))
 
-    def translate(self, context: Context, name: str, unrolls: bool = False) -> None:
+    def translate(self, context: Context, name: str) -> None:
         code = _interpreter(context, self.body, name)
-        code.run.unrolls = unrolls
         self.run, self.args = code.run, []
         try:
             self.args = self.action(code)

@@ -104,9 +104,8 @@ class ArgumentSampler:
         """Return arguments for a call in `state`."""
         rng = self._rng
         accepted = self._accepted.get(entry)
-        is_guided = self.fields.leads or entry in self.fields.examples or entry in self._structured
         # Other handlers get arguments field by field only as far as their calls fail.
-        need = 1 if is_guided else (1 - self._commits[entry].share) ** 4
+        need = 1 if entry in self._structured else (1 - self._commits[entry].share) ** 4
         if rng.random() < BY_FIELD * need:
             return self.fields.arguments(entry, state, self.ids)
         self.fields.forget()

@@ -31,8 +31,6 @@ RELATED = 0.7
 """The probability that a time is derived from another one."""
 ABSENT = 0.35
 """The probability of omitting what is optional."""
-LEAD = 0.25
-"""The probability of using one of the `leads`."""
 FROM_EXAMPLE = 0.6
 """The probability of using an example's field."""
 SAME_NAME = 2.0
@@ -69,11 +67,7 @@ FieldPath = tuple[Any, ...]
 
 
 class FieldSampler:
-    """A source of valid arguments.
-
-    `examples` are the solver's arguments by parameter name, and `leads` the numbers in the failed
-    induction of the property that is being searched. Some callers get one of the `roles`.
-    """
+    """A source of valid arguments. Some callers get one of the `roles`."""
 
     def __init__(self, actions: ActionGenerator, rng: Random, roles: Sequence[str] = ()) -> None:
         self._roles = roles
@@ -83,9 +77,7 @@ class FieldSampler:
         hints = actions.values.hints
         narrow = ValueGenerator(hints, edges=False)
         self._generators = narrow, narrow, ValueGenerator(hints), actions.values
-        self.examples: dict[EntryPoint, list[dict[str, object]]] = {}
         self._times = RelatedTimes(hints, rng)
-        self.leads: Sequence[object] = ()
         self._candidates: dict[FieldPath, list[list[object]]] = {}
         self._common_traits: dict[FieldPath, set[Any]] = {}
         """The traits that a field's value has had in every call that committed."""
@@ -112,7 +104,7 @@ class FieldSampler:
         self._ids = ids
         self._chosen = []
         args = []
-        example = self._rng.choice([{}, *self.examples.get(entry, [])])
+        example: dict[str, object] = {}
         if not focus and self._rng.random() < REPEATED:
             example = self._last.get(entry, example)
         for name, value_type in zip(entry.info.params, entry.param_types, strict=True):
@@ -298,7 +290,7 @@ class FieldSampler:
     def _drawn(
         self, path: FieldPath, usual: object, example: object, needed: list[Column]
     ) -> object:
-        """Draw one scalar from the example, the leads, a `needed` column or any other column."""
+        """Draw one scalar from the example, a `needed` column or any other column."""
         rng = self._rng
         columns = self._columns.get(type(usual), {})
         if self._focus:
@@ -306,13 +298,11 @@ class FieldSampler:
                 column: self._focus.get((type(usual), column), stored)
                 for column, stored in columns.items()
             }
-        # The solver's numbers satisfy the arithmetic together, but its ids refer to nothing.
+        # A repeated call more often keeps its numbers than its ids.
         if example is not None and rng.random() < (
             FROM_EXAMPLE if type(example) is str else FROM_EXAMPLE**0.25
         ):
             return example
-        if self.leads and not isinstance(usual, str | bool) and rng.random() < LEAD:
-            return rng.choice(self.leads)
         if needed:
             return rng.choice(columns[rng.choice(needed) if self._focus else needed[0]])
         weights = [_weight(column, path[-1]) for column in columns]

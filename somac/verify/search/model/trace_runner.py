@@ -1,6 +1,5 @@
 """Step-by-step execution of traces on a model of one node or of two."""
 
-from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any, NamedTuple
@@ -159,32 +158,3 @@ class NodeModel:
     def located(self, event: TraceEvent, node: int) -> TraceEvent:
         """Return `event` as it is reported for a node."""
         return event
-
-    def complete(self, prop: StateProperty, calls: Sequence[TraceEvent]) -> Trace | None:
-        """Return a trace with these client calls, or a prefix of them, that violates `prop`.
-
-        The search chooses the nodes and outcomes, and inserts timers, jobs, waits and restarts. It
-        tries the traces with the fewest insertions first, and returns None if it finds none.
-        """
-        queue: deque[tuple[Any, int, Trace]] = deque([(self.start, 0, ())])
-        seen = {(self.start, 0)}
-        while queue and len(seen) < BRANCHES_MAX:
-            state, calls_made, trace = queue.popleft()
-            call = self.actions.call_of(calls[calls_made]) if calls_made < len(calls) else None
-            for node in range(len(self.nodes)):
-                for action in [*filter(None, [call]), *self.events(state, node)]:
-                    is_call = action is call
-                    next_call = calls_made + 1 if is_call else calls_made
-                    for step in self.outcomes(state, node, action):
-                        if (step.state, next_call) in seen:
-                            continue
-                        longer = (*trace, step.event)
-                        if any(violated is prop for violated, _ in self.decided(step.state, node)):
-                            return longer
-                        seen.add((step.state, next_call))
-                        # A successful call is no insertion, so its trace goes to the front.
-                        if is_call and step.state != state:
-                            queue.appendleft((step.state, next_call, longer))
-                        else:
-                            queue.append((step.state, next_call, longer))
-        return None

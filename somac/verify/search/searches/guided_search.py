@@ -30,7 +30,6 @@ from ..model.trace_runner import NodeModel, Step, Trace
 from ..model.trace_step import FAILURE, RESTART, Script, TraceEvent, starts_from_test
 from .guard_search import GuardSearch
 from .minimization import Minimizer
-from .results import Lead
 from .search import FailedCall, SearchResult, Violation, failure_of
 from .state_features import FeatureMap, bits_of
 from .visits import Visit
@@ -108,7 +107,7 @@ class GuidedSearch:
         self,
         model: NodeModel,
         slices: Mapping[str, Slice],
-        leads: Mapping[str, Lead],
+        leads: Mapping[str, str],
         unproved: Collection[str] = (),
     ) -> None:
         self._unproved = unproved
@@ -121,7 +120,6 @@ class GuidedSearch:
         self._limits = [size for size in hints.compared if 1 < size <= LIMIT_MAX] or [len(IDS)]
         self._slices = slices
         self._leads = leads
-        self._features.numbers = {*lead.numbers for lead in leads.values()}
         self._root = Visit(model.start)
         self._starts = {_ALL: _StartingPoints([self._root], [])}
         """The starting points that have each feature."""
@@ -163,14 +161,6 @@ class GuidedSearch:
         return max(
             (len(self._entries(self._slices[prop.name].handlers)) for prop in props), default=0
         )
-
-    def add_examples(self, calls: Iterable[TraceEvent]) -> None:
-        """Have later calls start from these arguments."""
-        self._last_progress = self._attempts
-        for call in calls:
-            if entry := self._model.actions.entry_point_of(call):
-                named = dict(zip(entry.info.given.params, call.args, strict=True))
-                self._sampler.fields.examples.setdefault(entry, []).append(named)
 
     def run(
         self, budget: SearchBudget, props: Iterable[StateProperty], seeds: Iterable[Trace] = ()
@@ -277,10 +267,9 @@ class GuidedSearch:
         model = self._model
         name = rng.choice(model.props).name if model.props else ""
         target = self._slices.get(name)
-        lead = self._leads[name] if name in self._leads and rng.random() < LED else Lead()
-        self._sampler.fields.leads = lead.numbers
+        lead = self._leads[name] if name in self._leads and rng.random() < LED else ""
         entries = self._entries(target.handlers) if target else model.actions.entry_points
-        self._prefers_large = rng.random() < LARGE or has_large_number(lead.numbers)
+        self._prefers_large = rng.random() < LARGE
         visit = self._starting_point(target)
         visit.picks += 1
         self._attempts += 1
@@ -296,7 +285,7 @@ class GuidedSearch:
             return
         if len(entries) > 2 and rng.random() < FOCUSED:  # Few handlers interact more often.
             entries = writers + rng.sample(entries, rng.randint(1, len(entries) // 2))
-        suspects = [entry for entry in writers if entry.info.name == lead.handler]
+        suspects = [entry for entry in writers if entry.info.name == lead]
         # The handler of the failed induction is listed several times, to be chosen more often.
         self._walk(visit, entries + suspects * (len(entries) // 3))
 
@@ -451,7 +440,7 @@ class GuidedSearch:
             # Unless this walk is about large numbers, usually draw again to avoid them.
             while (
                 tries_left
-                and not (self._prefers_large or entry in self._sampler.fields.examples)
+                and not self._prefers_large
                 and has_large_number(args)
                 and self._rng.random() > LARGE / 2
             ):

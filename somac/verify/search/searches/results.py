@@ -4,41 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import NamedTuple
 
 from somart.core.base.lazy_dataclass import Frozen
 
-from ....properties.data_rules import ClientCall
 from .search import SearchResult, Violation
 from .search_schedule import EXHAUSTIVE, ONE_NODE, TWO_NODES, SearchRound
 lazy from .lost_updates import LostUpdate
-
-Candidates = Sequence[tuple[str, Sequence[ClientCall]]]
-Handlers = Collection[tuple[str, str]]
-
-
-class Lead(NamedTuple):
-    """The handler of a failed induction, and the unusual numbers in its call and state."""
-
-    handler: str = ""
-    numbers: tuple[object, ...] = ()
 
 
 class PriorResults(Frozen):
     """What the prover knows before the search, by property name.
 
     Properties in `proved` are not searched, and those in `proved_alone` only on two nodes.
-    `candidates` pairs a property with client calls that may violate it. They are replayed first.
-    `solve` returns more for the properties that remain open, and under "" calls that may commit
-    for the handlers that never have. `on_violation` gets each property as soon as it is violated.
+    `leads` pairs a property with the handler at which its induction has failed. `on_violation`
+    gets each property as soon as it is violated.
     Those in `distrusted` have a proof, but are searched anyway.
     """
 
     proved: Collection[str] = ()
     proved_alone: Collection[str] = ()
-    candidates: Candidates = ()
-    leads: Sequence[tuple[str, Lead]] = ()
-    solve: Callable[[Collection[str], Handlers], Candidates] | None = None
+    leads: Sequence[tuple[str, str]] = ()
     on_violation: Callable[[str], None] | None = None
     distrusted: Collection[str] = ()
 

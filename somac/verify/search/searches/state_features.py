@@ -41,8 +41,6 @@ class FeatureMap:
         self._world = world
         self._periods = periods
         self._literals = literals
-        self.numbers: Collection[object] = ()
-        """The numbers of leads. Storing one is a step towards the state of a failed induction."""
         self._bits: dict[Hashable, int] = {}
         self._of_facts: dict[int, int] = {}
         self._of_slots: dict[str, int] = {}
@@ -126,7 +124,5 @@ class FeatureMap:
         elif isinstance(value, _NUMBERS):
             # The classes are negative, zero, up to 1, and larger.
             yield path, (value > 0) - (value < 0) + (value > 1)
-            if value in self.numbers:
-                yield path, "is", value
         else:
             yield path, value if value in self._literals else ""
