@@ -10,7 +10,7 @@ in a table of the page `/parts` becomes a link, and:
 The way is all that the page computes and tests before it shows the button.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import reduce
 from itertools import takewhile
@@ -18,6 +18,7 @@ from typing import Any
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.expansion.wire_notes import currency_field
 from ..resolve.annotations.access_control import PUBLIC, ROLE, SIGNED, USER
 from ..resolve.annotations.rate_limits import LIMITS_OF, argument_keys, has_rate_limits
 from ..resolve.annotations.routes import EFFECTS, MAX_BODY, REJECTED_TO, status_of
@@ -25,7 +26,7 @@ from ..workflows import syntax as s
 from .columns import Cells
 from .controls import Controls
 from .declared_types import whole
-from .opening_checks import IS_REFUSED
+from .later_checks import IS_REFUSED
 from .page_scope import PageScope, plain_param, queried
 from .rows import RowSource
 from .shown_values import ARGUMENTS, arguments_digest, stored_part
@@ -77,7 +78,9 @@ class LoweredButton:
         self._keys = {f"row_{x}": kind for x, kind in (rows.key_types() if rows else {}).items()}
         self._validate()
         fixed = map(rows.field, rows.keys) if rows else ()
-        self._digest = arguments_digest(scope, self._target.arguments, fixed)
+        self._currencies = dict(self._fixed_currencies())
+        shown = [*self._target.arguments, *self._currencies.values()]
+        self._digest = arguments_digest(scope, shown, fixed)
         self._record = self._add_record()
         self._is_deletion = self._target.handler.routes[0].method == "DELETE"
         is_confirmed = self._is_deletion or "confirm" in self._options
@@ -101,6 +104,20 @@ class LoweredButton:
         if "bypass_policies" in self._scope.page.annotations:
             message = "a page with buttons cannot have `bypass_policies`"
             raise InvalidPage(message, button, "move that annotation to a helper of the page")
+
+    def _fixed_currencies(self) -> Iterator[tuple[str, n.Expr]]:
+        """Yield each amount that the form asks for without its `currency(field)`, and that code."""
+        types, target, row = self._pages.types, self._target, self._button.row
+        own = {self._rows.row: self._rows.type} if self._rows else {}
+        stored = types.fields(types.of(row, self._scope.variables | own)) if row else {}
+        given = {**entries for entries in (target.given, *target.partial.values())}
+        for name, field in target.inputs.items():
+            notes = (*x.type.constraints for x in (field, stored.get(name, field)))
+            code = next(filter(None, map(currency_field, notes)), None)
+            if code in given:
+                yield name, given[code]
+            elif row and code in stored and code not in target.inputs:
+                yield name, s.field(row, code)
 
     def _add_record(self) -> n.TypeRef | None:
         if param := self._target.record:
@@ -198,7 +215,8 @@ class LoweredButton:
 
     def _controls(self) -> Controls:
         address = self._scope.address(self._suffix)
-        return Controls(self._scope, self.name, address, self._query(), self._target.written_slots)
+        holders = self._target.written_slots
+        return Controls(self._scope, self.name, address, self._query(), holders, self._currencies)
 
     def _form(self, variable: str, controls: Controls) -> n.Expr:
         """Return the markup of the form that is in `variable`."""
@@ -241,7 +259,8 @@ class LoweredButton:
         if self._record:
             lines.insert(0, s.let("_filled", s.binary(_FORM, "??", self._new_form())))
         checks = self._opening_checks()
-        if checks and self._record and not (controls.has_lookups or "confirm" in self._options):
+        shows_more = controls.has_lookups or self._currencies or "confirm" in self._options
+        if checks and self._record and not shows_more:
             checks = [s.when(s.is_absent(_FORM), checks)]  # once rejected, it has only typed text
         body = self._with_way([scope.view()], [*checks, *lines])
         redraw = scope.error_handler

@@ -9,7 +9,7 @@ from ..workflows import syntax as s
 from .declared_types import wire_name
 from .lookups import LookupUse
 from .page_scope import PageScope
-from .syntax import items, new_form, pipe
+from .syntax import VIEW, items, new_form, pipe
 
 _LOOKUP = "_lookup"
 
@@ -17,7 +17,8 @@ _LOOKUP = "_lookup"
 class Controls:
     """The controls of one form. Its search boxes GET `address`, with `key` as their query.
 
-    The `holders` are the slots that may store its fields.
+    The `holders` are the slots that may store its fields. `currencies` has the code of each amount
+    whose currency is a value that the form does not ask for.
     """
 
     def __init__(
@@ -27,8 +28,9 @@ class Controls:
         address: n.Expr,
         key: Mapping[str, s.Operand],
         holders: Sequence[n.Slot],
+        currencies: Mapping[str, n.Expr] = frozendict(),
     ) -> None:
-        self._holders = holders
+        self._holders, self._currencies = holders, currencies
         self._scope = scope
         self._name = name
         self._address, self._key = address, key
@@ -51,6 +53,9 @@ class Controls:
         is_list = field.type.name == s.LIST.name
         record = s.item_of(field.type) if is_list else field.type
         inner = pages.types.fields(record)
+        if depth == 1 and field.name in self._currencies:
+            sign = s.call("to_string", s.call("display", self._currencies[field.name], VIEW))
+            member = n.Update((member, s.text("currency_sign"), sign))
         if not inner:
             return self.single(field.name, member)
         label = s.text(label_of(field))

@@ -38,5 +38,6 @@ def branch_of(otherwise: n.Block | n.If | None) -> tuple[n.Stmt, ...]:
 
 
 def cannot_fail(value: n.Expr) -> bool:
-    """Return whether an expression has neither a call nor a rejection."""
-    return not any(type(node) is n.Call or isinstance(node, n.Require) for node in walk(value))
+    """Return whether an expression has no call, and neither rejects, returns nor assigns."""
+    statements = n.Require | n.Return | n.Assign
+    return not any(type(node) is n.Call or isinstance(node, statements) for node in walk(value))

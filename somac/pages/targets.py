@@ -22,7 +22,8 @@ from ..resolve.code.effects import effects_of
 from ..workflows import syntax as s
 from .cell_pages import CellPages
 from .declared_types import whole
-from .opening_checks import IS_REFUSED, OpeningChecks
+from .later_checks import IS_REFUSED
+from .opening_checks import OpeningChecks
 from .syntax import InvalidPage, annotated, annotations_of, keyword_span, without_notes
 
 VALUE = "_entered"

@@ -3,7 +3,15 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from somart.core.model.policy_spec import EARLIER_DATA, EARLIER_KEYS, PROTECTED, UNPROTECTED, VALUE
+from somart.core.model.policy_spec import (
+    CALLER,
+    EARLIER_DATA,
+    EARLIER_KEYS,
+    PROTECTED,
+    PUBLIC,
+    UNPROTECTED,
+    VALUE,
+)
 
 from ...analyses.protected_flow import protected_flow
 from ...frontend import nodes as n
@@ -28,12 +36,14 @@ def audiences_at(
     """Return the audiences that a statement or the builtin `name` has, or that are inferred."""
     if node is None or body.is_test or not policies_of(program):
         return []
-    if named := audience_of(node):
-        return [_named(program, body, audience) for audience in named]
     flow = protected_flow(program)
+    row = flow.subject_of(flow.jobs[id(node)]) if id(node) in flow.jobs else None
+    if named := audience_of(node):
+        if name == "later" and row and named[0].kind in (CALLER, PUBLIC):
+            return [_about(program, named[0].kind, row[0], args[args.index(row[1])])]
+        return [_named(program, body, audience) for audience in named]
     if name in ("later", "progress"):
         kind = PROTECTED if flow.is_protected(body) else UNPROTECTED
-        row = flow.subject_of(flow.jobs[id(node)]) if id(node) in flow.jobs else None
         return [_about(program, kind, row[0], args[args.index(row[1])]) if row else Audience(kind)]
     if id(node) in flow.with_earlier_data:
         is_single = len(args) == 1 + (name == "publish")

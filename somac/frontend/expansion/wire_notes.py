@@ -105,6 +105,12 @@ def with_notes(program: Program) -> tuple[Program, list[Diagnostic]]:
     return program.with_cells(tuple(cells)), errors
 
 
+def currency_field(note: n.Property) -> str | None:
+    """Return the name of the field in `currency(field)`, or None for any other note."""
+    argument = _argument(note) if note.name == CURRENCY else ""
+    return argument[1:] if argument.startswith(".") else None
+
+
 def _argument(note: n.Property) -> str:
     """Return the string in a note. An unknown constant has no parts, and gives ""."""
     match note:

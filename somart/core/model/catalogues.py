@@ -46,6 +46,10 @@ class Catalogue:
         return [template for template in templates_among(self.messages) if template.is_sentence]
 
 
+FRACTION = "Fraction"
+"""The type of a placeholder that several messages fill with different kinds of numbers."""
+
+
 class Template:
     """A text with placeholders. The `names` stand between its fixed `parts`."""
 
@@ -59,18 +63,22 @@ class Template:
         words = re.findall(r"\w+", " ".join(self.parts))
         return len(words) >= (1 if self.text.endswith((".", "!", "?")) else _SENTENCE_WORDS)
 
-    def values_in(self, text: str) -> dict[str, str] | None:
-        """Return the values with which this template gives a text, if there are any."""
+    def values_in(self, text: str, from_end: bool = False) -> dict[str, str] | None:
+        """Return the values with which this template gives a string, if there are any.
+
+        The last value is as long as possible, or `from_end` the first.
+        """
         first, *middle, last = self.parts
         if not (text.startswith(first) and text.endswith(last)):
             return None
         rest, values = text[len(first) : len(text) - len(last)], []
-        for part in middle:
-            value, found, rest = rest.partition(part) if part else ("", "", "")
-            if not found:
+        for part in reversed(middle) if from_end else middle:
+            if not part or part not in rest:
                 return None
+            value, _, rest = rest.rpartition(part)[::-1] if from_end else rest.partition(part)
             values.append(value)
-        return dict(zip(self.names, [*values, rest], strict=True)) if rest else None
+        values = [rest, *reversed(values)] if from_end else [*values, rest]
+        return dict(zip(self.names, values, strict=True)) if rest else None
 
 
 def templates_among(texts: Mapping[str, object]) -> list[Template]:

@@ -18,7 +18,7 @@ keys or data that an earlier transaction has passed to a job or to a step of `ea
 class AudienceSpec(NamedTuple):
     """An audience, with the `table` of its slot and, as its `value`, a key or a row.
 
-    If the program names none, those are the row that the job or event is about, if any.
+    If the program names no row, those are the row that the job or event is about, if any.
     """
 
     kind: str

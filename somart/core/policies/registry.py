@@ -17,7 +17,7 @@ from ..context.call_context import (
     tenant_of,
 )
 from ..model.page_handlers import SETS_TENANT
-from ..model.policy_spec import AudienceSpec
+from ..model.policy_spec import CALLER, PUBLIC, AudienceSpec
 from ..model.program_spec import STRAIGHT_METHOD, HandlerInfo, in_place_method
 from ..model.rule_spec import FOREIGN_KEY
 from ..ops import rejected
@@ -115,6 +115,8 @@ class Policies(LoopExtension):
         caller = current_caller()
         if (policy := self.slots.get(audience.table)) and (key := policy.key_of(audience.value)):
             policy.check_job_about(key)
+        if audience.kind in (CALLER, PUBLIC):  # It does not belong to the row that it is about.
+            audience = AudienceSpec(audience.kind)
         if tenant is not None and tenant != tenant_of(caller):
             if is_restricted(caller):
                 raise rejected(403, "forbidden: only the system can enqueue a job within a tenant")

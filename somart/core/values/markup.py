@@ -19,6 +19,7 @@ _HTMX = '<script src="https://unpkg.com/htmx.org@2.0.4"></script>'
 _NOT_IN_XML = lazy_pattern(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 _START_TAG, _QUOTED = re.compile(r"<\w[^<>]*+>"), re.compile(r"\"[^\"]*+\"|'[^']*+'")
 _TAG = lazy_pattern(r"""<\w(?>[^<>"']++|"[^"]*+"|'[^']*+')*+>""")
+_FORM_START = lazy_pattern(r"<(?i:form)[\s>]")
 _ATTRIBUTE_SPACES = str.maketrans({"\t": "&#9;", "\n": "&#10;", "\r": "&#13;"})
 
 
@@ -67,20 +68,20 @@ def _html_fragment(value: Value) -> str | None:
 
 def as_served(page: str) -> str:
     """Return a page with what its edit forms and its htmx attributes need."""
-    return _with_htmx(_without_restored_edits(page))
+    return _with_htmx(without_restored_edits(page))
 
 
-def _without_restored_edits(page: str) -> str:
+def without_restored_edits(page: str) -> str:
     """Give `autocomplete='off'` to each form that edits a row, unless it has that attribute.
 
     After Back, a browser would put old input beside the new digests, and so hide a conflict.
     """
     *heads, rest = page.split(_EDIT_INPUT)
     for number, head in enumerate(heads):
-        start = max(head.rfind("<form"), head.rfind("<FORM"))
-        tag = _TAG.match(head, start) if start >= 0 else None
+        starts = [match.start() for match in paced_matches(_FORM_START, head)]
+        tag = _TAG.match(head, starts[-1]) if starts else None
         if tag and "autocomplete" not in _QUOTED.sub("", tag[0]).lower():
-            end = start + len("<form")
+            end = tag.start() + len("<form")
             heads[number] = f"{head[:end]} autocomplete='off'{head[end:]}"
     return _EDIT_INPUT.join([*heads, rest]) if heads else page
 

@@ -121,7 +121,7 @@ def test_only_the_queries_about_an_edited_handler_reach_the_solver(monkeypatch):
 def test_a_cached_hint_follows_its_line():
     cache, body = ModelCache(), COPY % "floor(sqrt(x))"
     hints = [dict(verdict_on(gap + body, cache).remarks)["hint"] for gap in ("", "\n")]
-    assert hints[0].replace(":4 ", ":5 ") == hints[1] != hints[0]
+    assert hints[0].replace(":4)", ":5)") == hints[1] != hints[0]
 
 
 @pytest.mark.parametrize("mark", ["", "[enforced]"])

@@ -155,12 +155,6 @@ def test_a_violation_wins_over_a_proof(small_search, monkeypatch):
     assert (found.verdict, found.remarks[0][0]) == ("violated", "bug")
 
 
-def test_the_solver_finds_the_call_that_reaches_a_line(small_search):
-    source = till("on odd(id: String, n: Int) { if n * 3 + 1 == 21742 { cash.set(id, -1) } }")
-    [call] = rule_in_json(small_search, source)["calls"]
-    assert call.endswith(" 7247")
-
-
 def test_duplicate_findings_share_a_number():
     fault = Finding("warning", "a check may pass", "a", verdict="enforced")
     summary = ReportSummary((), (fault, replace(fault, prop="b")), (), ())

@@ -15,7 +15,7 @@ from somac.cli import run_command
 from somac.formatter import format_text
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
-from somac.pages import buttons, lookups, opening_checks, rows, tenant_scope
+from somac.pages import buttons, lookups, rows, targets, tenant_scope
 from somac.pages.syntax import annotations_of
 from somac.typecheck.rules import calls
 from somart.core.http.auth import passwords
@@ -133,7 +133,7 @@ def label_of_any_row(source, key, otherwise, row_with=rows.RowSource.row_with):
 PLANTED_BUGS = {
     "guards are not copied": (buttons, "_GUARDS", ("user",), "the route refuses"),
     "no tenant scope": (tenant_scope, "_scoped_handlers", lambda *_: {}, "hidden texts"),
-    "no opening checks": (opening_checks.OpeningChecks, "_may_reject", lambda *_: False, "filled"),
+    "no opening checks": (targets.Target, "opening", lambda *_, **__: None, "filled"),
     "arguments are not validated": (calls, "_has_constrained_fields", lambda *_: False, "refuses"),
     "limits are not shared": (buttons.LoweredButton, "_target_limits", copied_limits, "429"),
     "a label ignores `where`": (rows.RowSource, "row_with", label_of_any_row, "hidden texts"),

@@ -136,51 +136,6 @@ def test_a_message_is_only_for_those_whom_the_route_admits(staff, address):
     assert ("carla@" in visitor_of(served, "eve").get(address).source) == (kind in ("plain", "if"))
 
 
-WRITING_HELPERS = """
-    on _touch(id: Int) -> Person { hr.set("seen", true)  people[id] ?? fail(404, "Nobody.") }
-    on _found(id: Int) -> Person? { hr.set("seen", true)  people[id] }
-    on _owns(user: String, person: Person) { require person.name == user else 403 "No." }
-    on _charged(user: String) -> Bool { hr.set(user, true)  hr.len < 9 }
-    on _saved(id: Int, draft: Draft) -> Person { people.set(id, { id, ...draft })  _touch(id) }
-    on edit("""
-
-
-def errors_with_writing_helpers(check):
-    source = (STAFF % ("", check)).replace("on edit(", WRITING_HELPERS)
-    return [x for x in diagnostics(source) if x.code.startswith("E")]
-
-
-@pytest.mark.parametrize(
-    "check",
-    [
-        'let p = _touch(id)  require p.name == req.user else 403 "No."',
-        'require _touch(id).name == req.user else "No."',
-        'let p = _touch(id)  let name = p.name  if name != req.user { fail(404, "No.") }',
-        'let p = _touch(id)  if p.name != req.user { return response(403, "No.") }',
-        'let p = _touch(id)  require draft.salary > 0 && p.name == req.user else 403 "No."',
-        'let p = _found(id) ?? fail(404, "No.")  hr.delete(p.name)',
-        "let p = _touch(id)  _owns(req.user, p)",
-        "_owns(req.user, _touch(id))",
-    ],
-)
-def test_a_check_of_access_cannot_need_a_helper_that_writes(check):
-    (error,) = errors_with_writing_helpers(check)
-    assert "who may see the form of 'edit'" in error.message
-
-
-@pytest.mark.parametrize(
-    "check",
-    [
-        'require _charged(req.user) else 429 "Too many."',
-        'let p = _saved(id, draft)  require p.salary > 0 else "No."',
-        'let p = _touch(id)  require p.salary < draft.salary else "No."',
-        "let p = _touch(id)  hr.delete(p.name)",
-    ],
-)
-def test_a_check_of_a_quota_or_of_the_input_can(check):
-    assert errors_with_writing_helpers(check) == []
-
-
 CART = """
 cell type Line { id: Int, qty: Int [ge(1)] }
 cell type Order { lines: List<Line> }

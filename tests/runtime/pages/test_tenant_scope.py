@@ -51,6 +51,7 @@ cell Firm [prefix: "/api", user] {
     }
     on move(id: Int, draft: Draft) [PUT "/moves/{id}", all_tenants] { rename(id, draft) }
     on defer(id: Int) [PUT "/raises/{id}"] { later raise_rent(id) [row leases[id]] }
+    on queue(id: Int) [PATCH "/raises/{id}"] { later raise_rent(id) [caller] }
     on raise_rent(id: Int) { leases.set(id, { ...lease(id), rent: 1 }) }
     on drop_bill(id: Int) [DELETE "/bills/{id}"] { bills.delete(id) }
     on add(org: Int, draft: Draft) [POST "/{org}/leases", per_user] {
@@ -90,6 +91,7 @@ cell Screens [prefix: "/{org}", user, frame(firm_frame)] {
         button "Move" Firm.move(id)
         button "Drop" Firm.drop_bill(id)
         button "Raise" Firm.defer(id)
+        button "Queue" Firm.queue(id)
         button "Add" Firm.add(org)
     }
     page mixed(org: Int) [GET "/mixed"] {
@@ -188,8 +190,9 @@ def test_a_route_writes_only_in_the_tenant_but_checks_all_rows(as_ann):
 
         assert await status_of("/2/blind/1/-/rename") == 403
         assert await status_of("/2/blind/1/-/drop_bill", "") == 403
-        assert await status_of("/2/blind/1/-/defer", "") == 403
-        assert await status_of("/2/blind/2/-/defer", "") == 303
+        for job in ("defer", "queue"):
+            assert await status_of(f"/2/blind/1/-/{job}", "") == 403
+            assert await status_of(f"/2/blind/2/-/{job}", "") == 303
         assert await status_of("/2/blind/1/-/add") == 409
         assert (await send("GET", "/2/blind/1/-/add", "", HTML)).status == 403
         assert (await send("GET", "/api/names")).json == ["Lease1", "Lease2"]

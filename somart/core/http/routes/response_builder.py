@@ -21,7 +21,7 @@ from ...values.byte_strings import TYPE as BINARY
 from ...values.dates import http_date
 from ...values.file_references import file_source
 from ...values.json_codec import json_bytes, to_json
-from ...values.markup import as_xml, is_markup, as_served
+from ...values.markup import as_served, as_xml, is_markup, without_restored_edits
 from ...values.media_types import essence, is_json
 from ...values.response_marker import PROGRESS_STREAM, SET_COOKIE, STATUS, STREAM, has_marker
 from ...values.row_source import row_source
@@ -148,10 +148,12 @@ def _explicit(value: dict[str, Value]) -> Response:
         content = body_of(body)
     elif is_markup(body) and essence(content_type).endswith("xml"):
         content = _encode(as_xml(text(body)))
+    elif is_markup(body):
+        content = _encode(without_restored_edits(text(body)))
     elif body is None:
         content = b""
     else:
-        content = _encode(text(body) if _is_text(body) else to_json(body, walked))
+        content = _encode(body if type(body) is str else to_json(body, walked))
     return Response(
         _status(value[STATUS]), content, content_type, headers, is_binary=type(body) is bytes
     )

@@ -160,7 +160,7 @@ def localize_field(field: Value, locale: Value, *_: Value) -> Value:
         "texts": texts,
         "error": error,
         "notation": numbers.sample,
-        "currency_sign": numbers.currency_sign or None,
+        "currency_sign": numbers.currency_sign or field.get("currency_sign"),
     }
 
 

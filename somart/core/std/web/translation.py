@@ -2,11 +2,12 @@
 
 from collections.abc import Mapping
 from decimal import Decimal
+from typing import Any
 
 from ...base.lazy_pattern import lazy_pattern
 from ...base.pacing import walked
 from ...errors import invalid_value, type_error
-from ...model.catalogues import accepted_languages, fallbacks, filled
+from ...model.catalogues import FRACTION, Template, accepted_languages, fallbacks, filled
 from ...ops import text
 from ...validation.codecs import current_codecs
 from ...values import Value
@@ -41,14 +42,32 @@ def _typed_message(message: str, locale: Value) -> str | None:
     if type(locale) is not dict or language_in(locale) is None:
         return None
     for template, formats in current_codecs().types.typed_messages:
-        if template.is_sentence and (values := template.values_in(message)) is not None:
+        if (values := _typed_values(template, formats, message)) is not None:
             for name, (declared, currency) in formats.items():
-                is_amount = declared.startswith(("Decimal", "Float"))
-                if not is_amount or _NEUTRAL_NUMBER.fullmatch(values[name]):
-                    value = Decimal(values[name]) if is_amount else values[name]
-                    values[name] = text(shown(declared, currency, value, locale, names_zone=True))
+                values[name] = _in_notation(values[name], declared, currency, locale)
             return filled(translation(template.text, locale) or template.text, values)
     return None
+
+
+def _typed_values(
+    template: Template, formats: Mapping[str, Any], message: str
+) -> dict[str, str] | None:
+    """Return the values of a template in a message, split so that its numbers are numbers."""
+    numbers = [name for name, (declared, _) in formats.items() if not declared.startswith("Date")]
+    splits = (template.values_in(message, from_end) for from_end in (False, True))
+    has_words = any(map(str.isalpha, "".join(template.parts)))
+    for values in filter(None, splits if has_words else ()):
+        if all(_NEUTRAL_NUMBER.fullmatch(values[name]) for name in numbers):
+            return values
+    return template.values_in(message) if template.is_sentence else None
+
+
+def _in_notation(value: str, declared: str, currency: Value, locale: Value) -> str:
+    if declared.startswith("Date"):
+        return text(shown(declared, currency, value, locale, names_zone=True))
+    if not _NEUTRAL_NUMBER.fullmatch(value) or (declared == FRACTION and "." not in value):
+        return value
+    return text(shown(declared, currency, Decimal(value), locale, names_zone=True))
 
 
 def typed_translate(values: _Values, template: str, *rest: Value) -> Value:
