@@ -49,7 +49,8 @@ class Controls:
         return items(self._control(field, owner, path, depth + 1) for field in fields.values())
 
     def _control(self, field: n.Param, owner: n.Expr, path: str, depth: int) -> n.Expr:
-        pages, member = self._scope.pages, s.field(owner, field.name)
+        pages = self._scope.pages
+        member: n.Expr = s.field(owner, field.name)
         is_list = field.type.name == s.LIST.name
         record = s.item_of(field.type) if is_list else field.type
         inner = pages.types.fields(record)

@@ -135,7 +135,7 @@ class LaterChecks:
         if isinstance(value, n.If | n.Match) and not (is_known and bound_names(line)):
             own = self._choice(value, path, isinstance(line, n.Return))
         elif is_known:
-            own = _Branch([s.do(value) if isinstance(line, n.Return) else line], path)
+            own = _Branch([s.do(line.value) if isinstance(line, n.Return) else line], path)
             path.has_tested_caller |= path.uses_caller(line) and self._may_fail(line)
         elif isinstance(line, n.Require):
             own = _Branch(self._requirement(line, path), path)
@@ -330,6 +330,7 @@ class LaterChecks:
 
     def _choice(self, choice: n.If | n.Match, path: Path, is_result: bool) -> _Branch:
         tests: list[n.Expr]
+        written: list[Sequence[n.Stmt]]
         if isinstance(choice, n.If):
             tests, written = (
                 [choice.condition],

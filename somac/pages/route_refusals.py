@@ -63,13 +63,13 @@ def _statuses(code: n.Node) -> Iterator[int]:
                 yield from [status] if status >= 400 else ()
 
 
-def necessary_parts(test: n.Expr, holds: bool = True) -> Iterator[n.Expr]:
+def necessary_parts(test: n.Constraint, holds: bool = True) -> Iterator[n.Expr]:
     """Yield conditions that are all true if a test has the value `holds`.
 
     `a || !b` is false  →  `!a`, `b`
     """
     match test:
-        case n.Unary("!", operand):
+        case n.Unary("!", operand) | n.Not(operand):
             yield from necessary_parts(operand, not holds)
         case n.Binary(op, left, right) if op == ("&&" if holds else "||"):
             yield from (*necessary_parts(left, holds), *necessary_parts(right, holds))

@@ -10,5 +10,5 @@ from somac.verify.verdicts.policy_verdicts import judged_policies
 
 def policy_verdicts(program, manifest, budget=None, **judging):
     work = PolicyVerification(program, manifest, budget or SearchBudget(), RunOptions(), Progress())
-    work.begin()
+    work.begin(WorkBudget())
     return judged_policies(program, work.policies, work.evidence(WorkBudget()), **judging)

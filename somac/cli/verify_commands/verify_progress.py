@@ -18,21 +18,29 @@ class RunMonitor:
     """Observes one run. `str()` gives its status, and `cache` is the one that it is filling."""
 
     def __init__(self) -> None:
-        self.progress = Progress(self._note)
+        self.progress = Progress(self._note, self._log_stage)
         self.cache = ModelCache()
         self._terminal = self._stream = sys.stderr
         self._is_live = sys.stderr.isatty() and sys.stdout.isatty()
         self._is_live &= os.environ.get("TERM") != "dumb"
         self._columns = os.get_terminal_size(sys.stderr.fileno()).columns if self._is_live else 0
-        self._shows_problems = self._shows_others = False
+        self._shows_problems = self._shows_others = self._shows_stages = False
         # The searches note their violations in other processes, so the verdicts are in a file.
         self._log = TemporaryFile("a+b", buffering=0)  # noqa: SIM115 (see `close`)
 
-    def show_verdicts(self, properties: int, rules: int) -> None:
-        """Print the verdicts from now on. Of many `properties`, the others would bury problems."""
+    def show_verdicts(self, properties: int, rules: int, is_long: bool) -> None:
+        """Print the verdicts from now on. Of many `properties`, the others would bury problems.
+
+        A log, which has no status line, gets the stages of a large program or of a long run.
+        """
         self._stream = sys.stderr  # It erases the status line, and the search silences it.
         self._shows_problems = rules > 1 or self._is_live
         self._shows_others = rules > 1 and properties <= LARGE
+        self._shows_stages = not self._is_live and (properties > LARGE or (is_long and rules > 1))
+
+    def _log_stage(self) -> None:
+        if self._shows_stages:
+            print(self, file=self._stream, flush=True)
 
     def _note(self, name: str, verdict: str) -> None:
         if self.progress.is_interrupted or [name, verdict] in (

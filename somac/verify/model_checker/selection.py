@@ -68,6 +68,11 @@ class _Declared(NamedTuple):
         return self.node is not None and "proved" in self.node.annotations
 
 
+def declared_rules(program: Program, manifest: Manifest) -> frozenset[str]:
+    """Return the names of the rules, the foreign keys and the data properties of the manifest."""
+    return _rule_names([*_in_cells(program), *_in_manifest(program, manifest)])
+
+
 def required_rules(program: Program) -> frozenset[str]:
     """Return the names of the rules that are marked `[proved]`."""
     return frozenset(x.name for x in _in_cells(program) if x.kind == "rule" and x.is_required)

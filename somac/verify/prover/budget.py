@@ -1,8 +1,10 @@
-"""The work that the proofs of one run may do together. It counts the solver's resources."""
+"""The work that the proofs of one run may do together, in the solver's unit of resources."""
 
 import math
 from collections.abc import Iterator
 from contextlib import contextmanager
+
+from .limits import RESOURCES_PER_EVALUATION
 
 
 class OutOfBudget(Exception):
@@ -10,6 +12,25 @@ class OutOfBudget(Exception):
 
     def __init__(self) -> None:
         super().__init__("the budget of this run is used up")
+
+
+class EvaluationCount:
+    """The syntax nodes that the translation has `done`, and the `limit` at which it stops."""
+
+    def __init__(self) -> None:
+        self.done = 0
+        self.limit = math.inf
+
+    @contextmanager
+    def charged_to(self, budget: WorkBudget, share: float = 1) -> Iterator[None]:
+        """Count the block's work in a budget, and limit it if it only gets a `share` of that."""
+        self.done = 0
+        self.limit = budget.left * share / RESOURCES_PER_EVALUATION if share < 1 else math.inf
+        try:
+            yield
+        finally:
+            budget.spent += self.done * RESOURCES_PER_EVALUATION
+            self.limit = math.inf
 
 
 class WorkBudget:

@@ -65,12 +65,30 @@ LIST_CHOICES = 4
 """The nested choices between Lists that are moved out of one sum."""
 RULE_RESOURCES = 4_000_000
 """The resources after which a property gets no further attempt, unless its proof is required."""
-RUN_RESOURCES = 60_000_000
-"""The resources of one run for all attempts with lemmas, apart from those of required proofs."""
-RESOURCES_PER_HANDLER = 200_000
-"""The same for each handler of a large program."""
-THOROUGH_FACTOR = 5
-"""The multiple of the budget of a run for `--strict` and `--thorough`."""
+REQUIRED_RESOURCES = 50_000_000
+"""The resources of each required proof, which are no part of those of the run."""
+RUN_RESOURCES = 15_000_000
+"""The resources of a default run, which take about ten seconds."""
+SEARCHES_SHARE = 0.65
+"""The part of these that the searches use in a large program. They count their own work."""
+LARGE_PROGRAM = 80
+"""The entry points from which a program is that large."""
+THOROUGH_RESOURCES = 300_000_000
+"""The resources of the prover for `--strict` and `--thorough`."""
+RESOURCES_PER_HANDLER = 1_000_000
+"""The same for each entry point of a very large program."""
+TRANSLATION_SHARE = 0.5
+"""The part of the prover's resources that the translation may use."""
+RESOURCES_PER_EVALUATION = 90
+"""The resources that take as long as the translation of one syntax node."""
+EVALUATIONS_PER_NODE = 12
+"""How often a node of a step is usually translated, by further calls and for wider types."""
+STEP_SHARE = 0.125
+"""The part of the translation's budget that one step may use at a time."""
+LEMMA_LIST_RESOURCES = 400_000
+"""The resources with which a default run shortens the list of the lemmas of one proof."""
+HINT_RESOURCES = 1_000_000
+"""The resources with which a run looks for the rules from which its open ones would follow."""
 LEMMAS_SHARE = 0.75
 """The part of the remaining budget that the guesses about one cone may use."""
 HINTS = 8

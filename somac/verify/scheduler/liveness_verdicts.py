@@ -125,15 +125,15 @@ class LivenessProofs:
         ruled = as_verified(self._program)
         return LivenessModel(model_of(ruled, self._manifest, _TOPIC), self._solver)
 
-    def begin(self) -> None:
+    def begin(self, budget: WorkBudget) -> None:
         """Decide the machines that need neither lemmas nor a search."""
         if not self.is_open:
             return
-        self._progress.begin(Stage.FIRST_ATTEMPTS)
+        self._progress.begin(Stage.FIRST_ATTEMPTS, budget)
         self.model.is_first_attempt = True
         for at in self._machines:
             with suppress(NeedsMoreWork):
-                self._decide(at)
+                self._decide(at, budget)
         self.model.is_first_attempt = False
 
     def finish(self, report: VerifyReport, budget: WorkBudget) -> VerifyReport:
@@ -142,9 +142,8 @@ class LivenessProofs:
         for at in self._machines:
             if at not in self.decided:
                 self._progress.begin(Stage.OTHERS, budget)
-                self._solver.budget = budget
                 self.model.context.types.read_as(_TOPIC)
-                self._decide(at)
+                self._decide(at, budget)
             temporal[at] = replace(temporal[at], verdicts=self.decided[at].verdicts)
             diagnostics += self.decided[at].diagnostics
         return replace(report, temporal=tuple(temporal), diagnostics=tuple(diagnostics))
@@ -161,15 +160,17 @@ class LivenessProofs:
                 tables.update(self.model.tables_near(effective.owner.cell))
         return frozenset(tables)
 
-    def _decide(self, at: int) -> None:
+    def _decide(self, at: int, budget: WorkBudget) -> None:
+        self._solver.budget = budget
         results = self._machines[at]
         assert results.effective is not None
         if at not in self._judges:
             self._judges[at] = _Judge(self.model, self._manifest, results.effective, results)
         judge = self._judges[at]
         judge.notes.clear()
-        verdicts = tuple(map(judge.decide, results.verdicts))
-        if not self._solver.budget.left:
+        with self.model.context.evaluations.charged_to(budget):
+            verdicts = tuple(map(judge.decide, results.verdicts))
+        if not budget.left or any(step.is_over_budget for step in self.model.steps):
             cell = results.effective.owner.cell.name
             verdicts = tuple(_with_continuation(self._program, cell, x) for x in verdicts)
         self.decided[at] = MachineVerdicts(verdicts, tuple(judge.notes))

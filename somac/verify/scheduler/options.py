@@ -9,8 +9,14 @@ from ...frontend.program import Program
 from ...manifest import REQUIRE_PROOF, Manifest
 from ...resolve.code.callgraph import call_graph
 from ..model_checker.logic.model_cache import ModelCache
-from ..model_checker.selection import EVERYTHING, Selection
-from ..prover.limits import RESOURCES_PER_HANDLER, RUN_RESOURCES, THOROUGH_FACTOR
+from ..model_checker.selection import EVERYTHING, Selection, required_rules
+from ..prover.limits import (
+    LARGE_PROGRAM,
+    RESOURCES_PER_HANDLER,
+    RUN_RESOURCES,
+    SEARCHES_SHARE,
+    THOROUGH_RESOURCES,
+)
 lazy from ..search import SearchBudget
 
 
@@ -20,7 +26,6 @@ class RunOptions(NamedTuple):
     * `budget`: that of the searches. By default it is normal, or short if the run `is_short`. A
       deep one also searches what is proved.
     * `failing_calls`: whether a program without data properties gets findings about its calls.
-    * `lists_lemmas`: whether the report can be shown in full, or be used for a certificate.
     * `trusts_proofs`: whether the search runs only for a selected rule that has no proof.
     * `reuses_results`: whether it starts from the results of the last run that the cache has.
     """
@@ -30,7 +35,6 @@ class RunOptions(NamedTuple):
     selection: Selection = EVERYTHING
     failing_calls: bool = False
     is_short: bool = False
-    lists_lemmas: bool = True
     decides_liveness: bool = False
     trusts_proofs: bool = False
     reuses_results: bool = False
@@ -39,12 +43,27 @@ class RunOptions(NamedTuple):
     def has_short_searches(self) -> bool:
         return self.budget.is_short if self.budget else self.is_short
 
+    @property
+    def minimizes(self) -> bool:
+        """Whether each proof lists as few lemmas as possible, as a certificate should."""
+        return self.trusts_proofs or not self.has_short_searches
 
-def run_resources(program: Program, manifest: Manifest, options: RunOptions) -> float:
-    """Return the budget of a run, which grows with a large program."""
-    budget = options.budget
-    if (budget and budget.is_deep) or manifest.verify.get(REQUIRE_PROOF) is True:
+
+def run_resources(program: Program, options: RunOptions) -> float:
+    """Return the part of the budget of a run that the searches leave to the prover."""
+    if options.budget and options.budget.is_deep:
         return math.inf
-    handlers = sum(body.is_entry for body in call_graph(program).bodies)
-    resources = max(RUN_RESOURCES, RESOURCES_PER_HANDLER * handlers)
-    return resources if options.has_short_searches else THOROUGH_FACTOR * resources
+    entries = sum(body.is_entry for body in call_graph(program).bodies)
+    if not options.has_short_searches:
+        return max(THOROUGH_RESOURCES, RESOURCES_PER_HANDLER * entries)
+    return RUN_RESOURCES * (1 - SEARCHES_SHARE * min(entries / LARGE_PROGRAM, 1))
+
+
+def required_names(
+    program: Program, manifest: Manifest, options: RunOptions
+) -> frozenset[str] | None:
+    """Return the rules whose proofs have their own budgets, or None if all properties have."""
+    if (options.budget and options.budget.is_deep) or manifest.verify.get(REQUIRE_PROOF) is True:
+        return None
+    selection = options.selection
+    return required_rules(program) - selection.excused - selection.skipped_rules

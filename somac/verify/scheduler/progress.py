@@ -15,7 +15,7 @@ class Stage(Enum):
 
     MACHINES = "checking the program and its state machines"
     ACCESS = "comparing access"
-    TRANSLATION = "translating handlers"
+    TRANSLATION = "translating handlers, and starting the search"
     FIRST_ATTEMPTS = "proving without lemmas"
     RULES = "finding lemmas for rules"
     OTHERS = "finding lemmas for policies and liveness"
@@ -25,19 +25,25 @@ class Stage(Enum):
 class Progress:
     """The current stage of a run, and whether it `has_reused` the proofs of an earlier one.
 
-    Another thread may ask for its text, and set `is_interrupted` so that it stores no results.
+    If it `has_new_proofs`, the stored reports of other runs lack those. Another thread may ask for
+    its text, and set `is_interrupted` so that it stores no results.
     """
 
-    def __init__(self, on_verdict: Listener | None = None) -> None:
-        self._on_verdict = on_verdict
-        self.has_reused = self.is_interrupted = False
-        self.begin(Stage.MACHINES)
+    def __init__(
+        self, on_verdict: Listener | None = None, on_stage: Callable[[], None] | None = None
+    ) -> None:
+        self._on_verdict, self._on_stage = on_verdict, on_stage
+        self.has_reused = self.has_new_proofs = self.is_interrupted = False
+        self.stage = Stage.MACHINES
+        self.begin(self.stage)
 
     def begin(self, stage: Stage, budget: WorkBudget | None = None) -> None:
         self._budget = budget or WorkBudget()
         self._limit = self._budget.limit
         self._spent = 0
-        self.stage = stage
+        is_new, self.stage = stage is not self.stage, stage
+        if is_new and self._on_stage:
+            self._on_stage()
 
     def note(self, name: str, verdict: str) -> None:
         if self._on_verdict:

@@ -3,16 +3,17 @@
 from typing import NamedTuple
 
 from ...frontend.program import Program
-from ...manifest import REQUIRE_PROOF, Manifest
-from ..model_checker.selection import Selection, required_rules, tenant_rules
+from ...manifest import Manifest
+from ..model_checker.selection import tenant_rules
 from ..prover.goals.program_proofs import ProgramProofs
 from ..search import SearchBudget
+from .options import RunOptions, required_names
 
 
 class ProofPlan(NamedTuple):
     """The names of the properties that get more or less than the usual budget.
 
-    A `required` proof has no budget. A `skipped` property only serves as a lemma. A rule in
+    A `required` proof has its own. A `skipped` property only serves as a lemma. A rule in
     `tried_once` is enforced, and only requests can reach its check. It needs no search, and is
     proved only if that needs no lemma.
     """
@@ -32,12 +33,12 @@ def proof_plan(
     program: Program,
     manifest: Manifest,
     budget: SearchBudget,
-    selection: Selection,
+    options: RunOptions,
 ) -> ProofPlan:
     """Return the plan for the properties of a program that includes the rules of its manifest."""
     properties = prover.model.properties
-    required = required_rules(program) - selection.excused
-    if budget.is_deep or manifest.verify.get(REQUIRE_PROOF) is True:
+    selection, required = options.selection, required_names(program, manifest, options)
+    if required is None:
         required = frozenset(prop.name for prop in properties)
     of_tenant = tenant_rules(program)
     required -= of_tenant

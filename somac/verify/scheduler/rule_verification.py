@@ -63,8 +63,8 @@ def proofs_of(program: Program, manifest: Manifest, cache: ModelCache) -> dict[s
     options = RunOptions(cache=cache, is_short=True, trusts_proofs=True)
     budget = SearchBudget(is_short=True)
     with RuleVerification(program, manifest, budget, options, Progress()) as verification:
-        verification.begin()
-        return verification.proofs(WorkBudget(run_resources(program, manifest, options)))
+        verification.begin(WorkBudget(run_resources(program, options)))
+        return verification.proofs()
 
 
 class RuleVerification(ExitStack):
@@ -93,14 +93,15 @@ class RuleVerification(ExitStack):
         self.searches: dict[str, TracedFinding] = {}
         """The findings on the properties that were searched to the end."""
 
-    def begin(self, earlier: OpenRules | None = None) -> None:
-        """Translate the program, start the search, and attempt each property without lemmas.
+    def begin(self, budget: WorkBudget, earlier: OpenRules | None = None) -> None:
+        """Start the search, and attempt each property without lemmas.
 
-        An attempt or a search that has failed `earlier` is not repeated.
+        The `budget` is also that of the later attempts. An attempt or a search that has failed
+        `earlier` is not repeated.
         """
         program, manifest, options = self._program, self._manifest, self._options
-        prover = self._prover = ProgramProofs(program, manifest, options.cache)
-        self.plan = proof_plan(prover, program, manifest, self._budget, options.selection)
+        prover = self._prover = ProgramProofs(program, manifest, options.cache, budget)
+        self.plan = proof_plan(prover, program, manifest, self._budget, options)
         required, skipped, tried_once = self.plan
         if earlier:
             # An enforced rule is attempted again, because an edit may change its plan.
@@ -109,10 +110,12 @@ class RuleVerification(ExitStack):
             self._earlier_failures = {x: y for x, y in failures if x not in enforced}
             self.searches = dict(earlier.searches)
         self._start_search({*self.plan.unsearched, *self.searches})
-        self._progress.begin(Stage.FIRST_ATTEMPTS)
+        if not (self._search.is_forked or options.trusts_proofs):
+            self._first_rounds()  # It finds most violations sooner than any proof ends.
+        self._progress.begin(Stage.FIRST_ATTEMPTS, budget)
         self.results |= self._earlier_failures
         skipped = skipped.union(self._earlier_failures)
-        prover.begin(self._note, required, options.lists_lemmas, skipped, tried_once)
+        prover.begin(self._note, required, options.minimizes, skipped, tried_once)
 
     def reuse(
         self,
@@ -147,6 +150,13 @@ class RuleVerification(ExitStack):
                 reach[prop.name] |= {without_client(table) for table in prop.tables}
         return reach
 
+    def new_proofs(self) -> dict[str, Proof]:
+        """Return the proofs that this run has found, those of foreign keys last."""
+        properties = self._prover.model.properties if self._prover else []
+        ordered = sorted(properties, key=lambda prop: prop.is_reference)
+        results = (self.results.get(prop.name) for prop in ordered)
+        return {proof.name: proof for proof in results if proof and proof.proved}
+
     def _start_search(self, skipped: Collection[str]) -> None:
         program, manifest, is_lazy = self._program, self._manifest, self._options.trusts_proofs
         if not is_lazy:
@@ -174,18 +184,18 @@ class RuleVerification(ExitStack):
             proved = [name for name, proof in self.results.items() if proof.proved]
             self._search.submit(RuleSearch.further_rounds, [] if self._budget.is_deep else proved)
 
-    def proofs(self, budget: WorkBudget) -> dict[str, Proof]:
+    def proofs(self) -> dict[str, Proof]:
         """Prove the open properties, without waiting for the end of their search."""
         if self._prover is None:
             return dict(self.results)
-        return {**self._earlier_failures, **self._prover.finish(self, budget)}
+        return {**self._earlier_failures, **self._prover.finish(self)}
 
-    def finish(self, budget: WorkBudget) -> Callable[[], Results]:
+    def finish(self) -> Callable[[], Results]:
         """Prove the open properties, and return a function that waits for the end of their search.
 
         If the run trusts proofs, there is no search when all are proved.
         """
-        proofs, trusts_proofs = self.proofs(budget), self._options.trusts_proofs
+        proofs, trusts_proofs = self.proofs(), self._options.trusts_proofs
         shown = {x: y for x, y in proofs.items() if y.proved or x not in self.plan.tried_once}
         if earlier := self._earlier_search:
             return lambda: (earlier, shown)

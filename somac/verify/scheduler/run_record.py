@@ -8,25 +8,25 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from functools import cached_property
 from typing import Any, NamedTuple
 
+from somart.core.base.source_digests import digest_of
+
 from ...frontend import nodes as n
-from ...frontend.program import Program, sections
-from ...frontend.source import NOWHERE, Source
-from ...manifest import Manifest
+from ...frontend.program import sections
+from ...input_files import access_path
 from ...resolve.code.effects import effects_of, reads_files_or_variables
-from ..prover.edits.code_digests import CodeDigests, code_digests, entry_name
-from ..prover.edits.recheck import EditedModel, Invariant, blame, invariant_of, written_by
+from ..prover.edits.code_digests import CodeDigests, entry_name
+from ..prover.edits.recheck import EditedModel, Invariant, amended, blame, invariant_of, written_by
 from ..prover.goals.program_model import model_of
-from ..prover.memory_model.context import Context
 from ..prover.results import Proof
 from ..prover.smt.reply_cache import ReplyCache
 from ..search import ExplorationResult
 from ..search.model.slicing import Slicer
 from .liveness_verdicts import LivenessProofs, MachineVerdicts
 from .options import RunOptions
+from .program_version import ProgramVersion
 from .proof_plan import ProofPlan
 from .rule_verification import OpenRules, RuleVerification
 from .stored_values import Outdated, Unpacker, pack
@@ -40,6 +40,7 @@ class RunResults(NamedTuple):
     * `reach`: for each rule, the tables that its proof is about, or that its failure depends on.
     * `groups`: the proofs about policies, by their entry point.
     * `watched`: the tables whose writers can change the verdicts on `machines`.
+    * `borrowed`: the rules that were skipped because an earlier run has proved them.
     """
 
     invariant: Invariant
@@ -49,6 +50,7 @@ class RunResults(NamedTuple):
     groups: StoredGroups
     machines: Mapping[int, MachineVerdicts]
     watched: frozenset[str]
+    borrowed: frozenset[str]
 
 
 class _Record(NamedTuple):
@@ -56,7 +58,8 @@ class _Record(NamedTuple):
 
     `failures` has the failed attempt of each rule without a proof, and `slices` the entry points
     that its search depends on. `cut_off` has the entry points with a proof about policies that the
-    budget has ended.
+    budget has ended. If the search for leaks has found none that the `access` file lacks, it has
+    left the slots in `unreached` empty.
     """
 
     digests: Sequence[Any]
@@ -68,6 +71,8 @@ class _Record(NamedTuple):
     searches: Mapping[str, str]
     slices: Mapping[str, Sequence[str]]
     cut_off: Sequence[str]
+    unreached: Sequence[str] | None
+    access: str | None
 
 
 class Edit(NamedTuple):
@@ -87,31 +92,30 @@ class Edit(NamedTuple):
 class RunRecord:
     """The entry in the cache for one program, which includes the rules of its manifest."""
 
-    def __init__(self, program: Program, manifest: Manifest, options: RunOptions) -> None:
-        assert options.cache is not None
-        self._program, self._manifest, self._cache = program, manifest, options.cache
+    def __init__(self, version: ProgramVersion, options: RunOptions) -> None:
+        self._version, self._cache = version, version.cache
+        self._program, self._manifest = version.program, version.manifest
         selection = options.selection
-        policies = [policy.node.name for policy in selection.policies_in(program)]
+        policies = [policy.node.name for policy in selection.policies_in(self._program)]
         chosen = [sorted(selection.skipped_rules), sorted(selection.requested), policies]
-        effort = options.has_short_searches, options.lists_lemmas, sorted(selection.skipped_cells)
+        effort = options.has_short_searches, sorted(selection.skipped_cells)
         self._key = f"the results of the run {[chosen, effort]!a}"
+        self.quiet_leak_search: tuple[Sequence[str], set[str]] | None = None
+        """The slots that the last search for leaks has left empty, and what was edited since."""
         self.open_rules = OpenRules({}, {})
         """What `recall` has found to be still valid of the work on the rules without a proof."""
 
-    @cached_property
+    @property
     def _digests(self) -> CodeDigests:
-        return code_digests(Context(self._program, self._manifest), self._manifest)
+        return self._version.digests
+
+    @property
+    def _access_digest(self) -> str | None:
+        return digest_of(str(access_path(self._program.source.path)))
 
     @cached_property
     def _slicer(self) -> Slicer:
         return Slicer(self._program)
-
-    def _sources(self) -> list[Source]:
-        """Return the files, and the texts from which the manifest's rules were parsed."""
-        program = self._program
-        rules = (*sections(cell, n.DataRule) for cell in program.all_cells)
-        others = [NOWHERE.source, *(rule.span.source for rule in rules), self._manifest.source]
-        return list({x.path: x for x in (*others, *program.sources) if x}.values())
 
     def _slice(self, name: str) -> list[str]:
         """Return the entry points that can influence a property."""
@@ -126,10 +130,12 @@ class RunRecord:
         liveness: LivenessProofs,
         search: ExplorationResult,
         reused: RunResults | None,
+        borrowed: frozenset[str],
     ) -> None:
         """Record a run that has ended. What it has `reused` keeps its dependencies."""
         if reused:
             invariant, reach, watched = reused.invariant, reused.reach, reused.watched
+            borrowed = reused.borrowed
         else:
             model = model_of(self._program, self._manifest)
             invariant = invariant_of(model, policies.proved_facts if policies else ())
@@ -138,10 +144,12 @@ class RunRecord:
         searches = rules.searches if rules else {}
         groups = policies.stored if policies else {}
         proved = {name: proof for name, proof in proofs.items() if proof.proved}
-        results = RunResults(invariant, plan, proved, reach, {}, liveness.decided, watched)
+        results = RunResults(
+            invariant, plan, proved, reach, {}, liveness.decided, watched, borrowed
+        )
         record = _Record(
             list(self._digests),
-            {source.path: source.text for source in self._sources()},
+            self._version.texts(),
             pack(results),
             {name: pack(own) for name, own in groups.items()},
             pack(search if rules and all(finding.prop for finding in search.findings) else None),
@@ -149,6 +157,8 @@ class RunRecord:
             {name: pack(finding) for name, finding in searches.items()},
             {name: self._slice(name) for name in searches},
             [name for name in groups if any(x.is_cut_off for x in groups[name])],
+            policies.unreached if policies else None,
+            self._access_digest,
         )
         self._cache.store(self._key, list(record))
 
@@ -161,11 +171,16 @@ class RunRecord:
         if earlier.declarations != self._digests.declarations:
             return None
         with suppress(Outdated):
-            return self._after_edit(record, earlier, Unpacker(record.texts, self._sources()))
+            return self._after_edit(
+                record, earlier, Unpacker(record.texts, self._version.sources())
+            )
         return None
 
     def _after_edit(self, record: _Record, earlier: CodeDigests, unpack: Unpacker) -> Edit | None:
         edited = self._digests.edited_since(earlier)
+        is_same_search = self._has_same_inputs(earlier) and record.access == self._access_digest
+        if is_same_search and record.unreached is not None:
+            self.quiet_leak_search = record.unreached, edited
         results: RunResults = unpack(record.results)
         model = EditedModel(self._program, self._manifest, results.invariant, edited)
         before, now = results.invariant.written, written_by(model)
@@ -179,8 +194,8 @@ class RunRecord:
         self.open_rules = OpenRules(_current(untouched, unpack), _current(searches, unpack))
         if self.open_rules.failures.keys() != record.failures.keys():
             return None
-        if not all(before.get(name, frozenset()) <= now.get(name, frozenset()) for name in edited):
-            return None  # Without one of its writers, a rule may have become vacuous.
+        if not model.has_all_writers():
+            return None
         groups = {name: unpack(x) for name, x in record.groups.items() if name not in edited}
         results = results._replace(groups=groups)
         has_other_routes = bool(results.machines) and earlier.routes != self._digests.routes
@@ -192,7 +207,7 @@ class RunRecord:
         if not is_preserved:
             return None
         invariant = results.invariant._replace(written={**before, **now})
-        proofs = {x: _amended(y, results.reach[x], model) for x, y in results.proofs.items()}
+        proofs = {x: amended(y, results.reach[x], model) for x, y in results.proofs.items()}
         results = results._replace(invariant=invariant, proofs=proofs)
         search = None
         has_all_searches = self.open_rules.searches.keys() == record.searches.keys()
@@ -246,13 +261,3 @@ def _deciding_tables(results: RunResults) -> set[str]:
     for groups in results.groups.values():
         tables.update(*group.reach for group in groups)
     return tables
-
-
-def _amended(proof: Proof, reach: frozenset[str], model: EditedModel) -> Proof:
-    """Add what the edited writers assume. Whether they survive merges has not been checked."""
-    writers = [step for step in model.steps[1:] if step.may_write(reach)]
-    if not writers:
-        return proof
-    assumptions = (*proof.assumptions, *(*step.run.assumptions for step in writers))
-    confluent = None if proof.confluent is None else False
-    return replace(proof, assumptions=tuple(dict.fromkeys(assumptions)), confluent=confluent)

@@ -27,7 +27,6 @@ _BUILDERS: dict[str, Callable[[list[Any]], object]] = {
     "Decimal": lambda parts: Decimal(*parts),
     "Fraction": lambda parts: Fraction(*parts),
     "Term": lambda parts: restored(*parts),
-    "ellipsis": lambda _parts: ...,
 }
 
 
@@ -70,8 +69,6 @@ def _taken_apart(value: Any) -> tuple[str, Iterable[object]]:
         return "dict", chain.from_iterable(value.items())
     if kind in (Decimal, Fraction):
         return kind.__name__, [str(value)]
-    if value is ...:
-        return "ellipsis", ()
     name = f"{kind.__module__}:{kind.__qualname__}"
     if isinstance(value, Enum):
         return name, [value.name]

@@ -42,6 +42,7 @@ _NOT_COVERED = (
     "not verified: whether a policy says what you mean, and what constraints, ids, logs and timing"
     " reveal"
 )
+_FOR_PROOFS = "`--thorough` tries to prove that they do not, and `[proved]` on a policy requires it"
 _RECORD = "if this is intended, record it with `soma access --write`"
 _FIXES = {
     HIDDEN_ROW: "let this caller read the row, or read it under `[bypass_policies]`",
@@ -97,13 +98,20 @@ class CheckGroup(NamedTuple):
 
 
 class PolicyEvidence(NamedTuple):
-    """The results of the prover and of the `search`, which may have `timed_out`."""
+    """The results of the prover and of the `search`, which may have `timed_out`.
+
+    The prover has `left_out` some of the slots that hide rows.
+    """
 
     groups: list[CheckGroup]
     scoped: list[AbsenceCheck]
     gaps: PolicyGaps
     search: AccessResults
     timed_out: bool
+    left_out: Sequence[n.Slot] = ()
+
+    def is_left_out(self, policy: RowPolicy) -> bool:
+        return any(slot is policy.slot for slot in self.left_out)
 
 
 def judged_policies(
@@ -134,7 +142,7 @@ def judged_policies(
         verdicts.warnings.extend([other for other in others if other not in verdicts.warnings])
     verdicts.warnings.extend(_unreached_warnings(policies, evidence.search.unreached))
     findings = [finding for finding, _ in verdicts.results]
-    verdicts.notes.extend((*_proof_notes(program, policies, findings), _NOT_COVERED))
+    verdicts.notes.extend((*_proof_notes(program, policies, findings, evidence), _NOT_COVERED))
     if evidence.timed_out:
         verdicts.notes.append(TIMED_OUT)
     return verdicts
@@ -147,7 +155,7 @@ def _judged(
     examples: Sequence[PolicyCounterexample],
 ) -> tuple[list[Finding], Proof]:
     """Return the finding on a policy and its further warnings, with the proof for `[proved]`."""
-    groups, scoped, gaps, _, _ = evidence
+    groups, scoped, gaps = evidence.groups, evidence.scoped, evidence.gaps
     own = [x for x in groups if policy in restricting(program, x.first.read.slot)]
     statement = _proved_statement(program, policy, [group.proof for group in own])
     # Without calls that show a fault, an open query gets a warning and does not fail `[proved]`.
@@ -158,6 +166,9 @@ def _judged(
     trusted = list(_trusted(program, policy, gaps, scoped))
     proof = _joined(policy, [group.proof for group in own], trusted)
     warnings = _query_findings(program, [group.first for group in open_queries], examples)
+    if evidence.is_left_out(policy):  # Without an attempt, an open check means nothing.
+        own, statement, proof = [], "", _joined(policy, [], trusted)
+        warnings = [warning for warning in warnings if warning.calls]
     plain = _finding(policy, proof)
     if tenant_path(policy.slot) is not None:
         # The queries of a tenant are meant to see only its rows, so without calls nothing is amiss.
@@ -352,13 +363,19 @@ def _command(program: Program, call: Call, is_first: bool) -> str:
 
 
 def _proof_notes(
-    program: Program, policies: Sequence[RowPolicy], findings: Sequence[Finding]
+    program: Program,
+    policies: Sequence[RowPolicy],
+    findings: Sequence[Finding],
+    evidence: PolicyEvidence,
 ) -> Iterator[str]:
-    """Yield a note on the slots of `policies` that have a proof, and one on those that lack it."""
+    """Yield notes on the slots of `policies` that have a proof, lack it, or have no attempt."""
+    if evidence.left_out:
+        rows = f"hidden rows of {_listed([slot.name for slot in evidence.left_out], 'and')}"
+        yield f"only searched: whether {rows} switch off a check; {_FOR_PROOFS}"
     unproved = {
         policy.slot.name: None
         for policy, finding in zip(policies, findings, strict=True)
-        if finding.status == "pass" and not finding.proved
+        if finding.status == "pass" and not (finding.proved or evidence.is_left_out(policy))
         if policy in restricting(program, policy.slot)
     }
     if unproved:

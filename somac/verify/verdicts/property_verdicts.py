@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from ...analyses.rule_checks import is_checked
+from ...analyses.rule_checks import CommitCheck, commit_check, is_checked
 from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import REFERENCES
 from ...frontend.program import Program, sections, stated_rules
@@ -204,7 +204,7 @@ class _Judge:
         if (
             finding.status == "fail" or finding.trace
         ):  # With a fault or a stub, calls are a warning.
-            remarks = (("bug", _PROVER_BUG),) if proof and proof.proved else ()
+            remarks = (("bug", _PROVER_BUG),) if proof and self._excludes_calls(proof) else ()
             verdict = VIOLATED if finding.status == "fail" else unproved
             return replace(finding, verdict=verdict, remarks=remarks)
         holding = replace(finding, status="pass", location=finding.declared, extent="")
@@ -220,6 +220,12 @@ class _Judge:
         elif is_enforced and proof is None:
             finding = replace(holding, sentence=_BY_REQUESTS, extent=_BY_REQUESTS)
         return replace(finding, verdict=unproved, remarks=tuple(self._why_open(proof, is_enforced)))
+
+    def _excludes_calls(self, proof: Proof) -> bool:
+        """Return whether a proof also holds without the checks that the search leaves out."""
+        plain = {rule.name for _, rule in self._rules if not rule.enforced}
+        assumed = (self._proofs.get(name) for name in proof.rules if name in plain)
+        return proof.proved and all(other and other.proved for other in assumed)
 
     def _without_proof(self, rule: n.DataRule | None) -> VerdictKind:
         """Return the verdict on a rule, or a property of entities, that is not decided."""
@@ -239,10 +245,12 @@ class _Judge:
             yield continuation(self._program, "--rule", proof.name)
 
     def unmarked(self, findings: Sequence[Finding]) -> Iterator[str]:
-        """Yield the names of the proved rules whose proof an edit could take away unnoticed."""
+        """Yield the names of the proved rules that have neither a cheap check nor `[proved]`."""
         for finding in (finding for finding in findings if finding.verdict == PROVED):
             rule = self._rule(finding)
-            if rule and not (REFERENCES in rule[1].annotations or self._is_required(finding)):
+            if rule is None or REFERENCES in rule[1].annotations or self._is_required(finding):
+                continue
+            if commit_check(self._program, rule[1]) is not CommitCheck.CHEAP:
                 yield finding.prop
 
     def _is_required(self, finding: Finding) -> bool:
@@ -334,4 +342,7 @@ def _hints(obstacle: Obstacle) -> Iterator[Remark]:
         hint += f"; if it cannot, note that the prover approximates {note.what}{_line(note.span)}"
     yield "hint", hint
     if obstacle.is_cut_short:
-        yield "budget", "the prover stopped early; `[proved]` or `--deep` gives it more time"
+        yield (
+            "budget",
+            "the prover stopped early; `[proved]` gives it a larger budget, and `--deep` no limit",
+        )

@@ -1,5 +1,6 @@
 """The results of `verify` are cached, keyed by everything that they depend on."""
 
+import shutil
 from contextlib import closing
 from pathlib import Path
 
@@ -59,6 +60,19 @@ def test_summary_options_share_one_cache_entry(program, runs, capsys) -> None:
     assert verify_files(["app.cell"], Wanted(explain=9, thorough=True)) == 1
     assert len(runs) == 1
     assert "--explain 9: no such problem" in capsys.readouterr().err
+
+
+def test_no_option_for_output_repeats_a_run(program, runs, capsys) -> None:
+    forms = [Wanted(), Wanted(full=True), Wanted(as_json=True), Wanted(as_json=True, full=True)]
+    cold = []
+    for options in forms:
+        shutil.rmtree("cache", ignore_errors=True)
+        verify_files(["app.cell"], options)
+        cold.append(capsys.readouterr())
+    for options, expected in zip(forms, cold, strict=True):
+        verify_files(["app.cell"], options)
+        assert capsys.readouterr() == expected
+    assert len(runs) == len(forms)
 
 
 def test_another_runtime_invalidates_the_cache(program, runs, monkeypatch) -> None:

@@ -56,11 +56,11 @@ def test_a_program_without_rules_or_policies_has_no_long_search(output_of, tmp_p
     assert NOTE not in output_of("verify")
 
 
-def test_lemmas_are_minimized_only_where_they_are_shown(output_of, monkeypatch):
-    minimized = calls_of(monkeypatch, Induction, "_with_premises")
+def test_the_full_report_has_the_lemmas_of_the_run_before(output_of, monkeypatch):
     assert "✓ no debt (proved)" in output_of("verify")
-    assert not minimized
+    attempts = calls_of(monkeypatch, Induction, "proves")
     assert "lemmas: !float.has(_id) || float.get(_id) >= 0\n" in output_of("verify", "--full")
+    assert not attempts
 
 
 def test_a_build_does_not_certify_the_proof_of_a_short_run(output_of, tmp_path):

@@ -174,12 +174,12 @@ def no_later_stages(monkeypatch):
         monkeypatch.setattr(Prover, stage, lambda prover, prop, _: prover._open[prop])
 
 
-def proof_of(changes, lists_lemmas=False):
+def proof_of(changes, minimizes=False):
     program = load_text(PROGRAM % (PLAIN | changes)).program
     errors = [x for x in check(program, Manifest()) if x.severity is Severity.ERROR]
     assert not [x.message for x in errors if x.code != "E650"]  # one fault overwrites a row
     proofs = ProgramProofs(program, Manifest(), None)
-    return proofs.prove(required=(), lists_lemmas=lists_lemmas)["r"]
+    return proofs.prove(required=(), minimizes=minimizes)["r"]
 
 
 @pytest.mark.parametrize("name", VARIANTS)
@@ -201,7 +201,7 @@ class Rows(dict):
 
 
 def test_stored_data_is_validated_against_the_lemma():
-    lemmas = json.loads(proof_of({}, lists_lemmas=True).facts)["lemmas"]
+    lemmas = json.loads(proof_of({}, minimizes=True).facts)["lemmas"]
     [formula] = [formula for text, formula in lemmas if "count(" in text]
     for booked in (0, 1, 2):
         tables = {"events": Rows({"7": {"booked": booked}}), "tickets": Rows({"8": {"event": 7}})}

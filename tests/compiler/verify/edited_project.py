@@ -167,7 +167,6 @@ class Project:
         options = RunOptions(
             cache=cache,
             is_short=True,
-            lists_lemmas=False,
             decides_liveness=True,
             reuses_results=True,
         )

@@ -168,9 +168,10 @@ def test_a_checked_rule_takes_one_line_unless_it_is_requested(small_search):
     assert "hint: no proof, because" in small_search(till(HIDDEN), "verify", "--rule", "debt")[1]
 
 
-def test_the_report_names_the_proved_rules_that_lack_the_mark(small_search):
-    other = 'rule "marked" [proved] for n in cash { n > 0 }'
-    assert 'if a proof is lost: "no debt"\n' in small_search(till(other), "verify")[1]
+def test_the_report_names_the_proved_rules_that_need_the_mark(small_search):
+    marks = {"marked": "unchecked, proved", "bare": "unchecked"}
+    others = " ".join(f'rule "{x}" [{mark}] for n in cash {{ n > 0 }}' for x, mark in marks.items())
+    assert 'if a proof is lost: "bare"\n' in small_search(till(others), "verify")[1]
 
 
 def test_a_build_needs_no_proof_of_a_rule_that_a_node_checks(small_search):

@@ -33,8 +33,8 @@ _CODE = (n.Handler, n.Every, n.After)
 class CodeDigests(NamedTuple):
     """A digest for each entry point by its name, and one of the `declarations` for all the rest.
 
-    The searches also depend on the `examples`, which are the tests and the literals, and on the
-    `python` code. Liveness also depends on which `routes` exist. The proofs of rules depend on the
+    The searches also depend on the `examples`, which are the tests, and on the `python` code.
+    Liveness also depends on which `routes` exist. The proofs of rules depend on the
     `writers` among the entries.
     """
 
@@ -77,13 +77,12 @@ class _Digester:
                 entries[name] = digest_of(entries.get(name), self._of_entry(step, step.body))
         code = [body for body in context.graph.bodies if body.cell.kind != "test"]
         tests = [body for body in context.graph.bodies if body.cell.kind == "test"]
-        examples = [*map(self._of_body, tests), *self._literals(code)]
         routes = [handler.routes for _, handler in routed_handlers(program)]
         writers = (step.body for step in steps if step.body and not is_query(context, step))
         return CodeDigests(
             entries,
             self._of_declarations(steps, code, manifest),
-            digest_of(examples),
+            digest_of([*map(self._of_body, tests)]),
             digest_of(executed_inputs(program)),
             digest_of(self._structure(routes)),
             digest_of([(name, entries[name]) for name in map(entry_name, writers)]),

@@ -19,6 +19,7 @@ from ..invariants.lemmas import NewSolver
 from ..invariants.loop_facts import exit_facts, loop_facts, tally_facts
 from ..invariants.queries import Fact
 from ..memory_model.tables import TypesByPath
+from ..results import Proof
 from ..symbolic.steps import Step, translate_some_steps
 from .code_digests import entry_name
 
@@ -56,17 +57,32 @@ class Invariant(NamedTuple):
 def invariant_of(model: ProgramModel, groups: Iterable[Iterable[Fact]]) -> Invariant:
     """Return the invariant after all proofs about a whole program, with these further groups."""
     tables = model.context.tables.by_name
-    # The invariants of a loop concern only its own step, and are guessed again after an edit.
-    general = (
-        [fact for fact in group if not fact.loop and fact.tables <= tables.keys()]
-        for group in (*model.proved_groups(), *groups)
-    )
-    plain = [[replace(x, is_given=False, waived=frozenset()) for x in some] for some in general]
+    plain = [general_facts(model, group) for group in (*model.proved_groups(), *groups)]
     types = model.context.types
     # Another process may have inferred the types of these fields, and relied on them.
     for name, path in sorted({field for some in plain for x in some for field in x.fields}):
         types.at(tables[name], path)
     return Invariant(types.by_path(), [*filter(None, plain)], written_by(model))
+
+
+def general_facts(model: ProgramModel, facts: Iterable[Fact]) -> list[Fact]:
+    """Return the facts of a proof that other steps have to preserve.
+
+    The invariants of a loop concern only its own step, and are guessed again after an edit.
+    """
+    tables = model.context.tables.by_name.keys()
+    general = (fact for fact in facts if not fact.loop and fact.tables <= tables)
+    return [replace(fact, is_given=False, waived=frozenset()) for fact in general]
+
+
+def amended(proof: Proof, reach: frozenset[str], model: EditedModel) -> Proof:
+    """Add what the edited writers assume. Whether they survive merges has not been checked."""
+    writers = [step for step in model.steps[1:] if step.may_write(reach)]
+    if not writers:
+        return proof
+    assumptions = (*proof.assumptions, *(*step.run.assumptions for step in writers))
+    confluent = None if proof.confluent is None else False
+    return replace(proof, assumptions=tuple(dict.fromkeys(assumptions)), confluent=confluent)
 
 
 def written_by(model: ProgramModel) -> dict[str, frozenset[str]]:
@@ -104,25 +120,42 @@ class EditedModel(ProgramModel):
         self.context.types.assume(self.earlier.types)
         return translate_some_steps(self.context, self.includes)
 
+    def has_all_writers(self, tables: frozenset[str] | None = None) -> bool:
+        """Return whether each edited step still writes its earlier tables, or those among some.
+
+        Without one of its writers, a rule may have become vacuous.
+        """
+        before, now = self.earlier.written, written_by(self)
+        lost = {*before.get(name, frozenset()) - now.get(name, frozenset()) for name in self.names}
+        return not (lost if tables is None else lost & tables)
+
     def preserves_invariant(self, new_solver: NewSolver) -> bool:
         """Return whether the edited steps are proved to preserve the earlier types and facts."""
-        edited = self.steps[1:]
+        is_preserved = self.preserves_types() and self.preserves(self.earlier.groups, new_solver)
+        return is_preserved and not self.context.types.widen()
+
+    def preserves_types(self) -> bool:
+        """Return whether the edited steps store only the earlier types, as far as they are read."""
+        edited, types = self.steps[1:], self.context.types
         # A table that gets its first writer changes the obligations of other steps.
         ever_written = frozenset().union(*self.earlier.written.values())
         if not all(step.run.tables_written <= ever_written for step in edited):
             return False
-        types = self.context.types
         for step in edited:
             if types.set_writes(step, [(x.table, x.value) for x in step.run.now.writes if x.value]):
                 return False
+        return True
+
+    def preserves(self, groups: Iterable[Sequence[Fact]], new_solver: NewSolver) -> bool:
+        """Return whether the edited steps preserve some groups of facts, as in `Invariant`."""
         checked: set[object] = set()
-        for group in self.earlier.groups:
+        for group in groups:
             facts = [replace(x, is_given=(x.statement, x.is_rejected) in checked) for x in group]
             goals = [fact for fact in facts if not fact.is_given]
-            if not self._preserves(edited, facts, goals, new_solver):
+            if not self._preserves(self.steps[1:], facts, goals, new_solver):
                 return False
             checked.update((goal.statement, goal.is_rejected) for goal in goals)
-        return not types.widen()
+        return True
 
     def _preserves(
         self, edited: list[Step], facts: list[Fact], goals: list[Fact], new_solver: NewSolver

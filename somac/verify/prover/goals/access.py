@@ -50,9 +50,9 @@ class AccessProver:
         model: ProgramModel,
         groups: Sequence[Sequence[AbsenceCheck]],
         new_solver: Callable[[], Solver] = Solver,
-        lists_lemmas: bool = True,
+        minimizes: bool = True,
     ) -> None:
-        self._lists_lemmas = lists_lemmas
+        self._minimizes = minimizes
         # The claims add tables, which are empty at the first start. The model is shared.
         context, start = copy(model.context), copy(model.steps[0])
         context.tables, start.run = copy(context.tables), copy(start.run)
@@ -104,15 +104,16 @@ class AccessProver:
 
     def compare_outcomes(
         self, scoped: Sequence[AbsenceCheck], slots: Sequence[n.Slot]
-    ) -> list[list[AbsenceCheck]]:
-        """Add and return a group for each call and slot whose comparison needs lemmas, or fails.
+    ) -> Iterator[list[list[AbsenceCheck]]]:
+        """Add a group for each call and slot whose comparison needs lemmas, or fails.
 
-        The `scoped` queries may be meant to depend on the policy, and have warnings of their own.
+        Yield those of each call. The `scoped` queries may be meant to depend on the policy, and
+        have warnings of their own.
         """
         skipped = {(id(check.entry.root), id(check.read.slot)) for check in scoped}
         context, program, solver = self._context, self._context.program, self._new_solver()
-        groups = []
         for step in self._calls:
+            groups = []
             if not (slots and step.body and rights_of(program).is_restricted(step.body)):
                 continue
             for slot, (gain, passed) in zip(
@@ -127,7 +128,7 @@ class AccessProver:
                     if may_hold(solver, violation, context.tables.by_name):
                         groups.append([check])
                         self._add_group(groups[-1], step, violation)
-        return groups
+            yield groups
 
     def _add_group(self, checks: list[AbsenceCheck], step: Step, gain: Term) -> None:
         table, probe = _table_of(len(self._groups), checks), copy(step)
@@ -149,12 +150,13 @@ class AccessProver:
         self._properties.append(claim)
         return claim
 
-    def begin(self) -> dict[int, Proof]:
+    def begin(self, required: Collection[int]) -> dict[int, Proof]:
         """Return the results for all groups without lemmas."""
         probes = [*own for own in self._probes]
         duties = [(step, duty) for step in (*self._steps, *probes) for duty in step.obligations]
         prover = self._prover(Lemmas(self._context, duties, ()))
-        outcomes = dict(prover.begin(self._claims, {}))
+        optional = (claim for at, claim in enumerate(self._claims) if at not in required)
+        outcomes = dict(prover.begin(self._claims, dict.fromkeys(optional, RULE_RESOURCES)))
         self._failures = dict(prover.finish(Effort.NO_LEMMAS))
         outcomes |= self._failures
         return {at: self._proof(at, outcomes[claim]) for at, claim in enumerate(self._claims)}
@@ -192,7 +194,7 @@ class AccessProver:
         with suppress(*FAILURES):
             induction = Induction(self._new_solver(), duties, facts, self._context.tables.by_name)
             if induction.proves(lambda *_: None):
-                used = induction.support() if self._lists_lemmas else []
+                used = induction.support()
                 return self._proof(number, Outcome(used=[facts[at] for at, *_ in used]))
         return None
 
@@ -205,7 +207,7 @@ class AccessProver:
 
     def _prover(self, lemmas: Lemmas) -> Prover:
         return Prover(
-            self._context, self._new_solver, lemmas, explains=False, minimizes=self._lists_lemmas
+            self._context, self._new_solver, lemmas, explains=False, minimizes=self._minimizes
         )
 
     def _proof(self, number: int, outcome: Outcome) -> Proof:
@@ -228,7 +230,7 @@ class AccessProver:
             )
             return Proof(claim.kind, claim.name, obstacle)
         printer = LemmaPrinter(self._context.tables.by_name)
-        used = outcome.used[1:] if self._lists_lemmas else []
+        used = outcome.used[1:]
         lemmas = (printer.lemma([x.term]) for x in used if x.rule is None and x.scope != "loops")
         others = (self._properties[one.rule] for one in used if one.rule is not None)
         rules = (one.name for one in others if one.kind != claim.kind)

@@ -23,32 +23,39 @@ _TOPIC = "rules"
 class ProgramProofs:
     """A translated program. It must have passed `check`, and include the rules of its manifest."""
 
-    def __init__(self, program: Program, manifest: Manifest, cache: ModelCache | None) -> None:
+    def __init__(
+        self,
+        program: Program,
+        manifest: Manifest,
+        cache: ModelCache | None,
+        budget: WorkBudget | None = None,
+    ) -> None:
         self.model = model_of(program, manifest, _TOPIC)
         self._replies = ReplyCache(cache, _TOPIC)
+        self._replies.budget = budget or WorkBudget()
 
     def prove(
         self,
         on_proof: Callable[[Proof], None] | None = None,
         required: Collection[str] | None = None,
-        lists_lemmas: bool = True,
+        minimizes: bool = True,
     ) -> dict[str, Proof]:
         """Do the work of `begin` and `finish`."""
-        self.begin(on_proof, required, lists_lemmas)
+        self.begin(on_proof, required, minimizes)
         return self.finish()
 
     def begin(
         self,
         on_proof: Callable[[Proof], None] | None = None,
         required: Collection[str] | None = None,
-        lists_lemmas: bool = True,
+        minimizes: bool = True,
         skipped: Collection[str] = (),
         tried_once: Collection[str] = (),
     ) -> None:
         """Attempt each property without lemmas. `on_proof` gets each result, now and in `finish`.
 
-        Only the `required` properties have no budget; None requires all. The `skipped` ones serve
-        as lemmas, and those in `tried_once` get none.
+        The `required` properties have budgets of their own; None requires all. The `skipped`
+        ones serve as lemmas, and those in `tried_once` get none.
         """
         properties = self.model.properties
         allowances = {
@@ -57,21 +64,18 @@ class ProgramProofs:
             if prop.name in skipped or not (required is None or prop.name in required)
         }
         self._verdicts = Verdicts(
-            self.model, self._replies, allowances=allowances, lists_lemmas=lists_lemmas
+            self.model, self._replies, allowances=allowances, minimizes=minimizes
         )
         self._on_proof = on_proof
         self._proofs: dict[str, Proof] = {}
         self._pending = Counter(prop.name for prop in properties if prop.name not in skipped)
         self._collect(self._verdicts.begin({x for x in properties if x.name in skipped}))
 
-    def finish(
-        self, search: ConcurrentSearch | None = None, budget: WorkBudget | None = None
-    ) -> dict[str, Proof]:
+    def finish(self, search: ConcurrentSearch | None = None) -> dict[str, Proof]:
         """Attempt the open properties with lemmas, and return all results by name.
 
         Of several properties with one name, the result is that of one that is not proved.
         """
-        self._replies.budget = budget or WorkBudget()
         self.model.context.types.read_as(_TOPIC)
         self._collect(self._verdicts.finish(search))
         return {name: self._proofs[name] for name in self._pending}
@@ -111,7 +115,7 @@ class ProgramProofs:
             events += (step for step in self.model.steps if step.body and not step.is_call)
         duties = [(step, obligation) for step in events for obligation in step.obligations]
         facts = [fact_of(prop)]
-        with suppress(*FAILURES):
+        with suppress(*FAILURES), self._replies.budget.apart():  # It saves a search.
             tables = self.model.context.tables.by_name
             return Induction(self._replies(), duties, facts, tables).proves(lambda *_: None)
         return False

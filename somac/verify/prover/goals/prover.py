@@ -8,7 +8,7 @@ with the help of other properties is also tried without them if it reaches a lim
 import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from copy import copy
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
@@ -32,9 +32,13 @@ from ..limits import (
     FACTS,
     FEW_FACTS,
     HELPERS,
+    HINT_RESOURCES,
     HINTS,
+    LEMMA_LIST_RESOURCES,
     LEMMAS_SHARE,
     PARALLEL_DUTIES,
+    REQUIRED_RESOURCES,
+    RULE_RESOURCES,
     SINGLE_FACTS,
     WIDE_CONE_TABLES,
 )
@@ -92,8 +96,7 @@ class Prover:
     """Proves properties over the tables of some `lemmas`, given the obligations of all steps.
 
     Unless it `explains`, a failure has no hint, and a proof omits the lemmas that it needs only
-    indirectly. Unless it `minimizes`, a proof may list all that was known. Finding out more takes
-    many further queries, and changes no verdict.
+    indirectly. Unless it `minimizes`, it spends little on shortening the list of a proof's lemmas.
     """
 
     def __init__(
@@ -120,6 +123,8 @@ class Prover:
         self._cones: dict[tuple[Property, int, int], list[str]] = {}
         self._widened: list[Property] = []
         self._over_budget: set[Property] = set()
+        self._required: set[Property] = set()
+        self._is_for_required = False
         self._cache = new_solver if isinstance(new_solver, ReplyCache) else None
         self._unlimited = WorkBudget()
 
@@ -137,15 +142,34 @@ class Prover:
         """Attempt each property without lemmas, unless that is among the earlier `failures`.
 
         A property gets no further attempt once it has used its allowance of resources, or the run
-        its budget. One without an allowance has neither limit. The `others` only serve as lemmas.
+        its budget. The proof of one without an allowance is required, and has a budget of its own.
+        The `others` only serve as lemmas.
         """
         failures = failures or {}
         self._allowances = allowances
         self._effort = Effort.NO_LEMMAS
         self._goals, self._spare = set(properties), list(others)
+        self._required = {prop for prop in properties if prop not in allowances}
         self._open = {prop: replace(failures.get(prop, Outcome())) for prop in properties}
-        with self._budget.apart():
-            yield from self._round(self._alone, [x for x in properties if x not in failures])
+        fresh = [prop for prop in properties if prop not in failures]
+        with self._for_required():
+            yield from self._round(self._alone, [x for x in fresh if x in self._required])
+        yield from self._round(self._alone, [x for x in fresh if x not in self._required])
+
+    @contextmanager
+    def _for_required(self) -> Iterator[None]:
+        """Work only for the required proofs, within their own budget."""
+        with self._budget.apart(math.inf if self._budget.limit == math.inf else 0):
+            self._is_for_required = True
+            self._renew_budget()
+            yield
+            self._is_for_required = False
+
+    def _renew_budget(self) -> None:
+        """Leave the whole budget of a required proof for each one that is still open."""
+        if self._is_for_required and self._budget.limit < math.inf:
+            count = len(self._required & self._open.keys())
+            self._budget.limit = self._budget.spent + count * REQUIRED_RESOURCES
 
     def finish(self, effort: Effort, search: ConcurrentSearch | None = None) -> Outcomes:
         """Yield the outcome of each property that `begin` has left open, once it is certain.
@@ -153,12 +177,64 @@ class Prover:
         A property that the `search` has violated gets no further attempt.
         """
         self._effort = effort
-        for prop, outcome in self._stages(search):
+        for prop, outcome in self._all_stages(search):
             if prop in self._goals:
                 yield prop, outcome
 
+    def _all_stages(self, search: ConcurrentSearch | None) -> Outcomes:
+        """Work for the required proofs and then for the others, and yield the failures last."""
+        with self._for_required():
+            yield from self._with_checked_rules()
+            yield from self._stages(search)
+            yield from self._with_wider_cones()
+            stopped = {*filter(self._is_exhausted, self._aims())} | self._over_budget
+            self._over_budget = set()
+        self._widened = []
+        yield from self._stages(search)
+        self._over_budget.update(filter(self._lacks_budget, self._aims()))
+        if self._effort == Effort.FULL:
+            self._add_hints()
+        for prop, outcome in self._open.items():
+            is_over_budget = prop in self._over_budget - self._required
+            is_stopped = prop in stopped if prop in self._required else self._is_exhausted(prop)
+            is_cut_off = self._effort == Effort.FULL and self._has_wider_cone(prop)
+            if outcome.obstacle and (is_stopped or is_cut_off or is_over_budget):
+                outcome.obstacle = replace(
+                    outcome.obstacle, is_cut_short=True, is_over_budget=is_over_budget
+                )
+            yield prop, outcome
+
+    def _with_checked_rules(self) -> Outcomes:
+        """Attempt the required proofs with the rules that commits check, and without any guess."""
+        goals = [prop for prop in self._aims() if self._assumed_by(prop)]
+        if self._effort >= Effort.CHEAP_FACTS:
+            yield from self._round(self._with_checks, goals)
+
+    def _with_checks(self, prop: Property, solver: Solver) -> Outcome:
+        checked = [fact for fact in self._helpers(prop) if fact.is_given or fact.is_rejected]
+        outcome = self._with_cheap(prop, checked, solver)
+        return self._open[prop] if outcome.obstacle else outcome
+
+    def _assumed_by(self, goal: Property) -> list[Property]:
+        """Return the plain rules on whose check at commit a required proof may rely.
+
+        Two required proofs could otherwise excuse each other for a handler that breaks both.
+        """
+        if goal not in self._required or goal.enforced:
+            return []
+        others = (x for x in (*self._open, *self._spare) if x not in self._required)
+        return [other for other in others if other.has_check and not other.enforced]
+
+    def _with_wider_cones(self) -> Outcomes:
+        self._widened = [*filter(self._has_wider_cone, self._aims())]
+        if self._effort >= Effort.FEW_LEMMAS and self._widened:
+            self._helped.clear()
+            yield from self._with_shared_lemmas(None)  # Relations among so many cost minutes.
+            yield from self._round(self._search, self._pursued())
+
     def _stages(self, search: ConcurrentSearch | None) -> Outcomes:
         """Apply ever costlier methods, for as long as a goal is open."""
+        self._helped.clear()
         if self._effort >= Effort.CHEAP_FACTS and self._explains:  # A policy has no own tables.
             yield from self._with_own_lemmas()
         yield from self._with_shared_lemmas(search)
@@ -169,23 +245,6 @@ class Prover:
                 search.continue_for_unproved()
             yield from self._round(self._search, self._pursued())
             yield from self._with_each_other()
-        required = (prop for prop in self._pursued() if prop not in self._allowances)
-        if self._effort >= Effort.FEW_LEMMAS and (cut := [*filter(self._has_wider_cone, required)]):
-            self._widened = cut
-            self._helped.clear()
-            yield from self._with_shared_lemmas(None)  # Relations among so many cost minutes.
-            yield from self._round(self._search, self._pursued())
-        self._over_budget.update(filter(self._lacks_budget, self._hopeful()))
-        if self._effort == Effort.FULL:
-            yield from self._with_hints()
-        for prop, outcome in self._open.items():
-            is_over_budget = prop in self._over_budget
-            is_cut_off = self._effort == Effort.FULL and self._has_wider_cone(prop)
-            if outcome.obstacle and (self._is_exhausted(prop) or is_cut_off or is_over_budget):
-                outcome.obstacle = replace(
-                    outcome.obstacle, is_cut_short=True, is_over_budget=is_over_budget
-                )
-            yield prop, outcome
 
     def _with_own_lemmas(self) -> Outcomes:
         """Use only lemmas about the tables of a rule. In a large program, they cost far less."""
@@ -225,23 +284,20 @@ class Prover:
     def _for_lemmas(self, cone: Collection[str]) -> Iterator[None]:
         """Limit the work on shared lemmas, so that some budget is left for using them."""
         users = [x for x in self._pursued() if not set(self._cone(x)).isdisjoint(cone)]
-        is_free = any(prop not in self._allowances for prop in users)
-        with self._budget.apart(math.inf if is_free else self._budget.left * LEMMAS_SHARE):
+        with self._budget.apart(self._budget.left * LEMMAS_SHARE):
             yield
-            cost, is_cut = 0 if is_free else self._budget.spent, not self._budget.left
+            cost, is_cut = self._budget.spent, not self._budget.left
         self._budget.spent += cost
         if is_cut:
             self._over_budget.update(users)
 
-    def _with_hints(self) -> Outcomes:
-        """Explain the required proofs that have failed, and the first few others.
-
-        A rule that the budget has cut off may lack nothing but a lemma that was never tried.
-        """
-        goals = [x for x in self._hopeful() if x in self._goals and x not in self._over_budget]
+    def _add_hints(self) -> None:
+        """Explain the required proofs that have failed, and the first few others."""
+        goals = [x for x in self._hopeful() if x in self._goals]
         optional = [x for x in goals if self._allowances.get(x, ONE_ATTEMPT) != ONE_ATTEMPT]
-        explained = [x for x in goals if x not in self._allowances or x in optional[:HINTS]]
-        yield from self._round(self._with_hint, explained)
+        with self._budget.apart(HINT_RESOURCES if self._budget.limit < math.inf else math.inf):
+            for prop in (*(x for x in goals if x in self._required), *optional[:HINTS]):
+                self._open[prop] = self._with_hint(prop, self._new_solver())
 
     def _with_shared_lemmas(self, search: ConcurrentSearch | None) -> Outcomes:
         if self._effort >= Effort.CHEAP_FACTS and self._pursued():
@@ -256,19 +312,14 @@ class Prover:
             yield from self._with_relations(search)
 
     def _is_exhausted(self, prop: Property) -> bool:
-        """Return whether a property has used its allowance or the budget, and is not needed."""
-        return not (self._has_allowance(prop) and self._budget.left) and not self._is_needed(prop)
+        """Return whether a property has used its allowance or the budget."""
+        return not (self._budget.left and (self._is_for_required or self._has_allowance(prop)))
 
     def _lacks_budget(self, prop: Property) -> bool:
         return self._has_allowance(prop) and self._is_exhausted(prop)
 
     def _has_allowance(self, prop: Property) -> bool:
         return not self._spent[prop] or self._spent[prop] <= self._allowances.get(prop, math.inf)
-
-    def _is_needed(self, prop: Property) -> bool:
-        """Return whether a required proof may wait for a property, or is its own."""
-        required = (goal for goal in self._hopeful() if goal not in self._allowances)
-        return any(goal is prop or self._may_need(goal, prop) for goal in required)
 
     def _may_need(self, goal: Property, other: Property) -> bool:
         """Return whether `other` is about a table of `goal`, or only about those in its cone."""
@@ -281,7 +332,7 @@ class Prover:
         helpers = [
             other
             for other in self._spare
-            if not (other.change or other.is_foreign_key)
+            if not (other.change or other.is_foreign_key or self._is_assumed(other))
             if any(self._may_need(goal, other) for goal in goals)
         ]
         self._spare = [other for other in self._spare if other not in helpers]
@@ -304,11 +355,24 @@ class Prover:
     def _hopeful(self) -> list[Property]:
         return [one for one, outcome in self._open.items() if not outcome.is_final]
 
+    def _aims(self) -> list[Property]:
+        """Return the open goals for which the current budget is meant."""
+        goals = (prop for prop in self._hopeful() if prop in self._goals)
+        return [prop for prop in goals if (prop in self._required) == self._is_for_required]
+
+    def _is_assumed(self, prop: Property) -> bool:
+        """Return whether the proofs that are being worked on need no proof of a property."""
+        return self._is_for_required and all(prop in self._assumed_by(x) for x in self._aims())
+
     def _pursued(self) -> list[Property]:
         """Return the goals that get further attempts, and the open rules that they may need."""
+        aims = self._widened or self._aims()
         affordable = [prop for prop in self._hopeful() if not self._is_exhausted(prop)]
-        goals = [prop for prop in affordable if prop in (self._widened or self._goals)]
-        return [x for x in affordable if x in goals or any(self._may_need(y, x) for y in goals)]
+        if not self._is_for_required:
+            affordable = [prop for prop in affordable if prop not in self._required]
+        goals = [prop for prop in affordable if prop in aims]
+        needed = (x for x in affordable if x in goals or any(self._may_need(y, x) for y in goals))
+        return [prop for prop in needed if prop in goals or not self._is_assumed(prop)]
 
     def _round(self, method: Method, tasks: Sequence[Property]) -> Outcomes:
         """Apply a method to some open properties. None of them sees the results of the others.
@@ -322,7 +386,7 @@ class Prover:
             for prop, outcome in self._attempts(method, waiting):
                 outcomes[prop] = outcome
                 if outcome.obstacle is None:
-                    with self._budget.apart():
+                    with self._for_listing():
                         outcome.used = self._with_premises(outcome.used)
                     yield prop, outcome
             cut = [x for x in waiting if outcomes[x].obstacle and outcomes[x].is_over_budget]
@@ -341,6 +405,12 @@ class Prover:
                 del self._open[prop]
             elif not (outcomes[prop].is_limited and self._open[prop].obstacle):
                 self._open[prop] = outcomes[prop]
+        if any(prop in self._required and prop not in self._open for prop in tasks):
+            self._renew_budget()
+
+    def _for_listing(self, resources: int = LEMMA_LIST_RESOURCES) -> AbstractContextManager[None]:
+        """Set the budget for finding the lemmas that a proof really needs."""
+        return self._budget.apart(math.inf if self._minimizes else resources)
 
     def _attempts(self, method: Method, tasks: Sequence[Property]) -> Outcomes:
         """Yield the outcome of each task as it ends, on several cores if that saves time."""
@@ -348,10 +418,10 @@ class Prover:
         share = self._budget.left / len(tasks)
 
         def work(prop: Property) -> Outcome:
-            known, is_free = len(replies), share == math.inf or self._is_needed(prop)
-            with self._budget.apart(math.inf if is_free else share):
+            known = len(replies)
+            with self._budget.apart(share):
                 outcome = method(prop, self._new_solver())
-                cost, is_cut = 0 if is_free else self._budget.spent, not self._budget.left
+                cost, is_cut = self._budget.spent, not self._budget.left
             outcome = replace(outcome, spent=self._spent[prop], cost=cost, is_over_budget=is_cut)
             return replace(outcome, replies=dict(islice(replies.items(), known, None)))
 
@@ -405,9 +475,9 @@ class Prover:
         """
         rules = (self.proved.get(x.rule, ()) for x in facts if x.is_given and x.rule is not None)
         uses_checks = any(fact.is_rejected for some in (facts, *rules) for fact in some)
-        is_minimal = self._minimizes or uses_checks or any(fact.pairable for fact in facts)
-        with self._budget.apart():  # A report that lists lemmas must have the same verdicts.
-            lemmas = induction.support() if is_minimal else induction.candidates.lemmas()
+        must_be_minimal = uses_checks or any(fact.pairable for fact in facts)
+        with self._for_listing(RULE_RESOURCES if must_be_minimal else LEMMA_LIST_RESOURCES):
+            lemmas = induction.support()
         return [_joined(facts, lemma) for lemma in lemmas]
 
     def _duties_for(self, prop: Property) -> list[Duty]:
@@ -522,7 +592,7 @@ class Prover:
     def _premises_of(self, fact: Fact) -> list[Fact]:
         if fact.rule is not None:
             return self.proved[fact.rule]
-        if not (self._explains and self._minimizes):
+        if not self._explains:
             return []
         return self._lemmas.premises_of(fact, self._new_solver)
 
@@ -546,6 +616,8 @@ class Prover:
             for other in (*self._open, *self._spare)
             if other.is_checked and (not prop.enforced or other.is_reference > prop.is_reference)
         }
+        assumed = self._assumed_by(prop)
+        checked.update(other.number for other in assumed)
         near = set(self._cone(prop, 1))
         facts = [
             replace(used[0], is_given=True)
@@ -553,7 +625,7 @@ class Prover:
             if used[0].scope != "changes" and not used[0].tables.isdisjoint(near)
             if all(x.rule in checked for x in used if x.is_rejected)
         ]
-        keys = (x for x in self._spare if x.is_foreign_key and x.tables <= near)
+        keys = (x for x in self._spare if (x.is_foreign_key or x in assumed) and x.tables <= near)
         for other in (*self._hopeful(), *keys):
             if other is not prop and not other.change and not other.tables.isdisjoint(near):
                 facts.append(replace(fact_of(other), is_rejected=other.number in checked))
@@ -595,10 +667,8 @@ class Prover:
             tasks = [prop for prop in self._counter_tasks() if not tables.isdisjoint(prop.tables)]
 
     def _counter_tasks(self) -> list[Property]:
-        goals = (
-            x for x in self._goals if self._budget.left and self._allowances.get(x) != ONE_ATTEMPT
-        )
-        wanted = {*goals, *self._pursued()}
+        goals = (x for x in self._aims() if self._allowances.get(x) != ONE_ATTEMPT)
+        wanted = {*goals, *self._pursued()} if self._budget.left else set()
         rules = (prop for prop in self._hopeful() if prop in wanted and not prop.is_reference)
         return [prop for prop in rules if prop.name not in self._rejecting]
 
@@ -705,7 +775,7 @@ class Prover:
         # A rule holds between transactions, and need not hold inside a loop.
         loops = frozenset(head.name for step in self._steps for head in step.run.now.loops)
         for other in (x for x in unproved if not x.tables.isdisjoint(fields)):
-            if prop in self._over_budget:
+            if prop in self._over_budget:  # It may lack only a lemma that was never tried.
                 break
             spent = self._spent[prop]
             premise = replace(fact_of(other), is_given=True, waived=loops)

@@ -21,6 +21,7 @@ from ..results import ConcurrentSearch, Obstacle, Proof
 from ..smt import terms as t
 from ..smt.solver import Solver
 from ..symbolic import assumptions
+from ..symbolic.steps import Step
 from .confluence import Merges
 from .program_model import LOCAL, ProgramModel
 from .prover import Effort, Outcome, Outcomes, Prover
@@ -40,7 +41,7 @@ class _Level(NamedTuple):
 class Verdicts:
     """The proofs of one program. See `Prover.begin` for the `allowances`.
 
-    Unless it `lists_lemmas`, a proof says only that it exists, and no certificate can use it.
+    Unless it `minimizes`, a proof may list lemmas that it does not need.
     """
 
     def __init__(
@@ -49,16 +50,14 @@ class Verdicts:
         new_solver: NewSolver = Solver,
         effort: Effort = Effort.FULL,
         allowances: Mapping[Property, int] | None = None,
-        lists_lemmas: bool = True,
+        minimizes: bool = True,
     ) -> None:
         self._effort, self._allowances = effort, allowances or {}
-        self._lists_lemmas = lists_lemmas
+        self._minimizes = minimizes
         self._model = model
         self._tables = model.context.tables
         self._new_solver = new_solver
         self._levels: list[_Level] = []
-        self._not_confluent: set[str] = set()
-        """The cells that have a property which is not proved to survive concurrent writers."""
 
     @cached_property
     def _merges(self) -> Merges:
@@ -69,11 +68,13 @@ class Verdicts:
         groups: dict[str | None, list[Property]] = {}
         for claim in self._model.properties:
             levels = set(map(self._model.level_of, self._read_by(claim)))
-            if claim.gap is None and len(levels) <= 1 and LOCAL not in levels:
+            is_modelled = claim.gap is None and len(levels) <= 1 and LOCAL not in levels
+            writer = self._model.untranslated_writer(claim.tables) if is_modelled else None
+            if is_modelled and (writer is None or (claim in skipped and claim.is_foreign_key)):
                 groups.setdefault(next(iter(levels), None), []).append(claim)
             elif claim not in skipped:
-                yield Proof(claim.kind, claim.name, _why_unmodelled(claim))
-        self._not_confluent.update(x.cell.name for prop in skipped for x in self._read_by(prop))
+                obstacle = _untranslated(writer) if writer else _why_unmodelled(claim)
+                yield Proof(claim.kind, claim.name, obstacle)
         for name, properties in groups.items():
             goals = [prop for prop in properties if prop not in skipped]
             others = [prop for prop in properties if prop in skipped]
@@ -90,7 +91,7 @@ class Verdicts:
             yield from self._under_concurrent_writes(level)
 
     def _prover(self, lemmas: Lemmas) -> Prover:
-        return Prover(self._model.context, self._new_solver, lemmas, minimizes=self._lists_lemmas)
+        return Prover(self._model.context, self._new_solver, lemmas, minimizes=self._minimizes)
 
     def _merged_prover(self, names: Collection[str]) -> Prover:
         return self._prover(Lemmas(self._model.context, self._merged_duties, names))
@@ -136,14 +137,11 @@ class Verdicts:
 
     def _is_confluent(self, prop: Property, serial: Outcome) -> bool:
         """Return whether the same lemmas survive merges. Mere advice is not worth a search."""
-        names, cell = self._mergeable(prop), self._read_by(prop)[0].cell.name
-        if cell in self._not_confluent and not self._lists_lemmas:
-            return False  # A brief report only says whether all properties of a cell survive.
+        names = self._mergeable(prop)
+        if not names or any(step.is_over_budget for step in self._model.steps):
+            return False
         lemmas = [replace(x, is_rejected=False) for x in serial.used[1:] if x.tables <= names]
-        if names and self._merged_prover(names).holds(serial.used[:1] + lemmas):
-            return True
-        self._not_confluent.add(cell)
-        return False
+        return self._merged_prover(names).holds(serial.used[:1] + lemmas)
 
     def _read_by(self, one: Property) -> list[Table]:
         return [self._tables.by_name[name] for name in t.tables_of(one.holds, one.violation)]
@@ -160,8 +158,6 @@ class Verdicts:
             confluent=confluent,
             vacuous=vacuity(context, steps, prop, lambda x: by.holds([Fact(x)])) if is_own else "",
         )
-        if not self._lists_lemmas:
-            return proof
         printer = LemmaPrinter(self._tables.by_name)
         stored = (fact.term for fact in used if fact.rule is None and fact.scope == "states")
         lemmas = [(labelled(printer.lemma([term])), t.not_(term)) for term in stored]
@@ -189,6 +185,13 @@ class Verdicts:
             yield assumptions.WHOLE_TRANSACTIONS
         if is_weak and self._merges.counters.intersection(tables):
             yield assumptions.COUNTERS
+
+
+def _untranslated(writer: Step) -> Obstacle:
+    assert writer.body is not None
+    message = f"the budget of this run does not cover `{writer.name}`, which may change its data"
+    span = (writer.body.handler or writer.body.root).span
+    return Obstacle("limit", message, span, is_over_budget=True)
 
 
 def _why_unmodelled(claim: Property) -> Obstacle:

@@ -237,6 +237,8 @@ class Induction:
             if not (others and (goals := _goals(lemmas, query))):
                 continue
             try:
+                if not self._solver.budget.left:
+                    raise OutOfBudget
                 known += self._needed(query, goals, known, others)
             except FAILURES:  # The proof stands, with more premises than it needs.
                 known += others
@@ -269,7 +271,7 @@ class Induction:
         core = sorted(self._solver.core(), key=flags.index)
         for flag in core[::-1]:
             rest = [other for other in core if other != flag]
-            if rest and not self._is_satisfiable(query, broken, rest):
+            if rest and self._solver.budget.left and not self._is_satisfiable(query, broken, rest):
                 core = rest
         return core
 

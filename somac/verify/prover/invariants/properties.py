@@ -38,9 +38,10 @@ _TRANSITION = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 class Property:
     """A property. After `translate`, it holds for `KEY` if and only if `holds` does.
 
-    It `is_checked` if it is `enforced` so that no transaction can commit a violation. Proofs
-    use `violation`, which holds for some `KEY` if `holds` does not for all. A rule about changes
-    has the table that it watches in `change`, and a foreign key `is_reference`.
+    No transaction commits a violation of one that `has_check`, and it `is_checked` if programs may
+    rely on that, because it is `enforced`. Proofs use `violation`, which holds for some `KEY` if
+    `holds` does not for all. A rule about changes has the table that it watches in `change`, and a
+    foreign key `is_reference`.
     """
 
     kind: PropertyKind
@@ -56,10 +57,14 @@ class Property:
     violation: Term = t.FALSE
     tables: frozenset[str] = frozenset()  # that `violation` reads
     uses_id: bool = False
-    is_checked: bool = False
+    has_check: bool = False
     holds: Term = TRUE
     gap: Gap | None = None
     run: Execution = field(init=False)
+
+    @property
+    def is_checked(self) -> bool:
+        return self.enforced and self.has_check
 
     @property
     def is_foreign_key(self) -> bool:
@@ -79,10 +84,10 @@ class Property:
         except (Unmodelled, RecursionError) as error:
             self.gap = gap_of(error)
         self.tables = frozenset(t.tables_of(self.violation))
-        self.is_checked = self.covers_all_ids
+        self.has_check = self.covers_all_ids
         # The check sees one value of an unknown, but a lemma has to hold for all.
-        self.is_checked &= not any(t.has_role(term, "unknown") for term in t.subterms([self.holds]))
-        self.is_checked &= not any(context.tables.by_name[x].is_weak for x in self.run.tables_read)
+        self.has_check &= not any(t.has_role(term, "unknown") for term in t.subterms([self.holds]))
+        self.has_check &= not any(context.tables.by_name[x].is_weak for x in self.run.tables_read)
 
 
 def properties_of(context: Context, manifest: Manifest) -> list[Property]:
@@ -164,7 +169,7 @@ def _differs(table: Table, test: Term) -> Term:
 
 def _is_checked(context: Context, body: Body, rule: n.DataRule) -> bool:
     """Return whether the check at commit covers all ids, although scans skip some with `__`."""
-    if not (rule.enforced and is_checked(context.program, rule)):
+    if not is_checked(context.program, rule):
         return False
     reads = rule_reads(context.program, body.cell, rule).reads
     return all(read.rows == "key" for read in reads) or all(

@@ -10,6 +10,7 @@ from ....resolve.code.bodies import Body
 from ....resolve.code.callgraph import call_graph
 from ....resolve.code.effects import effects_of
 from ....resolve.code.jobs import job_calls
+from ..budget import EvaluationCount
 from .tables import RowTypes, Table, Tables
 
 
@@ -27,6 +28,7 @@ class Context:
         ]
         self.tables = Tables(program, (call.callee for call in self.jobs if call.callee))
         self.types = RowTypes(self.tables)
+        self.evaluations = EvaluationCount()
         self.unit_variants = [
             name for name, info in program.variants.items() if info.decl.shape == "unit"
         ]

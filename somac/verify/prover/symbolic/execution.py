@@ -4,6 +4,7 @@ All branches are followed at once. A write applies if `path` holds, and the tran
 `failed` does, so nothing needs to stop at a failure: whatever is computed after one is discarded.
 """
 
+import math
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -154,6 +155,7 @@ class Execution:
     """One step or rule in execution. `name` distinguishes its symbols from those of others.
 
     Nothing expires while an `instant` execution runs. `gaps` explains unknown symbols by name.
+    Evaluating more nodes than the `node_budget` raises OutOfBudget.
     Only liveness uses the validated `arguments`, what a node has `checked` of them, what `paths`
     guarantee, when they are `sendable`, and the `id_formats` that static types guarantee (see
     `input_checks.py` and `request_values.py`).
@@ -163,6 +165,7 @@ class Execution:
     types: RowTypes
     instant: bool = False
     is_job: bool = False
+    node_budget: float = math.inf
     now: Progress = field(default_factory=Progress)
     gaps: dict[str, Gap] = field(default_factory=dict)
     tables_read: dict[str, None] = field(default_factory=dict)

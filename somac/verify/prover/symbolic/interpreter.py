@@ -21,6 +21,7 @@ from ....resolve.stored.constant_values import param_default
 from ....resolve.web.error_statuses import rolls_back_on_error
 from ....typecheck import infer
 from ....typecheck.rules.entity_ids import ENTITY_BODIES
+from ..budget import OutOfBudget
 from ..limits import NODES_PER_STEP
 from ..memory_model import values as v
 from ..memory_model.context import Context
@@ -273,6 +274,9 @@ class Interpreter:
     def value(self, node: n.Node) -> Value:
         """Evaluate an expression, a statement or a block."""
         self._nodes += 1
+        self.context.evaluations.done += 1
+        if self._nodes > self.run.node_budget:
+            raise OutOfBudget
         if self._nodes > NODES_PER_STEP:
             raise Unmodelled(f"a step of more than {NODES_PER_STEP:,} operations", node)
         value = self._unconverted(node)

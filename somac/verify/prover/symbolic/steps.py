@@ -1,5 +1,6 @@
 """The steps of a program: everything that can change its state, as formulas."""
 
+import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
@@ -20,6 +21,8 @@ from ....resolve.code.bodies import Body, statement_bodies
 from ....resolve.code.jobs import JobCall, internal_handlers, is_outside
 from ....resolve.code.page_parts import adds_no_check
 from ....resolve.stored.backfills import backfills_of
+from ..budget import OutOfBudget
+from ..limits import STEP_SHARE
 from ..memory_model import values as v
 from ..memory_model.context import Context
 from ..memory_model.state import BEFORE
@@ -32,6 +35,7 @@ from .declared_types import argument, within_bounds
 from .execution import (
     Checkpoint,
     Execution,
+    Gap,
     Obligation,
     Progress,
     Unmodelled,
@@ -45,6 +49,7 @@ from .interpreter import Interpreter
 from .memory import status
 from .processes import on_other_process
 from .request_values import can_be_sent, fits_path
+from .step_selection import affordable_bodies
 from .times import SCALES
 
 _UNTYPED = frozenset({"request", "ws"})
@@ -57,7 +62,7 @@ class Step:
 
     `action` runs it, and returns its arguments. `is_call` tells whether clients can make it.
     It `fills` a table if it inserts a row from outside the program. Other processes have their own
-    copies of the `local` tables.
+    copies of the `local` tables. One that `is_over_budget` may write anything to its tables.
     """
 
     name: str
@@ -66,6 +71,7 @@ class Step:
     is_call: bool = False
     fills: Table | None = None
     local: tuple[str, ...] = ()
+    is_over_budget: bool = False
     run: Execution = field(init=False)
     args: list[Value] = field(init=False)
 
@@ -93,13 +99,28 @@ class Step:
         return (*own, *(on_other_process(commit, self.local) for commit in commits))
 
     def translate(self, context: Context, name: str) -> None:
+        count = context.evaluations
+        self.is_over_budget |= self.body is not None and count.done > count.limit
+        gap = None if self.is_over_budget else self._execute(context, name)
+        if self.is_over_budget or gap:
+            self.run, self.args = Execution(name, context.types), []
+            gap = gap or Gap("code beyond the budget of this run", None)
+            self.run.write_anything(context.may_write(_bodies(self)), gap)
+
+    def _execute(self, context: Context, name: str) -> Gap | None:
+        """Run the action, and return the construct that has prevented that, if any."""
         code = _interpreter(context, self.body, name)
-        self.run, self.args = code.run, []
+        if self.body is not None:
+            code.run.node_budget = context.evaluations.limit * STEP_SHARE
+        self.run = code.run
         try:
             self.args = self.action(code)
+        except OutOfBudget:
+            self.is_over_budget = True
         except (Unmodelled, RecursionError) as error:
-            self.run = Execution(name, context.types)
-            self.run.write_anything(context.may_write(_bodies(self)), gap_of(error))
+            return gap_of(error)
+        code.run.node_budget = math.inf
+        return None
 
 
 def _interpreter(context: Context, body: Body | None, name: str) -> Interpreter:
@@ -120,13 +141,18 @@ def is_query(context: Context, step: Step) -> bool:
     return step.is_call and not context.may_write(_bodies(step))
 
 
-def translate_steps(context: Context, read: Callable[[], None]) -> list[Step]:
+def translate_steps(
+    context: Context, read: Callable[[], None], skipped: Collection[str] = ()
+) -> list[Step]:
     """Return the steps of a program, its first start first, and infer the types of its tables.
 
     `read` accesses the further fields whose types are needed. Its last call sees the final ones.
+    If the budget does not cover all steps, those that only `skipped` rules need are left out.
     """
     steps = [*_environment(context), *transactions_of(context), *job_steps(context)]
     steps = [step for step in steps if not is_query(context, step)]
+    if context.evaluations.limit < math.inf:
+        _leave_out_costly(context, steps, skipped)
     written = context.written_slots(context.graph.bodies)
     migrated = {
         one.target
@@ -162,6 +188,12 @@ def translate_steps(context: Context, read: Callable[[], None]) -> list[Step]:
     for step in steps[2:]:  # The first start and the restart are those of all processes.
         step.local = local
     return steps
+
+
+def _leave_out_costly(context: Context, steps: list[Step], skipped: Collection[str]) -> None:
+    affordable = affordable_bodies(context, [step.body for step in steps if step.body], skipped)
+    for step in steps:
+        step.is_over_budget = step.body is not None and id(step.body.root) not in affordable
 
 
 def translate_some_steps(context: Context, is_wanted: Callable[[Step], bool]) -> list[Step]:
