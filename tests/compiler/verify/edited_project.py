@@ -36,9 +36,9 @@ cell Shop {
     rule "short" for word in words { len(word) <= 2 }
     rule "lower case" for plan in chosen { lowercase(plan) == plan }
     rule "small" for n in visits { n <= 2 }
-    policy "own ban" [read] for (user, ban) in bans { user == caller.user }
+    policy "own ban" [read, proved] for (user, ban) in bans { user == caller.user }
     policy "admins ban" [write] for ban in bans { contains(caller.roles, "admin") }
-    policy "anybody pays" [any_caller] for cents in paid { true }
+    policy "anybody pays" [any_caller, proved] for cents in paid { true }
 
     on ban(user: String) [POST "/bans", role(admin)] { bans.set(user, true) }
     on pay(id: String, payment: Payment, req: Request) [POST "/orders/{id}", user] {

@@ -170,7 +170,7 @@ def test_open_rules_are_neither_attempted_nor_searched_again_when_other_proofs_s
 ):
     attempted, alone = set(), Prover._alone
     monkeypatch.setattr(Prover, "_alone", lambda *x: attempted.add(x[1].name) or alone(*x))
-    monkeypatch.setattr(EditedModel, "preserves_invariant", lambda *_: False)
+    monkeypatch.setattr(EditedModel, "preserves_types", lambda *_: False)
     project.write("writer")
     run = project.verify()
     assert (run.verdicts, run.has_reused) == (VERDICTS, False)
@@ -192,6 +192,8 @@ def test_a_damaged_record_gives_a_cold_run(project):
     stored = json.loads(project.stored)
     [record] = (value for key, value in stored.items() if key.startswith("the results of"))
     record[2] = record[2][:-40]
+    for *_, proofs in stored["the proofs of earlier runs"]:
+        proofs |= {name: text[:-40] for name, text in proofs.items()}
     project.stored = json.dumps(stored)
     run = project.verify()
     assert (run.verdicts, run.has_reused) == (VERDICTS, False)
@@ -207,7 +209,7 @@ def test_the_cache_can_name_only_plain_data(value):
 def test_packed_values_keep_their_types_and_what_they_share():
     term = terms.number(Fraction(1, 3))
     fact = Fact(term, waived=frozenset({"loop"}))
-    plain = [None, True, 1, 1.0, "a", ..., Decimal("1.50"), {(1, "a"): {2}}, Obstacle("limit", "x")]
+    plain = [None, True, 1, 1.0, "a", Decimal("1.50"), {(1, "a"): {2}}, Obstacle("limit", "x")]
     values, first, second = Unpacker({}, [])(pack((plain, fact, fact)))
     assert repr(values) == repr(plain)
     assert first is second

@@ -371,7 +371,8 @@ def verify(tmp_path, monkeypatch, capsys, policy_faults_run):
 
     def run(body, more=""):
         write(tmp_path, {"it": body}, more)
-        return invoke(["verify", "--json", "main.cell"]), json.loads(capsys.readouterr().out)
+        code = invoke(["verify", "--thorough", "--json", "main.cell"])
+        return code, json.loads(capsys.readouterr().out)
 
     return run
 
