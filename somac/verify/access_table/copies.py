@@ -17,12 +17,13 @@ from ...flow.trace import Sink, Trace, all_hold
 from ...flow.typed_values import any_request
 from ...flow.values import Origin, Row, Value
 from ...frontend.declarations.foreign_keys import KEY, VALUE, fields_of, foreign_keys
+from ...frontend.declarations.policies import READ
 from ...frontend.declarations.tenant_slots import has_members_policy, tenant_path
 from ...frontend.program import Program
 from ...resolve.access.policies import restricting
 from ...resolve.access.tenants import tenant_of
 from .operations import evaluator_of
-from .slots import any_row, policy_conditions, with_consequences
+from .slots import policy_conditions, slot_policies, with_consequences
 from .writes import is_same_row
 
 
@@ -87,11 +88,15 @@ class CopyFinder:
 
     def _spans_tenants(self, row: Row, confined: set[Row]) -> bool:
         """Return whether a row of a tenant comes from a listing that may have those of all."""
-        is_tenant = self._tenant is not None and row.slot is self._tenant.slot
-        if row in confined or is_tenant or not tenant_path(row.slot):
-            return False
-        sources = (x.row for x in row.key.shows if x.row and x.row is not row)
-        return row.key.operator == "key" or any(self._spans_tenants(x, confined) for x in sources)
+        rows = [row]  # and those from which its key is computed
+        for source in rows:  # grows during iteration
+            is_tenant = self._tenant is not None and source.slot is self._tenant.slot
+            if source in confined or is_tenant or not tenant_path(source.slot):
+                continue
+            if source.key.operator == "key":
+                return True
+            rows += {x.row for x in source.key.shows if x.row}.difference(rows)
+        return False
 
     def _exposes(self, sink: Sink, source: Row, name: str, is_key: bool, in_tenant: bool) -> bool:
         if any(is_same_row(source, x) or source.value is x.value for x in sink.rows):
@@ -125,12 +130,9 @@ class CopyFinder:
     def _deciding_parts(self, sink: Sink) -> Iterator[Value]:
         """Yield the parts of a sink's rows on which their read policies depend."""
         for row in sink.rows:
-            sample, policies = (
-                any_row(self._program, row.slot),
-                restricting(self._program, row.slot),
-            )
-            conditions = policy_conditions(self._program, sample, policies)
-            paths = {x.field for test in conditions for x in test.uses if x.row is sample}
+            policies = slot_policies(self._program)[id(row.slot)]
+            origins = (*test.uses for test in policies.conditions(READ))
+            paths = {origin.field for origin in origins if origin.row is policies.row}
             yield from (v.apply(row.name, _part_at(row, path)) for path in sorted(paths))
 
 

@@ -16,9 +16,8 @@ from ...frontend.declarations.foreign_keys import KEY, VALUE
 from ...frontend.declarations.tenant_slots import tenant_path
 from ...frontend.program import Program
 from ...resolve.access.entry_names import slot_names
-from ...resolve.access.policies import restricting
 from .operations import STATE, is_read
-from .slots import USER, any_row, policy_conditions
+from .slots import USER, slot_policies
 from .table import PART, Input
 from .writes import Write, stored_fields
 
@@ -38,12 +37,11 @@ class Inputs:
         """The fields that a policy tests in a new row."""
 
     def add_policies(self, name: str, slot: n.Slot) -> None:
-        row = any_row(self._program, slot)
-        for policy in restricting(self._program, slot, writes=True):
-            conditions = list(policy_conditions(self._program, row, [policy]))
+        policies = slot_policies(self._program)[id(slot)]
+        for policy, conditions in policies.evaluated:
             self.add(conditions, f"the policies of `{name}`")
             if "insert" in policy.operations:
-                own = (path for x, path in fields_read(conditions) if x is row)
+                own = (path for x, path in fields_read(conditions) if x is policies.row)
                 self.checked.update(f"{name}{PART}{path}" for path in own)
 
     def add(self, tests: list[Value], reader: str) -> None:

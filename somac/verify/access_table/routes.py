@@ -34,7 +34,7 @@ from .inputs import Inputs, fields_read, path_remark
 from .normal_form import clauses
 from .operations import evaluator_of
 from .route_lines import RouteLines, indented
-from .slots import USER, constant_texts, tests_caller
+from .slots import USER, constant_texts, slot_policies
 from .table import PART, Entry, Reason, Use, clause_fingerprint, fingerprint
 from .twins import NEEDS_USER, UseFinder
 from .writes import DEFAULT, Operation, Write, is_new, writes_in
@@ -436,12 +436,12 @@ class RouteRecorder:
 
 def _guarding_slots(program: Program, trace: Trace) -> set[int]:
     """Return the ids of the slots that only some users can read, if all may use something else."""
-    slots = {id(x.slot): x.slot for x in trace.steps if x.slot and not x.as_system}
+    policies = slot_policies(program)
     uses = {(id(x.slot), x.operations) for x in trace.steps if x.slot and not x.as_system}
     is_open = any(step.kind is Kind.STREAM for step in trace.steps)  # It may have public events.
-    if not is_open and all(tests_caller(program, slots[key], some) for key, some in uses):
+    if not is_open and all(policies[key].tests_caller(some) for key, some in uses):
         return set()
-    return {key for key, slot in slots.items() if tests_caller(program, slot, [READ])}
+    return {key for key, _ in uses if policies[key].tests_caller([READ])}
 
 
 def _argument_labels(program: Program, handler: n.Handler) -> dict[str, str]:

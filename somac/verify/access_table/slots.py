@@ -47,21 +47,37 @@ def policy_conditions(
         yield v.TRUE if policy.is_public else _IS_USER
 
 
+class SlotPolicies:
+    """The conditions of the policies that restrict a slot, about any `row` of it."""
+
+    def __init__(self, program: Program, slot: n.Slot, keeps_order: bool = False) -> None:
+        self.row = any_row(program, slot)
+        self.evaluated = [
+            (policy, list(policy_conditions(program, self.row, [policy], keeps_order)))
+            for policy in restricting(program, slot, writes=True)
+        ]
+
+    def of(self, operation: str) -> list[RowPolicy]:
+        return [policy for policy, _ in self.evaluated if operation in policy.operations]
+
+    def conditions(self, operation: str) -> list[Value]:
+        return [*tests for policy, tests in self.evaluated if operation in policy.operations]
+
+    def tests_caller(self, operations: Iterable[str]) -> bool:
+        """Return whether the policies of some operations admit only certain users."""
+        return any(v.CALLER in test.uses for x in operations for test in self.conditions(x))
+
+
+@per_program
+def slot_policies(program: Program) -> dict[int, SlotPolicies]:
+    """Return the policies of all slots, by the ids of the slots."""
+    slots = (*slots_of(cell).values() for cell in program.all_cells)
+    return {id(slot): SlotPolicies(program, slot) for slot in slots}
+
+
 def condition_fingerprints(program: Program, slot: n.Slot, keeps_order: bool = True) -> list[str]:
-    row, fingerprints = any_row(program, slot), []
-    for operation in OPERATIONS:
-        policies = (x for x in restricting(program, slot, writes=True) if operation in x.operations)
-        conditions = policy_conditions(program, row, policies, keeps_order)
-        fingerprints.append(fingerprint(v.junction("&&", conditions)))
-    return fingerprints
-
-
-def tests_caller(program: Program, slot: n.Slot, operations: Iterable[str]) -> bool:
-    """Return whether the policies of some operations admit only certain users."""
-    policies = restricting(program, slot, writes=True)
-    applying = (policy for policy in policies if not {*policy.operations}.isdisjoint(operations))
-    conditions = policy_conditions(program, any_row(program, slot), applying)
-    return any(v.CALLER in condition.uses for condition in conditions)
+    policies = SlotPolicies(program, slot, keeps_order)
+    return [fingerprint(v.junction("&&", policies.conditions(x))) for x in OPERATIONS]
 
 
 def named_slots(program: Program) -> dict[str, tuple[n.Cell, n.Slot]]:
@@ -99,10 +115,9 @@ def slot_entry(program: Program, cell: n.Cell, slot: n.Slot) -> Entry:
 
 def _is_private(program: Program, slot: n.Slot, operation: str) -> bool:
     """Return whether an operation is only for the members of a row's tenant, or for its user."""
-    policies = [x for x in restricting(program, slot, writes=True) if operation in x.operations]
-    conditions = policy_conditions(program, any_row(program, slot), policies)
-    tests = [*v.parts_of("&&", condition) for condition in conditions]
-    return any(policy.node.of_tenant for policy in policies) or any(
+    policies = slot_policies(program)[id(slot)]
+    tests = [*v.parts_of("&&", condition) for condition in policies.conditions(operation)]
+    return any(policy.node.of_tenant for policy in policies.of(operation)) or any(
         test.digest == FALSE.digest
         or (test.operator == "==" and USER.digest in (x.digest for x in test.operands))
         for test in tests

@@ -19,7 +19,7 @@ from ...frontend.program import Program
 from ...resolve.access.policies import restricting
 from .normal_form import FALSE, Clause, clauses
 from .operations import is_read
-from .slots import any_row, policy_conditions, with_consequences
+from .slots import slot_policies, with_consequences
 from .subjects import Subjects
 from .table import PART, Use, clause_fingerprint, fingerprint, is_implied
 from .writes import Operation, Write, stored_fields, with_defaults
@@ -111,13 +111,12 @@ class UseFinder:
     def _of_policies(self, slot: n.Slot, operation: str) -> list[str]:
         """Return the guards that the policies make in any route."""
         if (key := (id(slot), operation)) not in self._by_policies:
-            policies = restricting(self._program, slot, writes=True)
-            policies = [x for x in policies if operation in x.operations]
-            tests = policy_conditions(self._program, any_row(self._program, slot), policies)
+            policies = slot_policies(self._program)[id(slot)]
+            tests = policies.conditions(operation)
             failures = (v.negation(x) for test in tests for x in with_consequences(test))
             ways = (*clauses(x) for x in failures if x.digest != FALSE.digest)
             self._by_policies[key] = [self._fingerprint(way) for way in ways]
-            if not all(policy.is_public for policy in policies):
+            if not all(policy.is_public for policy in policies.of(operation)):
                 self._by_policies[key].append(NEEDS_USER)
         return self._by_policies[key]
 
