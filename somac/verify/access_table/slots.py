@@ -8,6 +8,7 @@ from ...flow.typed_values import any_request, row_of
 from ...flow.values import UNIT, Origin, Row, Value
 from ...flow.wording import IDENTIFIER, declaration, one_line
 from ...frontend import nodes as n
+from ...frontend.declarations.absent_callers import written_name
 from ...frontend.declarations.foreign_keys import CASCADE, KEY, ForeignKey, foreign_keys
 from ...frontend.declarations.policies import READ, WRITES
 from ...frontend.program import Program, handlers_of, per_program, sections, slots_of
@@ -193,8 +194,9 @@ def helper_sources(program: Program) -> dict[str, str]:
     sources: dict[str, str] = {}
     users = []
     for body in effects_of(program).graph.reachable(roots):
-        if written := handlers_of(cells.get(body.cell.name, body.cell)).get(body.name):
-            sources[f"{body.cell.name}.{body.name}"] = declaration(written, written.body)
+        name = written_name(body.name)
+        if written := handlers_of(cells.get(body.cell.name, body.cell)).get(name):
+            sources[f"{body.cell.name}.{name}"] = declaration(written, written.body)
         users.append((body.cell.name, body.handler.span.text if body.handler else ""))
     constants = [("", constant) for module in program.modules for constant in module.consts]
     constants += ((name, x) for name, cell in cells.items() for x in sections(cell, n.Const))
