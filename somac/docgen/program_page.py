@@ -13,7 +13,7 @@ from ..frontend.syntax.comments import comment_above
 from ..frontend.syntax.printer import expr_text, signature_text, type_text
 from ..resolve.annotations.routes import unrouted_handlers
 from ..resolve.code.effects import describe_effects
-from ..verify.access_table.table import Table
+from ..verify.access_table.table import Entry, Table, without_remark
 from ..verify.access_table.table_file import recorded_routes
 from ..workflows.control_flow import steps_in
 from ..workflows.sequential import without_generated_code
@@ -51,10 +51,17 @@ def _access(table: Table) -> Iterator[str]:
     yield _listing(f"// {name}\n{entry.text}" for name, entry in table.slots.items())
     if routes := recorded_routes(table):
         yield "These routes have guards of their own, bypass the policies or copy protected values:"
-        yield _listing(f"// {name}\n{entry.text}" for name, entry in routes.items())
+        yield _listing(_route(name, entry) for name, entry in routes.items())
     if table.shared:
         yield "They call these helpers:"
         yield _listing(f"// {name}\n{text}" for name, text in table.shared.items())
+
+
+def _route(name: str, entry: Entry) -> str:
+    """Return the lines of a route under its paths and its access rule."""
+    if not entry.heading:
+        return f"// {name}\n{entry.text}"
+    return f"// {name}: {entry.heading}\n{without_remark(entry.text)}".rstrip()
 
 
 def _listing(parts: Iterable[str]) -> str:

@@ -121,6 +121,8 @@ class Trace:
     commits: int = 0
     words: dict[str, str] = field(default_factory=dict)
     """The source of the tests so far, by their digests."""
+    tested_in: dict[str, tuple[HelperCall, ...]] = field(default_factory=dict)
+    """The `calls` in which each test of the caller was first made, by its digest."""
     tests: list[Value] = field(default_factory=list)
     """The conditions of all branches so far."""
     filters: list[Value] = field(default_factory=list)
@@ -142,6 +144,11 @@ class Trace:
         if test.operator in ("&&", "||"):
             return f" {test.operator} ".join(map(self.text_of, test.operands))
         return "…"
+
+    def note_test(self, test: Value) -> None:
+        if v.CALLER in test.uses:
+            for value in (test, v.negation(test)):
+                self.tested_in.setdefault(value.digest, self.calls)
 
     def add(self, step: Step) -> None:
         step = step._replace(path=self.path, calls=self.calls, as_system=self.as_system)

@@ -12,6 +12,7 @@ WIDTH = 96
 _LONGEST_ARGUMENT = 32
 _TOKEN = re.compile(r'"""[\s\S]*?"""|"(?:\\.|[^"\\])*"|//.*|\s+|\.\.\.|\.?\w+|&&|\|\||.')
 _OPENING, _CLOSING = ("(", "[", "{"), (")", "]", "}")
+_TITLE = re.compile(r'(?m)^policy +"(?:\\.|[^"\\])*"')
 _SIMPLE = re.compile(r'[\w.?\[\]"]+(\(.*\))?')
 
 
@@ -52,19 +53,37 @@ def negated(text: str) -> str:
     return f"!({text})" if text else ""
 
 
+def is_disjunction(text: str) -> bool:
+    """Return whether a condition has a `||` outside its brackets."""
+    return any(operand.startswith("||") for operand in _operands(text))
+
+
 def shortened(text: str) -> str:
     return shorten(text, WIDTH, placeholder=" …")
 
 
 def declaration(node: n.Node, body: n.Block | None = None) -> str:
-    """Return the source of a declaration. Each operand of a lone condition gets its own line."""
+    """Return the source of a declaration, without the title of a policy, in few lines."""
     source, start = node.span.source.text, node.span.start
-    column = start - source.rfind("\n", 0, start) - 1
     match body:
-        case n.Block((n.ExprStmt(n.Binary("&&" | "||") as test),)) if "{" not in test.span.text:
-            head = " ".join(source[start : body.span.start].split())
-            return "\n    ".join([f"{head} {{", *_operands(body.span.text[1:-1])]) + "\n}"
-    return dedent(" " * column + node.span.text)
+        case n.Block((n.ExprStmt(test),)) if "{" not in test.span.text:
+            head = without_titles(" ".join(_operands(source[start : body.span.start])))
+            first, *others = _operands(body.span.text[1:-1])
+            lines = [f"{head} {{ {first}"]
+            for operand in others:
+                if len(f"{lines[-1]} {operand} }}") > WIDTH:
+                    lines.append(f"    {operand}")
+                else:
+                    lines[-1] += f" {operand}"
+            if all(len(operand) <= WIDTH for operand in (first, *others)):
+                return "\n".join(lines) + " }"
+    column = start - source.rfind("\n", 0, start) - 1
+    text = without_titles(dedent(" " * column + node.span.text))
+    return re.sub(r"(\n[^/\n]*)\n}\Z", r"\1 }", text)  # unless that line may have a comment
+
+
+def without_titles(source: str) -> str:
+    return _TITLE.sub("policy", source)
 
 
 def _operands(condition: str) -> Iterator[str]:

@@ -4,6 +4,7 @@ from difflib import unified_diff
 from enum import Enum
 from typing import NamedTuple
 
+from ...flow.wording import without_titles
 from ...frontend.source import Span
 
 Details = tuple[tuple[str, str], ...]
@@ -57,6 +58,17 @@ def listed(label: str, texts: list[str]) -> Details:
     if len(texts) > LISTED_MAX:
         texts = [*texts[: LISTED_MAX - 1], f"{len(texts) - LISTED_MAX + 1} more"]
     return tuple((label, text) for text in texts)
+
+
+def difference_in_words(old: str, new: str) -> Details:
+    """Return the lines of two texts that the other one lacks in any layout, such as a format's."""
+    others = {"was": words_of(new), "now": words_of(old)}
+    return tuple(x for x in difference(old, new) if words_of(x[1]) not in others[x[0]])
+
+
+def words_of(source: str) -> str:
+    """Return source code without its layout and the titles of its policies."""
+    return "".join(without_titles(source).split())
 
 
 def difference(old: str, new: str) -> Details:

@@ -14,10 +14,18 @@ from ...resolve.access.policies import policies_of
 from ...resolve.code.effects import effects_of
 from ...typecheck import infer
 from ...workflows.sequential import without_generated_code
-from .changes import Change, Details, Kind, difference, once_per_cause
+from .changes import (
+    Change,
+    Details,
+    Kind,
+    difference,
+    difference_in_words,
+    once_per_cause,
+    words_of,
+)
 from .earlier_version import likely_renames, with_earlier_names, with_recorded_policies
 from .recording import table_of
-from .route_comparison import changes_since_format_2, route_changes
+from .route_comparison import changes_since_format_2, route_changes, since_format_3
 from .slots import OPERATIONS, condition_fingerprints, named_slots
 from .table import FORMAT, PART, Entry, Table
 lazy from ..prover.access.widening import Outcome, PolicyComparison, Verdict
@@ -28,7 +36,7 @@ def changes_since(
 ) -> list[Change]:
     """Return the differences between a recorded table and the `current` one of a program."""
     changes = list(_Comparison(recorded, current, program, manifest).changes())
-    may_be_renamed = _undecided(changes) and recorded.format == FORMAT
+    may_be_renamed = _undecided(changes) and recorded.format > 2
     renames = likely_renames(program, recorded, current) if may_be_renamed else {}
     if renames and (earlier := with_earlier_names(program, renames)):
         others = list(
@@ -66,9 +74,10 @@ class _Comparison:
                 yield Change(Kind.NARROWER, f"the new slot `{name}` is private, but not recorded")
         for name in gone:
             yield Change(Kind.NARROWER, f"the slot `{name}` is gone")
-        if self._recorded.format == FORMAT:
+        if self._recorded.format > 2:
             yield from self._of_inputs()
-            yield from route_changes(self._recorded, self._current)
+            changes = route_changes(self._recorded, self._current)
+            yield from changes if self._recorded.format == FORMAT else since_format_3(changes)
         else:
             yield from changes_since_format_2(self._recorded, self._current)
 
@@ -176,23 +185,22 @@ class _Comparison:
 
     def _location(self, name: str, operation: str) -> Span:
         """Return the policy of an operation that the record lacks, or else its last one."""
-        slot, recorded = (
-            named_slots(self._program)[name][1],
-            _words(self._recorded.slots[name].text),
-        )
+        slot = named_slots(self._program)[name][1]
+        recorded = words_of(self._recorded.slots[name].text)
         own = (
             x for x in policies_of(self._program) if x.slot is slot and operation in x.operations
         )
         spans = [slot.span, *(policy.node.span for policy in own)]
         written = (span for span in spans[1:] if span.text.startswith("policy"))
-        return next((span for span in written if _words(span.text) not in recorded), spans[-1])
+        return next((span for span in written if words_of(span.text) not in recorded), spans[-1])
 
     def _edits(self, name: str) -> Details:
         """Return the changed lines of a slot's policies, or else of the helpers and the tenant."""
         tables = self._recorded, self._current
         own = (x.slots[name].text for x in tables)
         shared = ("\n".join([*x.helpers.values(), *_tenant_lines(x)]) for x in tables)
-        return difference(*own) or difference(*shared)
+        edits = difference if self._recorded.format == FORMAT else difference_in_words
+        return edits(*own) or edits(*shared)
 
 
 def _has_type_error(program: Program, slot: n.Slot) -> bool:
@@ -207,7 +215,3 @@ def _tenant_lines(table: Table) -> Iterator[str]:
     for entry in table.slots.values():
         _, keyword, rest = f"\n{entry.text}".partition("\ntenant ")
         yield keyword + rest.partition("\npolicy ")[0]
-
-
-def _words(text: str) -> str:
-    return "".join(text.split())

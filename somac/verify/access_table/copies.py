@@ -7,7 +7,7 @@ A value counts if it is read from a slot with a read policy, or also stored in o
 no wider if each condition for reading the source follows from one for reading the target. The rows
 that a call looks up, or selects by a tenant or a parent, count as those of the target's tenant.
 
-A copy has a direction: if `activity` has the stricter policy, its sentence is not copied to `notes`.
+A copy has a direction: with a stricter policy, `activity` is still not the source of `notes`.
 """
 
 from collections.abc import Iterator

@@ -26,7 +26,7 @@ from ...resolve.annotations.claims import CLAIMS
 from ...resolve.code.effects import effects_of
 from ..model_checker.machines.state_graph import state_names
 from .operations import evaluator_of
-from .table import Entry, fingerprint
+from .table import REMARK, Entry, fingerprint
 
 _UNRECORDED_KEYS = ("secret", "client_secret", "redirect_uri")
 """The keys of an identity provider that do not decide who a caller is."""
@@ -62,7 +62,7 @@ def _machine(program: Program, cell: n.Cell, machine: n.Machine) -> Entry:
         for edge in ways:
             guard = f" if {one_line(edge.guard, {})}" if edge.guard else ""
             lines.append(f"{edge.source} -> {target}{guard}")
-    entry.text = "\n".join(lines)
+    entry.text = REMARK + "\n".join(lines)
     return entry
 
 
@@ -96,7 +96,7 @@ def _authentication(program: Program, manifest: Manifest) -> Entry:
         text = "\n".join([f"the provider {name}", *_settings(settings)])
         entry.allow(fingerprint(v.apply(text)), f"the provider {name}", start)
         lines.append(text)
-    entry.text = "\n".join(["who can be a caller", *lines])
+    entry.text = "\n".join([f"{REMARK}who can be a caller", *lines])
     entry.is_recorded = bool(lines)
     return entry
 

@@ -6,6 +6,7 @@ Only the parts that a comparison needs are put back: the policies, or the names.
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from itertools import count
 from pathlib import Path
 
 from ...flow.wording import IDENTIFIER
@@ -20,11 +21,12 @@ from ...load import load_text
 from ...resolve.annotations.claims import CLAIMS
 from ..model_checker.machines.state_graph import state_names
 from .slots import named_slots, written_cells
-from .table import Table
+from .table import FORMAT, Table
 from .table_file import recorded_routes
 
 _NAME = re.compile(rf'(?m)^use .*|\brole\([^)]*\)|"\w+"|{IDENTIFIER.pattern}')
 """A name, or else an import, a role or a word in quotes, which a rename leaves as it is."""
+_UNTITLED = re.compile(r"(?m)^policy +(?=\[|for )")
 _NOT_CODE = re.compile(r'"(?:\\.|[^"\\\n])*"|//.*')
 
 
@@ -42,11 +44,16 @@ def _reloaded(program: Program, texts: Mapping[Source, str]) -> Program | None:
 def with_recorded_policies(program: Program, recorded: Table) -> Program | None:
     """Return the program with the policies, the tenant and their helpers from a table."""
     cells, slots = written_cells(program), named_slots(program)
+    numbers = count()  # The policies of a cell need different titles.
     added: dict[str, list[str]] = {}
     edits: list[tuple[Span, str]] = []
+
+    def titled(_: re.Match[str]) -> str:
+        return f'policy "{next(numbers)}" '
+
     for name, entry in recorded.slots.items():
         if name in slots and (cell := cells.get(slots[name][0].name)):
-            added.setdefault(cell.name, []).append(entry.text)
+            added.setdefault(cell.name, []).append(_UNTITLED.sub(titled, entry.text))
             if slot := slots_of(cell).get(slots[name][1].name):
                 edits.append((slot.span, _with_tenant(slot, entry.tenant)))
     for name, text in recorded.helpers.items():
@@ -79,24 +86,26 @@ def _with_tenant(slot: n.Slot, annotation: str) -> str:
 
 def likely_renames(program: Program, recorded: Table, current: Table) -> dict[str, str]:
     """Return the earlier name of each declaration that seems to have taken another's place."""
-    before, after = map(_names_in, (recorded, current))
+    # The routes of an earlier format have other lines, whose words cannot be counted off.
+    before, after = (_names_in(x, recorded.format == FORMAT) for x in (recorded, current))
     groups, lost, renames = list(_name_groups(program)), before - after, {}
-    for new, count in sorted((after - before).items(), key=lambda word: word[0] in before):
+    for new, uses in sorted((after - before).items(), key=lambda word: word[0] in before):
         # If both names are declared side by side, the code has switched from one to the other.
         rivals = {*group for group in groups if new in group}
-        olds = [old for old in lost if lost[old] == count and old not in rivals]
+        olds = [old for old in lost if lost[old] == uses and old not in rivals]
         if rivals and olds:
             renames[new] = olds[0]
             del lost[olds[0]]
     return renames
 
 
-def _names_in(table: Table) -> Counter[str]:
+def _names_in(table: Table, with_routes: bool) -> Counter[str]:
     """Count the words of a table's code, without those of strings, remarks and route headings."""
-    texts = [*table.slots, *table.helpers, *table.helpers.values(), *table.shared.values()]
+    texts = [*table.slots, *table.helpers, *table.helpers.values()]
     texts += (f"{name} {found.text}" for name, found in table.inputs.items())
     texts += (f"{entry.tenant}\n{entry.text}" for entry in table.slots.values())
-    texts += (entry.text.partition("\n")[2] for entry in recorded_routes(table).values())
+    if with_routes:
+        texts += (*table.shared.values(), *(x.text for x in recorded_routes(table).values()))
     return Counter(IDENTIFIER.findall(_NOT_CODE.sub("", "\n".join(texts))))
 
 

@@ -79,7 +79,7 @@ def guarded_fields(trace: Trace, result: Value, lines: RouteLines) -> Iterator[V
             continue
         whole = {slot for slot in ways if parts.issuperset((slot, x) for x in ways[slot])}
         names = (slot if slot in whole else f"{slot}.{name}" for slot, name in parts)
-        lines.add_fields((Condition(v.TRUE, text),), "return", names)
+        lines.add((Condition(v.TRUE, text),), "return", names)
 
 
 def decisions(trace: Trace, result: Value, lines: RouteLines) -> Iterator[Value]:
@@ -92,7 +92,8 @@ def decisions(trace: Trace, result: Value, lines: RouteLines) -> Iterator[Value]
         if step.kind in (Kind.WRITE, Kind.OUTPUT) and not step.as_system:
             values += (step.value, all_hold(step.path))
     made = {x for value in values for x in value.uses if isinstance(x, Decision)}
-    for text in sorted({trace.text_of(test) for decision in made for test in decision.guards}):
-        if IDENTIFIER.search(text) and not lines.has_test(text):
-            lines.add((), shortened(f"depends on {text}"))
+    tests = {*decision.guards for decision in made}
+    for test in sorted(tests, key=lambda test: (trace.text_of(test), test.digest)):
+        if IDENTIFIER.search(text := trace.text_of(test)) and not lines.has_test(text):
+            lines.add((), "depends on", [shortened(text)], trace.tested_in.get(test.digest, ()))
     return (v.apply(decision.field) for decision in made)

@@ -18,7 +18,7 @@ from ...frontend.program import Program
 from ...resolve.access.entry_names import slot_names
 from .operations import STATE, is_read
 from .slots import USER, slot_policies
-from .table import PART, Input
+from .table import DURABLE, PART, Input
 from .writes import Write, stored_fields
 
 _LIFETIME = ("capacity", "ephemeral", "evict", "local", "ttl")
@@ -90,7 +90,7 @@ def _is_looked_up(row: Row) -> bool:
 
 def _lifetime(slot: n.Slot) -> str:
     limits = sorted(property_text(part) for part in slot.properties if part.name in _LIFETIME)
-    return ", ".join(limits) or "durable"
+    return ", ".join(limits) or DURABLE
 
 
 def _parts(values: Iterable[Value]) -> Iterator[Value]:

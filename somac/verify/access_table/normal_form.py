@@ -122,6 +122,7 @@ class NormalEvaluator(Evaluator):
     ) -> Value:
         test = _without_or(condition.value)
         self._trace.tests.append(test)
+        self._trace.note_test(test)
         return super()._branch(condition._replace(value=test), then, otherwise)
 
     def _return(self, value: Value) -> Value:

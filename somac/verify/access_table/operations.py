@@ -195,6 +195,7 @@ class Operations:
             if results[0].digest == v.TRUE.digest:
                 return args[0]
         for test in (x for x in v.parts_of("&&", results[0]) if v.CALLER in x.uses):
+            trace.note_test(test)
             args[0] = v.decided(v.guarded(args[0], test), test, v.digest_of(node.name, test.digest))
         if node.name == args[0].operator == "filter":
             *unfiltered, earlier = args[0].operands  # Two filters in a row are one.

@@ -10,7 +10,7 @@ from ...workflows.sequential import without_generated_code
 from .copies import CopyFinder
 from .declarations import declaration_entries
 from .inputs import Inputs, path_tests
-from .route_lines import Lines, RouteLines, indented
+from .route_lines import Lines, RouteLines, indented, merge
 from .routes import ProgramFacts, RouteRecorder, RouteTrace, entry_points
 from .slots import helper_sources, named_slots, slot_entry
 from .table import PART, Entry, Table, Use
@@ -100,9 +100,9 @@ def _shared_lines(routes: dict[str, RouteLines]) -> dict[str, str]:
     merged: dict[str, Lines] = {}
     for route in routes.values():
         for name, lines in route.shared.items():
-            merged.setdefault(name, {}).update(lines)
+            merge(merged.setdefault(name, {}), lines)
     return {
         name: "\n".join(indented(lines))
         for name, lines in sorted(merged.items())
-        if not (name in routes and lines.keys() <= routes[name].own.keys())
+        if not (name in routes and {*indented(lines)} <= {*indented(routes[name].own)})
     }

@@ -1,14 +1,15 @@
 """Compares the routes of a program with their recorded entries."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from .changes import Change, Details, Kind, difference, listed
-from .table import FINGERPRINT_LENGTH, PART, Entry, Table, Use, is_implied
+from .route_lines import unfolded
+from .table import FINGERPRINT_LENGTH, FORMAT, PART, REMARK, Entry, Table, Use, is_implied
 from .table_file import input_lines, recorded_routes
 from .twins import VALUE, WRITE, lacks_guard
 
-_INDIRECT = "its lines read the same, but a variable or a helper in them is computed differently"
+_INDIRECT = "note", "its lines read the same, but the code behind them has changed"
 _BY_DEFAULT = "an insertion that omits the field stores its default"
 _SAME_ROW = "a guard must be about that row or its tenant, or about an argument that equals it"
 _NO_ENTRY = Entry("")
@@ -27,7 +28,7 @@ def route_changes(recorded: Table, current: Table) -> Iterator[Change]:
     for name in gone.values():
         # Without a route, nobody can make its calls. Without a timer, its writes are missing.
         inputs = sorted(entries[name].named.keys() & current.inputs.keys())
-        if inputs and entries[name].text.startswith("called by the node"):
+        if inputs and entries[name].text.startswith(f"{REMARK}called by the node"):
             sentence = f"`{name}` is gone, which wrote {_quoted(inputs)}"
             yield Change(Kind.CHANGED, sentence, None, difference(entries[name].text, ""))
         else:
@@ -91,7 +92,7 @@ class _RouteComparison:
             return None
         use = min(uses, key=lambda x: (not x.target.startswith(WRITE), x.slot, x.target))
         twins = [
-            f"`{name}`: {'; '.join(_guard_lines(self._current.full_text(entry)))}"
+            f"`{name}`: {'; '.join([entry.heading, *_guard_lines(self._current.full_text(entry))])}"
             for name, entry in self._current.routes.items()
             if any(
                 x.slot == use.slot
@@ -117,20 +118,40 @@ class _RouteComparison:
         return self._recorded.inputs[name] != self._current.inputs[name]
 
     def _failure(self, predicate: str, notes: Details = ()) -> Change:
-        recorded, current = self._recorded, self._current
-        details = difference(recorded.full_text(self._old), current.full_text(self._new))
-        called = recorded.called_by(self._old)
-        now = "\n".join(map(current.lines_of, called))
-        removed = (x for x in difference("\n".join(called.values()), now) if x[0] == "was")
-        cause = tuple(removed)[:1] or details  # A helper's edit is one cause for all its callers.
-        if not details:  # A variable or a helper has changed, which may be one of the policies.
-            affected = listed("affects", sorted({reason.text for reason in self._added}))
-            edits = difference(*("\n".join(x.helpers.values()) for x in (recorded, current)))
-            details = (*edits, *affected) if edits else (*affected, ("note", _INDIRECT))
-            cause = edits or (*details, *notes)
+        is_current = self._recorded.format == FORMAT
+        details, cause = self._edits(notes) if is_current else self._edits_since_format_3()
         details += notes or listed("exposes", _exposed(self._old, self._new))
         sentence = f"`{self._name}` {predicate}"
         return Change(Kind.CHANGED, sentence, self._new.location, details, cause=cause)
+
+    def _edits(self, notes: Details) -> tuple[Details, Details]:
+        """Return how the route's lines have changed, and the cause of that."""
+        recorded, current = self._recorded, self._current
+        if details := difference(recorded.full_text(self._old), current.full_text(self._new)):
+            called = recorded.called_by(self._old)
+            texts = ("\n".join(map(table.lines_of, called)) for table in (recorded, current))
+            removed = (x for x in difference(*map(unfolded, texts)) if x[0] == "was")
+            return details, tuple(removed)[:1] or details  # A helper's edit is one for all callers.
+        # A variable or a helper has changed, which may be one of the policies.
+        edits = difference(*("\n".join(x.helpers.values()) for x in (recorded, current)))
+        details = (*edits, *self._affected()) if edits else (*self._affected(), _INDIRECT)
+        return details, edits or (*details, *notes)
+
+    def _edits_since_format_3(self) -> tuple[Details, Details]:
+        """Return the heading and the guards that have changed. The other lines always differ."""
+        now = self._current.full_text(self._new)
+        guards = _guard_lines(self._recorded.full_text(self._old))
+        lost = listed("was", [x for x in guards if x.removeprefix("require ") not in now])
+        headings = difference(_heading(self._old), _heading(self._new))
+        return (*headings, *lost, *self._affected()), lost
+
+    def _affected(self) -> Details:
+        return listed("affects", sorted({reason.text for reason in self._added}))
+
+
+def _heading(entry: Entry) -> str:
+    """Return the first line that a route has up to format 3."""
+    return entry.heading or entry.text.partition("\n")[0].removeprefix(REMARK)
 
 
 def _quoted(inputs: list[str]) -> str:
@@ -151,8 +172,8 @@ def _action(use: Use) -> str:
 
 
 def _guard_lines(text: str) -> list[str]:
-    heading, *lines = (line.strip() for line in text.splitlines())
-    return [heading, *(line for line in lines if line.startswith("require ") and "req." in line)]
+    lines = (line.strip() for line in text.splitlines())
+    return [line for line in lines if line.startswith("require ") and "req." in line]
 
 
 def _exposed(old: Entry, new: Entry) -> list[str]:
@@ -170,11 +191,23 @@ def _exposed(old: Entry, new: Entry) -> list[str]:
     ]
 
 
+def since_format_3(changes: Iterable[Change]) -> Iterator[Change]:
+    """Yield one change for all narrower routes, since Soma 0.9.0 recorded more copies."""
+    is_narrower = False
+    for change in changes:
+        if change.kind is Kind.NARROWER:
+            is_narrower = True
+        else:
+            yield change
+    if is_narrower:
+        yield Change(Kind.NARROWER, "it has format 3, and allows more than some routes do")
+
+
 def changes_since_format_2(recorded: Table, current: Table) -> Iterator[Change]:
     """Compare what can be compared of the routes of format 2, and ask for a review of the rest."""
     for name, new in current.routes.items():
         old = recorded.routes.get(name, _NO_ENTRY)
-        edits = difference(*(entry.text.partition("\n")[0] for entry in (old, new)))
+        edits = difference(_heading(old), _heading(new))
         if new.allowed and not old.allowed:
             details = difference("", current.full_text(new))
             yield Change(Kind.CHANGED, f"`{name}` {new.news}", new.location, details)
@@ -187,6 +220,6 @@ def changes_since_format_2(recorded: Table, current: Table) -> Iterator[Change]:
     details = (
         ("review", "each edit of a route's guards, bypasses and copies since the file was written"),
         ("review", "these lifetimes and defaults, and the routes that write these fields"),
-        *(("input", line) for line in input_lines(current)),
+        *(("input", line) for line in input_lines(current.inputs)),
     )
     yield Change(Kind.CHANGED, sentence, None, details)

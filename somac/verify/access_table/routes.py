@@ -11,7 +11,7 @@ from itertools import product
 from typing import NamedTuple
 
 from ...flow import values as v
-from ...flow.trace import HelperCall, Kind, Path, Step, Trace, all_hold
+from ...flow.trace import Kind, Step, Trace, all_hold
 from ...flow.typed_values import any_request, argument_of, constraints_of, default_text, narrowed
 from ...flow.values import Origin, Value
 from ...flow.wording import IDENTIFIER, shortened
@@ -33,9 +33,9 @@ from .guards import decisions, guarded_fields, guarded_steps, streams
 from .inputs import Inputs, fields_read, path_remark
 from .normal_form import clauses
 from .operations import evaluator_of
-from .route_lines import RouteLines, indented
+from .route_lines import WHERE, RouteLines, indented
 from .slots import USER, constant_texts, slot_policies
-from .table import PART, Entry, Reason, Use, clause_fingerprint, fingerprint
+from .table import PART, REMARK, Entry, Reason, Use, clause_fingerprint, fingerprint
 from .twins import NEEDS_USER, UseFinder
 from .writes import DEFAULT, Operation, Write, is_new, writes_in
 
@@ -174,18 +174,23 @@ class RouteRecorder:
         entry.is_recorded = has_guard or bool(entry.required or entry.allowed or entry.named)
         entry.required += guards.values()
         entry.identity = fingerprint(v.apply(repr([*map(_unnamed, paths)] or self._body.name)))
-        entry.text = "\n".join([self._heading(paths, [*guards]), *indented(self.lines.own)])
+        entry.heading, lines = self._heading(paths, [*guards]), list(indented(self.lines.own))
+        if not entry.heading.endswith(f", for {_USER}"):  # which goes without saying
+            lines.insert(0, REMARK + entry.heading)
+        entry.text = "\n".join(lines)
         entry.required, entry.allowed = sorted({*entry.required}), sorted({*entry.allowed})
         return entry
 
     def _add_named_values(self) -> None:
         """Show the constants and the defaults of parameters that the route's own lines name."""
-        words = {*IDENTIFIER.findall(line[-1]) for line in self.lines.own}
+        lines = (" ".join([line[-1], *items]) for line, items in self.lines.own.items())
+        words = {*IDENTIFIER.findall(line) for line in lines}
         params = self._body.handler.params if self._body.handler else ()
         values = {x.name: default_text(self._program, x) for x in params if x.default}
         values |= constant_texts(self._program, self._body.cell.name)
         named = [f"{name} = {values[name]}" for name in sorted(words & values.keys())]
-        self.lines.add_fields((), "with", named)
+        if named:
+            self.lines.add((), "with", named)
 
     def _news(self) -> str:
         if self._bypasses:
@@ -300,9 +305,11 @@ class RouteRecorder:
         for write, path, name in self._input_writes():
             digest = fingerprint(write.change(path) if path else write.target)
             entry.named[name] = sorted({*entry.named.get(name, ()), digest})
-            line = self.lines.add_step(write.step)
             if self._may_grant(write, path, name):
+                line = self.lines.add_step(write.step)
                 entry.reasons.setdefault(digest, Reason(line, write.step.node.span))
+            elif write.operation is Operation.DELETE:  # Without it, a row may grant for longer.
+                self.lines.add_step(write.step)
 
     def _may_grant(self, write: Write, path: str, name: str) -> bool:
         """Return whether it needs a review that a route begins to make a write to an input."""
@@ -380,36 +387,33 @@ class RouteRecorder:
                 self._allow(value, text or "its response", handler, not self._identifies)
         shown = (x for x in self._result.shows if x.row and x.row.is_unchecked)
         for slot, names in _fields_by_slot(shown).items():
-            self.lines.add_fields((), f"return {slot}:", names)
+            self.lines.add((), f"return {slot}:", names)
 
     # --- Copies and events ------------------------------------------------------------------------
 
     def _add_copies(self) -> None:
-        groups: dict[tuple[Path, tuple[HelperCall, ...], str], list[Copy]] = {}
         for copy in self._copies:
             if self._bypasses and copy.sink.as_system:
                 continue  # The whole value has a fingerprint already.
             source = f"{copy.source} of all tenants" if copy.spans_tenants else copy.source
             start = f"copy {source} to {copy.sink.name}:"
-            groups.setdefault((copy.sink.path, copy.sink.calls, start), []).append(copy)
-        for (path, calls, start), copies in groups.items():
-            self.lines.add_fields(path, start, [x.field for x in copies], calls)
-            for copy in copies:
-                self._entry.copied.add(copy.source)
-                self._allow(copy.value, f"{start} {copy.field}", copy.sink.node, True)
-                readers = f"`{copy.sink.name}`" if copy.sink.is_stored else copy.sink.name
-                exposure = f"`{copy.source}.{copy.field}` to the readers of {readers}"
-                self._entry.exposures[fingerprint(copy.value, True)] = exposure
-            self._add_filters(copies[0])
+            self.lines.add_copy(copy.sink, start, [copy.field])
+            self._add_filters(copy)
+            self._entry.copied.add(copy.source)
+            self._allow(copy.value, f"{start} {copy.field}", copy.sink.node, True)
+            readers = f"`{copy.sink.name}`" if copy.sink.is_stored else copy.sink.name
+            exposure = f"`{copy.source}.{copy.field}` to the readers of {readers}"
+            self._entry.exposures[fingerprint(copy.value, True)] = exposure
 
     def _add_filters(self, copy: Copy) -> None:
         """Show the filters that select the rows of a copy by an input, such as `!note.draft`."""
         rows = {x.row for x in copy.sink.value.shows if x.row and x.row.name == copy.source}
-        for test in self._trace.filters:
+        tests = (test for test in self._trace.filters if any(x.row in rows for x in test.uses))
+        for test in tests:
             names = (f"{row.name}{PART}{path}" for row, path in fields_read([test]) if row in rows)
-            if rows and any(name in self._facts.inputs.by_name for name in names):
-                line = shortened(f"where {self._trace.text_of(test)}")
-                self.lines.add(copy.sink.path, line, copy.sink.calls)
+            if any(name in self._facts.inputs.by_name for name in names):
+                text = shortened(self._trace.text_of(test))
+                self.lines.add_copy(copy.sink, WHERE, [text])
 
     def _add_audiences(self) -> None:
         """Record who sees each event and job, which is their read policy."""

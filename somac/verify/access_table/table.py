@@ -7,11 +7,17 @@ from typing import NamedTuple
 
 from ...flow.values import Value
 from ...frontend.source import Span
+from .name_groups import names_in
+from .route_lines import unfolded
 
-FORMAT = 3
+FORMAT = 4
 FINGERPRINT_LENGTH = 12
 AND, PART = "+", ":"
 """What joins the fingerprints of a clause, and the parts of a name such as `notes:draft`."""
+REMARK = "// "
+"""Begins the first line of an entry, if that says what the entry is or who may call it."""
+DURABLE = "durable"
+"""The lifetime of rows that only a deletion ends."""
 
 
 def fingerprint(value: Value, ignores_wording: bool = False) -> str:
@@ -27,6 +33,10 @@ def is_implied(required: str, others: Iterable[str]) -> bool:
     """Return whether one of some requirements rejects all the calls that another does."""
     tests = {*required.split(AND)}
     return any(tests.issuperset(other.split(AND)) for other in others)
+
+
+def without_remark(text: str) -> str:
+    return text.partition("\n")[2] if text.startswith(REMARK) else text
 
 
 class Reason(NamedTuple):
@@ -71,6 +81,8 @@ class Entry:
     named: dict[str, list[str]] = field(default_factory=dict)
     is_recorded: bool = True
     location: Span | None = field(default=None, compare=False)
+    heading: str = field(default="", compare=False)
+    """The paths of a route, and who may call it."""
     reasons: dict[str, Reason] = field(default_factory=dict, compare=False)
     copied: set[str] = field(default_factory=set, compare=False)
     """The slots from which the route copies values."""
@@ -127,7 +139,8 @@ class Table(NamedTuple):
         """Return the lines of each helper that those of a route call, directly or not."""
         texts, called = [route.text], dict[str, str]()
         for text in texts:  # grows during iteration
-            for name in re.findall(r"(?m)^ *call ([^(\n]+)\(", text):
+            calls = re.findall(r"(?m)^ *call ([^(\n]+)", unfolded(text))
+            for name in (*names_in(groups) for groups in calls):
                 if name not in called:
                     called[name] = self.lines_of(name)
                     texts.append(called[name])
@@ -135,7 +148,7 @@ class Table(NamedTuple):
 
     def lines_of(self, helper: str) -> str:
         own = self.routes[helper].text if helper in self.routes else ""
-        return self.shared.get(helper, own.partition("\n")[2])
+        return self.shared.get(helper, without_remark(own))
 
     def full_text(self, route: Entry) -> str:
-        return "\n".join([route.text, *self.called_by(route).values()])
+        return unfolded("\n".join([route.text, *self.called_by(route).values()]))

@@ -1,20 +1,22 @@
 """The access file: the table that a project has reviewed and committed.
 
 It has no line numbers and no totals. Its fingerprints come last, so that reviewers can skip them.
+The routes of one cell share an entry if they have the same lines, and likewise their fingerprints.
 """
 
 import json
 import re
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 from somart.core.base.text_decoding import decode_text
 
 from ...input_files import access_path
+from .name_groups import grouped, members_of
 from .slots import OPERATIONS
-from .table import FINGERPRINT_LENGTH, FORMAT, PART, Entry, Input, Table
+from .table import DURABLE, FINGERPRINT_LENGTH, FORMAT, PART, REMARK, Entry, Input, Table
 
 WRITE_COMMAND = "soma access --write"
 
@@ -25,14 +27,18 @@ format = {FORMAT}"""
 _TITLES = {
     "slots": "The policies of each slot, which must all hold. `tenant(…)` admits only members.",
     "helpers": "The helpers and constants of the policies.",
-    "inputs": "What policies and guards read: how long rows last, and fields with their defaults.",
-    "routes": "What routes add: guards, bypasses, writes to inputs, and copies for other readers.",
+    "inputs": "The lifetimes of rows and the defaults of fields that policies and guards read.",
+    "routes": "What routes add to the policies. They are for a user, unless they say otherwise.",
     "shared": "The same for the helpers that routes `call`.",
 }
 _FINGERPRINTS = "# The code behind the lines above. If only these change, review that code."
 _SECTIONS = ("slots", "routes")
+_LONGEST_GROUP = 80
+_LONGEST_LIST = 110
 _INDENT = "    "
 _LIFETIME = "rows: "
+_ROWS = "*"
+"""Among the fields that are inputs, it stands for which rows the slot has."""
 _WORD = re.compile(rf"(\S+=)?(?:[0-9a-f]{{{FINGERPRINT_LENGTH}}}[+,]?)*")
 
 
@@ -50,12 +56,13 @@ def recorded_routes(table: Table) -> dict[str, Entry]:
 
 def table_text(table: Table) -> str:
     """Return the part of the file that is for reviewers."""
+    routes = {name: entry.text for name, entry in recorded_routes(table).items() if entry.text}
     sections = {
         "slots": [_pair(name, entry.text) for name, entry in table.slots.items()],
         "helpers": [_pair(name, text) for name, text in table.helpers.items()],
-        "inputs": input_lines(table),
-        "routes": [_pair(name, entry.text) for name, entry in recorded_routes(table).items()],
-        "shared": [_pair(name, text) for name, text in table.shared.items()],
+        "inputs": input_lines({x: y for x, y in table.inputs.items() if not _is_plain(table, x)}),
+        "routes": [_pair(group, text) for group, text in _alike(routes)],
+        "shared": [_pair(group, text) for group, text in _alike(table.shared)],
     }
     return "\n\n".join(
         "\n".join([f"# {_TITLES[name]}", f"[{name}]", *lines])
@@ -64,10 +71,25 @@ def table_text(table: Table) -> str:
     )
 
 
-def input_lines(table: Table) -> list[str]:
+def _alike(texts: Mapping[str, str]) -> list[tuple[str, str]]:
+    """Return each group of names that have the same text, with that text."""
+    names: dict[str, list[str]] = {}
+    for name, text in texts.items():
+        names.setdefault(text, []).append(name)
+    pairs = [(group, text) for text in names for group in grouped(names[text], _LONGEST_GROUP)]
+    return sorted(pairs, key=lambda pair: members_of(pair[0]))
+
+
+def _is_plain(table: Table, name: str) -> bool:
+    """Return whether an input has no default or lifetime, so that a reviewer need not see it."""
+    slot, _, path = name.partition(PART)
+    return slot in table.slots and table.inputs[name].text == ("" if path else DURABLE)
+
+
+def input_lines(inputs: Mapping[str, Input]) -> list[str]:
     """Return a line such as `notes = ["rows: durable", "draft = true", "owner"]` for each slot."""
     slots: dict[str, list[str]] = {}
-    for name, found in table.inputs.items():
+    for name, found in inputs.items():
         slot, _, path = name.partition(PART)
         item = " = ".join(filter(None, (path, found.text))) if path else _LIFETIME + found.text
         slots.setdefault(slot, []).append(item)
@@ -75,14 +97,27 @@ def input_lines(table: Table) -> list[str]:
 
 
 def file_text(table: Table) -> str:
-    lines = [_FINGERPRINTS]
-    for section, entries in zip(_SECTIONS, (table.slots, recorded_routes(table)), strict=True):
-        lines.append(f"[fingerprints.{section}]")
-        for name, entry in entries.items():  # on one line, which is never merged with another
-            named = [f"{key}={x}" for key, words in sorted(entry.named.items()) for x in words]
-            groups = ([entry.identity], entry.required, entry.allowed, named)
-            lines.append(f"{_key(name)} = {_json(' / '.join(map(' '.join, groups)).strip())}")
+    """Return the file. Fingerprints stay on one line, which a merge never mixes with another."""
+    lines = [_FINGERPRINTS, "[fingerprints.slots]"]
+    plain = [name.partition(PART) for name in table.inputs if _is_plain(table, name)]
+    for name, entry in table.slots.items():
+        inputs = " ".join(path or _ROWS for slot, _, path in plain if slot == name)
+        lines.append(f"{_key(name)} = {_json(f'{inputs} / {_fingerprints(entry)}'.strip())}")
+    lines.append("[fingerprints.routes]")
+    routes = recorded_routes(table)
+    for group, words in _alike({name: _fingerprints(entry) for name, entry in routes.items()}):
+        identities = " ".join(routes[name].identity for name in members_of(group))
+        lines.append(f"{_key(group)} = {_json(f'{identities} / {words}'.strip())}")
     return "\n\n".join([_HEADER, table_text(table), "\n".join(lines)]) + "\n"
+
+
+def _fingerprints(entry: Entry) -> str:
+    """Return `required / allowed / named`, in which names with equal fingerprints are joined."""
+    names: dict[tuple[str, ...], list[str]] = {}
+    for name, words in sorted(entry.named.items()):
+        names.setdefault(tuple(words), []).append(name)
+    named = [f"{','.join(keys)}={word}" for words, keys in names.items() for word in words]
+    return " / ".join(map(" ".join, (entry.required, entry.allowed, named)))
 
 
 def _json(value: object) -> str:
@@ -98,6 +133,10 @@ def _pair(name: str, text: str) -> str:
     indented = text.replace("\n", "\n" + _INDENT)
     if "'''" in text or re.search(r"[\0-\x08\x0b-\x1f\x7f]", text):
         return f"{_key(name)} = {_json(indented)}"
+    if "\n" in text and "'" not in text:
+        listed = ", ".join(f"'{line}'" for line in text.split("\n"))
+        if len(line := f"{_key(name)} = [{listed}]") <= _LONGEST_LIST:
+            return line
     if "\n" in text or "'" in text:
         return f"{_key(name)} = '''{indented}'''"
     return f"{_key(name)} = '{text}'"
@@ -119,7 +158,7 @@ def read_access_file(program: str | Path) -> Table | None:
                 f"{path} has format 1, which is no longer checked; run `{WRITE_COMMAND}` and review"
                 " the result"
             )
-        if version not in (2, FORMAT):
+        if version not in (2, 3, FORMAT):
             raise ValueError(f"it lacks the line `format = {FORMAT}`")
         return _table(document)
     except FileNotFoundError:
@@ -135,19 +174,55 @@ def _table(document: Mapping[str, Any]) -> Table:
     version = document["format"]
     texts = _policies_of_format_2(document) if version == 2 else _texts(document, "slots")
     slots = {name: Entry(text) for name, text in texts.items()}
-    routes = {name: Entry(text) for name, text in _texts(document, "routes").items()}
+    # Up to format 3, the first line of each route was its heading, without the mark of a remark.
+    mark = "" if version == FORMAT else REMARK
+    routes = {name: Entry(mark + text) for name, text in _ungrouped(_texts(document, "routes"))}
+    inputs = _inputs(_section(document, "inputs"))
     for section, entries in zip(_SECTIONS, (slots, routes), strict=True):
         fingerprints = _strings(_section(document, "fingerprints"), section)
+        if entries is routes and version == FORMAT:  # A route without lines is left out above.
+            routes |= {
+                name: Entry("") for name, _ in _ungrouped(fingerprints) if name not in routes
+            }
         # Without this, a merge that loses a route's fingerprints would lose its guards too.
-        for name in sorted(entries.keys() ^ fingerprints.keys()):
+        for name in sorted(entries.keys() ^ {name for name, _ in _ungrouped(fingerprints)}):
             raise ValueError(f"`{name}` needs both an entry in `{section}` and fingerprints")
-        for name, words in fingerprints.items():
-            _fill(entries[name], name, f"{words} /" if version == 2 else words, entries is slots)
-    helpers, shared = _texts(document, "helpers"), _texts(document, "shared")
-    inputs = _inputs(_section(document, "inputs"))
+        for group, words in fingerprints.items():
+            first, _, others = (f"{words} /" if version == 2 else words).partition("/")
+            if entries is slots:
+                inputs |= _plain_inputs(group, first.split())
+            else:
+                _identify(routes, group, first.split())
+            for name in members_of(group):
+                _fill(entries[name], name, others, entries is slots)
+    helpers, shared = _texts(document, "helpers"), dict(_ungrouped(_texts(document, "shared")))
     for name in {*entry.named for entry in routes.values()} - inputs.keys():
         raise ValueError(f"`inputs` lacks `{name.replace(PART, '.')}`")
     return Table(slots, helpers, inputs, routes, shared, version)
+
+
+def _ungrouped(texts: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yield each name of each group with its text."""
+    seen = set[str]()
+    for group, text in texts.items():
+        for name in members_of(group):
+            if name in seen:  # After a merge, the second one may lack a guard of the first.
+                raise ValueError(f"`{name}` is recorded twice")
+            seen.add(name)
+            yield name, text
+
+
+def _identify(routes: Mapping[str, Entry], group: str, identities: list[str]) -> None:
+    names = members_of(group)
+    if len(identities) not in (0, len(names)) or not all(map(_WORD.fullmatch, identities)):
+        raise ValueError(f"the fingerprints of `{group}` are damaged")
+    for name, identity in zip(names, identities, strict=False):  # `authentication` has none
+        routes[name].identity = identity
+
+
+def _plain_inputs(slot: str, paths: list[str]) -> dict[str, Input]:
+    inputs = {f"{slot}{PART}{path}": Input("") for path in paths if path != _ROWS}
+    return {slot: Input(DURABLE), **inputs} if _ROWS in paths else inputs
 
 
 def _policies_of_format_2(document: Mapping[str, Any]) -> dict[str, str]:
@@ -175,14 +250,14 @@ def _inputs(section: Mapping[str, Any]) -> dict[str, Input]:
 
 def _fill(entry: Entry, name: str, words: str, is_slot: bool) -> None:
     groups = [group.split() for group in words.split("/")]
-    is_complete = len(groups) == 4 and not (is_slot and len(groups[1]) != len(OPERATIONS))
+    is_complete = len(groups) == 3 and not (is_slot and len(groups[0]) != len(OPERATIONS))
     if not (is_complete and all(_WORD.fullmatch(word) for group in groups for word in group)):
         raise ValueError(f"the fingerprints of `{name}` are damaged")
-    entry.identity = "".join(groups[0])
-    entry.required, entry.allowed = groups[1:3]
-    for word in groups[3]:
-        key, _, digests = word.rpartition("=")
-        entry.named.setdefault(key, []).append(digests)
+    entry.required, entry.allowed, named = groups
+    for word in named:
+        keys, _, digests = word.rpartition("=")
+        for key in keys.split(","):
+            entry.named.setdefault(key, []).append(digests)
 
 
 def _section(document: Mapping[str, Any], name: str) -> Mapping[str, Any]:
@@ -192,9 +267,17 @@ def _section(document: Mapping[str, Any], name: str) -> Mapping[str, Any]:
 
 
 def _texts(document: Mapping[str, Any], name: str) -> dict[str, str]:
-    """Return the strings of a section, without the indentation of their further lines."""
-    indent = _INDENT if document["format"] == FORMAT else ""
-    return {key: x.replace("\n" + indent, "\n") for key, x in _strings(document, name).items()}
+    """Return the entries of a section: lists of lines, or strings with indented further lines."""
+    indent = _INDENT if document["format"] > 2 else ""
+    texts = {}
+    for key, text in _section(document, name).items():
+        if isinstance(text, str):
+            texts[key] = text.removesuffix("\n").replace("\n" + indent, "\n")
+        elif isinstance(text, list) and all(isinstance(line, str) for line in text):
+            texts[key] = "\n".join(text)
+        else:
+            raise ValueError(f"`{name}` must have only strings")
+    return texts
 
 
 def _strings(document: Mapping[str, Any], name: str) -> dict[str, str]:

@@ -42,7 +42,7 @@ def words(text):
 
 def test_a_project_without_the_file_gets_a_note():
     assert "no access table is recorded" in call_soma("verify", "--strict").check().out
-    assert POLICY in call_soma("access").check().out
+    assert POLICY.replace(' "private"', "") in call_soma("access").check().out
     unchecked = call_soma("access", "--check")
     assert (unchecked.code, FILE.exists()) == (1, False)
     assert "soma access --write" in unchecked.err
@@ -74,7 +74,7 @@ def test_a_wider_policy_fails_with_an_example():
     for command in (["verify"], ["access", "--check"]):
         failed = call_soma(*command)
         assert failed.code == 1
-        assert 'now: || note.text == ""' in failed.out
+        assert "now: policy [any_caller] for note in notes" in failed.out
         assert 'caller: the user "id1"' in failed.out
         assert 'text = ""' in failed.out
 
@@ -124,6 +124,10 @@ def test_the_table_assumes_no_rule():
         b"format = 3\n[inputs]\nnotes = 1",
         b"format = 3\n[routes]\na = ''\n[fingerprints.routes]\na = '/ / / notes=0123456789ab'",
         b"format = 2\n[routes]\na = 'without fingerprints'",
+        b"format = 4\n[routes]\n'A.{a, b}' = 'call c'\n[fingerprints.routes]\n'A.a' = '/ / /'",
+        b"format = 4\n[fingerprints.routes]\n'A.{a, b}' = '/ / /'\n'A.{b, c}' = '/ / /'",
+        b"format = 4\n[fingerprints.routes]\n'A.{a, b}' = '0123456789ab / / /'",
+        b"format = 4\n[shared]\na = [1]",
         b"format = 2\n[slots.notes]\npolicies = ''\n[fingerprints.slots]\nnotes = '/ 12 /'",
     ],
 )
@@ -184,9 +188,9 @@ def test_a_rename_only_warns():
 
 
 def test_a_newer_file_is_not_replaced():
-    FILE.write_text("format = 4\n")
+    FILE.write_text("format = 5\n")
     failed = call_soma("access", "--write")
-    assert (failed.code, FILE.read_text()) == (1, "format = 4\n")
+    assert (failed.code, FILE.read_text()) == (1, "format = 5\n")
     assert "upgrade Soma" in failed.err
 
 

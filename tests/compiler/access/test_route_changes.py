@@ -426,14 +426,8 @@ def test_the_lines_are_in_the_words_of_the_program():
         OWNER + "docs.values |> filter(d => d.parent == id && doc(other).open) |> map(d => d.text)"
     )
     assert route_text(docs(code), "A.r").splitlines() == [
-        "POST /r, for a user",
-        "read docs[id]",
-        "require docs[id] != ()",
-        "require doc(id).owner == req.user",
-        "read docs.values",
-        "  where d.parent == id",
-        "  where doc(other).open",
-        "read docs[other]",
-        "require docs[other] != ()",
+        "read docs[id], docs.values, docs[other]",
+        "require docs[id] != () && doc(id).owner == req.user && docs[other] != ()",
+        "where d.parent == id, doc(other).open",
         "return docs: text",
     ]

@@ -90,5 +90,5 @@ def test_the_access_table_has_the_page_under_its_route():
         on save(id: Int) [POST "/{id}", user, rejected_to(page)] { notes.delete(id) }
     }""")
     (entry,) = (entry for entry in table_of(program).routes.values() if entry.is_recorded)
-    assert entry.text.startswith("POST /{id}, for a user")
-    assert "notes[id]" in entry.text
+    assert entry.heading == "POST /{id}, for a user"
+    assert "after a rejection: read notes[id]" in entry.text
