@@ -32,9 +32,11 @@ _TITLES = {
     "shared": "The same for the helpers that routes `call`.",
 }
 _FINGERPRINTS = "# The code behind the lines above. If only these change, review that code."
-_SECTIONS = ("slots", "routes")
+_DAMAGED = "the fingerprints of `{}` are damaged"
 _LONGEST_GROUP = 80
+"""The length of the names that share an entry."""
 _LONGEST_LIST = 110
+"""The length up to which an entry's lines stand side by side, as a list."""
 _INDENT = "    "
 _LIFETIME = "rows: "
 _ROWS = "*"
@@ -57,10 +59,11 @@ def recorded_routes(table: Table) -> dict[str, Entry]:
 def table_text(table: Table) -> str:
     """Return the part of the file that is for reviewers."""
     routes = {name: entry.text for name, entry in recorded_routes(table).items() if entry.text}
+    inputs = {name: x for name, x in table.inputs.items() if not _is_plain(table, name)}
     sections = {
         "slots": [_pair(name, entry.text) for name, entry in table.slots.items()],
         "helpers": [_pair(name, text) for name, text in table.helpers.items()],
-        "inputs": input_lines({x: y for x, y in table.inputs.items() if not _is_plain(table, x)}),
+        "inputs": input_lines(inputs),
         "routes": [_pair(group, text) for group, text in _alike(routes)],
         "shared": [_pair(group, text) for group, text in _alike(table.shared)],
     }
@@ -171,34 +174,64 @@ def read_access_file(program: str | Path) -> Table | None:
 
 
 def _table(document: Mapping[str, Any]) -> Table:
-    version = document["format"]
-    texts = _policies_of_format_2(document) if version == 2 else _texts(document, "slots")
-    slots = {name: Entry(text) for name, text in texts.items()}
-    # Up to format 3, the first line of each route was its heading, without the mark of a remark.
-    mark = "" if version == FORMAT else REMARK
-    routes = {name: Entry(mark + text) for name, text in _ungrouped(_texts(document, "routes"))}
-    inputs = _inputs(_section(document, "inputs"))
-    for section, entries in zip(_SECTIONS, (slots, routes), strict=True):
-        fingerprints = _strings(_section(document, "fingerprints"), section)
-        if entries is routes and version == FORMAT:  # A route without lines is left out above.
-            routes |= {
-                name: Entry("") for name, _ in _ungrouped(fingerprints) if name not in routes
-            }
-        # Without this, a merge that loses a route's fingerprints would lose its guards too.
-        for name in sorted(entries.keys() ^ {name for name, _ in _ungrouped(fingerprints)}):
-            raise ValueError(f"`{name}` needs both an entry in `{section}` and fingerprints")
-        for group, words in fingerprints.items():
-            first, _, others = (f"{words} /" if version == 2 else words).partition("/")
-            if entries is slots:
-                inputs |= _plain_inputs(group, first.split())
-            else:
-                _identify(routes, group, first.split())
-            for name in members_of(group):
-                _fill(entries[name], name, others, entries is slots)
-    helpers, shared = _texts(document, "helpers"), dict(_ungrouped(_texts(document, "shared")))
+    slots, inputs = _slots(document)
+    inputs |= _inputs(_section(document, "inputs"))
+    routes = _routes(document)
     for name in {*entry.named for entry in routes.values()} - inputs.keys():
         raise ValueError(f"`inputs` lacks `{name.replace(PART, '.')}`")
-    return Table(slots, helpers, inputs, routes, shared, version)
+    helpers, shared = _texts(document, "helpers"), dict(_ungrouped(_texts(document, "shared")))
+    return Table(slots, helpers, inputs, routes, shared, document["format"])
+
+
+def _slots(document: Mapping[str, Any]) -> tuple[dict[str, Entry], dict[str, Input]]:
+    """Return the slots, and the inputs that stand before their fingerprints."""
+    is_format_2 = document["format"] == 2
+    texts = _policies_of_format_2(document) if is_format_2 else _texts(document, "slots")
+    lines = _fingerprint_lines(document, "slots")
+    _check_paired("slots", texts, lines)
+    slots, inputs = {}, {}
+    for name, line in lines.items():
+        paths, _, words = line.partition("/")
+        slots[name] = _entry(name, texts[name], words)
+        if len(slots[name].required) != len(OPERATIONS):
+            raise ValueError(_DAMAGED.format(name))
+        for path in paths.split():
+            if path == _ROWS:
+                inputs[name] = Input(DURABLE)
+            else:
+                inputs[f"{name}{PART}{path}"] = Input("")
+    return slots, inputs
+
+
+def _routes(document: Mapping[str, Any]) -> dict[str, Entry]:
+    lines = _fingerprint_lines(document, "routes")
+    texts, recorded = dict(_ungrouped(_texts(document, "routes"))), dict(_ungrouped(lines))
+    if document["format"] == FORMAT:  # A route without lines has only its fingerprints.
+        texts = dict.fromkeys(recorded, "") | texts
+    else:  # Each route began with its heading, which had no mark.
+        texts = {name: REMARK + text for name, text in texts.items()}
+    _check_paired("routes", texts, recorded)
+    routes = {}
+    for group, line in lines.items():
+        first, _, words = line.partition("/")
+        names, identities = members_of(group), first.split() or [""]  # `authentication` has none.
+        if len(identities) != len(names) or not all(map(_WORD.fullmatch, identities)):
+            raise ValueError(_DAMAGED.format(group))
+        for name, identity in zip(names, identities, strict=True):
+            routes[name] = _entry(name, texts[name], words)
+            routes[name].identity = identity
+    return routes
+
+
+def _fingerprint_lines(document: Mapping[str, Any], section: str) -> dict[str, str]:
+    lines = _strings(_section(document, "fingerprints"), section)
+    return {name: f"{x} /" for name, x in lines.items()} if document["format"] == 2 else lines
+
+
+def _check_paired(section: str, texts: Mapping[str, str], lines: Mapping[str, str]) -> None:
+    # Without this, a merge that loses a route's fingerprints would lose its guards too.
+    for name in sorted(texts.keys() ^ lines.keys()):
+        raise ValueError(f"`{name}` needs both an entry in `{section}` and fingerprints")
 
 
 def _ungrouped(texts: Mapping[str, str]) -> Iterator[tuple[str, str]]:
@@ -210,19 +243,6 @@ def _ungrouped(texts: Mapping[str, str]) -> Iterator[tuple[str, str]]:
                 raise ValueError(f"`{name}` is recorded twice")
             seen.add(name)
             yield name, text
-
-
-def _identify(routes: Mapping[str, Entry], group: str, identities: list[str]) -> None:
-    names = members_of(group)
-    if len(identities) not in (0, len(names)) or not all(map(_WORD.fullmatch, identities)):
-        raise ValueError(f"the fingerprints of `{group}` are damaged")
-    for name, identity in zip(names, identities, strict=False):  # `authentication` has none
-        routes[name].identity = identity
-
-
-def _plain_inputs(slot: str, paths: list[str]) -> dict[str, Input]:
-    inputs = {f"{slot}{PART}{path}": Input("") for path in paths if path != _ROWS}
-    return {slot: Input(DURABLE), **inputs} if _ROWS in paths else inputs
 
 
 def _policies_of_format_2(document: Mapping[str, Any]) -> dict[str, str]:
@@ -248,16 +268,18 @@ def _inputs(section: Mapping[str, Any]) -> dict[str, Input]:
     return inputs
 
 
-def _fill(entry: Entry, name: str, words: str, is_slot: bool) -> None:
+def _entry(name: str, text: str, words: str) -> Entry:
+    """Return the entry whose fingerprints are `required / allowed / named`."""
     groups = [group.split() for group in words.split("/")]
-    is_complete = len(groups) == 3 and not (is_slot and len(groups[0]) != len(OPERATIONS))
-    if not (is_complete and all(_WORD.fullmatch(word) for group in groups for word in group)):
-        raise ValueError(f"the fingerprints of `{name}` are damaged")
-    entry.required, entry.allowed, named = groups
+    if len(groups) != 3 or not all(_WORD.fullmatch(word) for group in groups for word in group):
+        raise ValueError(_DAMAGED.format(name))
+    required, allowed, named = groups
+    entry = Entry(text, required=required, allowed=allowed)
     for word in named:
         keys, _, digests = word.rpartition("=")
         for key in keys.split(","):
             entry.named.setdefault(key, []).append(digests)
+    return entry
 
 
 def _section(document: Mapping[str, Any], name: str) -> Mapping[str, Any]:

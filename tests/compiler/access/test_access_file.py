@@ -129,6 +129,11 @@ def test_an_unchanged_project_of_format_3_has_no_changes(tmp_path):
     assert changes_since_release(tmp_path) == []
 
 
+def test_a_rename_only_warns_against_format_3(tmp_path):
+    changes = changes_since_release(tmp_path, "lib/orgs.cell", "sender", "inviter")
+    assert [change.kind.value for change in changes] == ["renamed"]
+
+
 SINCE_RELEASE = {
     "a bypass": (
         "affects: read notes[id]",
