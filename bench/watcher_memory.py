@@ -14,7 +14,6 @@ from contextlib import chdir
 from pathlib import Path
 
 from somac.cli.pipeline.compile_pipeline import compile_program, runnable
-from somac.cli.pipeline.module_cache import load_incrementally
 from somac.cli.pipeline.program_store import ProgramStore
 from somac.cli.pipeline.watched_program import WatchedProgram
 from somac.frontend.base.gc_pause import gc_paused
@@ -34,7 +33,7 @@ def follow_edits(main, edits):
         at = offsets[number % len(offsets)]
         main.write_text(f"{text[:at]}{number} {text[at:]}", "utf-8")
         with gc_paused():
-            compile_program(runnable(watched.unit(load_incrementally(str(main)))))
+            compile_program(runnable(watched.unit(watched.load())))
         watched.collect_garbage()
         if number in (0, 10) or number % 100 == 0:
             print(f"after {number} edits: {resident_mebibytes():.1f} MiB", flush=True)

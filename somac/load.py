@@ -3,6 +3,7 @@
 import os
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 
 from somart.core.base.lazy_dataclass import Frozen
@@ -36,6 +37,7 @@ from .pages.library import imports_of
 from .resolve.code.scenario_helpers import with_scenario_helpers
 from .workflows import with_workflows_lowered
 lazy from .analyses.checked_constant import CheckedConstant
+lazy from .pages.kept_pages import KeptPages
 
 Parser = Callable[[Source], ParseResult]
 
@@ -53,8 +55,16 @@ class LoadResult(Frozen):
     """The paths that the result depends on, each with its digest from before it was read."""
 
 
-def load(path: str | Path, also: Sequence[str | Path] = (), parser: Parser = parse) -> LoadResult:
-    """Load the file at `path`, the test files in `also` and all their imports, each file once."""
+def load(
+    path: str | Path,
+    also: Sequence[str | Path] = (),
+    parser: Parser = parse,
+    pages: KeptPages | None = None,
+) -> LoadResult:
+    """Load the file at `path`, the test files in `also` and all their imports, each file once.
+
+    `pages` has the lowered pages of an earlier version, and gets those of this one.
+    """
     shown = str(path)
     inputs = {name: digest_of(name) for name in (shown, str(Path(path).parent / MANIFEST))}
     try:
@@ -62,7 +72,7 @@ def load(path: str | Path, also: Sequence[str | Path] = (), parser: Parser = par
     except OSError as error:
         message = f"cannot read '{shown}': {os_message(error)}"
         return LoadResult(None, (Diagnostic("E030", Severity.ERROR, message),), (), inputs)
-    return _Loader(_SAVED, parser, inputs).run(Source(shown, text), also)
+    return _Loader(_SAVED, parser, pages, inputs).run(Source(shown, text), also)
 
 
 def load_text(
@@ -71,12 +81,13 @@ def load_text(
     unsaved: Mapping[Path, str] = _SAVED,
     also: Sequence[str | Path] = (),
     parser: Parser = parse,
+    pages: KeptPages | None = None,
 ) -> LoadResult:
     """Load a program whose main file contains `text`, resolving imports relative to `path`.
 
     `unsaved` maps absolute paths to contents that override those on disk.
     """
-    return _Loader(unsaved, parser, {}).run(Source(path, text), also)
+    return _Loader(unsaved, parser, pages, {}).run(Source(path, text), also)
 
 
 def read_source(path: Path) -> str:
@@ -115,9 +126,12 @@ def type_constant(constant: n.Expr, program: Program, default: FieldDefault) -> 
 
 
 class _Loader:
-    def __init__(self, unsaved: Mapping[Path, str], parser: Parser, inputs: Digests) -> None:
+    def __init__(
+        self, unsaved: Mapping[Path, str], parser: Parser, pages: KeptPages | None, inputs: Digests
+    ) -> None:
         self.inputs = inputs
         self.parser = parser
+        self.pages = pages
         self.unsaved = unsaved
         self.roots: dict[Source, Root] = {}  # of each file, in the order of loading
         self.modules: list[n.Module] = []
@@ -168,7 +182,9 @@ class _Loader:
         )
         program, invalid = with_program_scale(with_former_cells(program, files))
         if not invalid:
-            program, invalid = desugar(program, modules, with_pages_lowered)
+            program, invalid = desugar(
+                program, modules, partial(with_pages_lowered, kept=self.pages)
+            )
         if not invalid:
             program, invalid = with_scenario_helpers(program)
         if not invalid and files:

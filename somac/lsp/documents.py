@@ -11,6 +11,7 @@ from ..frontend.program import Program
 from ..kept_program import KeptProgram
 from ..load import LoadResult, load_text
 from ..manifest import load_manifest
+from ..pages.kept_pages import KeptPages
 from .indexer import build_symbol_index
 from .module_check import ModuleCheck
 from .parse_cache import cached_parse
@@ -48,15 +49,17 @@ def _with_index(loaded: DocumentAnalysis) -> DocumentAnalysis:
     return loaded if program is None else replace(loaded, symbol_index=build_symbol_index(program))
 
 
-def _load(path: str, text: str, unsaved: Mapping[Path, str]) -> DocumentAnalysis:
+def _load(
+    path: str, text: str, unsaved: Mapping[Path, str], pages: KeptPages | None = None
+) -> DocumentAnalysis:
     """Load a file as a part of its project's program, or else by itself."""
     unsaved = {**unsaved, Path(path).resolve(): text}
-    entry = load_entry(path, unsaved)
+    entry = load_entry(path, unsaved, pages)
     if entry is not None and entry.program is None:
         return _in_broken_project(path, text, entry, unsaved)
     if entry is not None and entry.program is not None and path in entry.files:
         return _view(path, text, entry.program)
-    loaded = load_text(text, path, unsaved, parser=cached_parse)
+    loaded = load_text(text, path, unsaved, parser=cached_parse, pages=None if entry else pages)
     # A new file, which nothing imports yet, has imports that start at the project's root.
     if entry is not None and loaded.program is None:
         loaded = load_module(path, unsaved)
@@ -101,7 +104,7 @@ class DocumentCheck:
     def __init__(
         self, path: str, text: str, unsaved: Mapping[Path, str], kept: KeptProgram | None = None
     ) -> None:
-        self._loaded = _load(path, text, unsaved)
+        self._loaded = _load(path, text, unsaved, kept.pages if kept else None)
         self._checker: Checker | None = None
         self._manifest_errors: list[Diagnostic] = []
         program = self._loaded.importer or self._loaded.program

@@ -7,6 +7,7 @@ from pathlib import Path
 from ..input_files import sources_below
 from ..load import LoadResult, load_text, read_source
 from ..manifest import FILE_NAME, load_manifest
+from ..pages.kept_pages import KeptPages
 from ..resolve.code.project_tests import with_test_files
 from .parse_cache import cached_parse
 
@@ -24,10 +25,12 @@ def _entry_of(path: str) -> Path | None:
     return folder and folder / load_manifest(folder / FILE_NAME)[0].package.entry
 
 
-def load_entry(path: str, unsaved: Mapping[Path, str]) -> LoadResult | None:
+def load_entry(
+    path: str, unsaved: Mapping[Path, str], pages: KeptPages | None = None
+) -> LoadResult | None:
     """Load the entry of a file's project. Return None if there is none, or it is that file."""
     entry = _entry_of(path)
-    return None if entry is None or entry == Path(path) else _load(entry, unsaved)
+    return None if entry is None or entry == Path(path) else _load(entry, unsaved, pages)
 
 
 def load_module(path: str, unsaved: Mapping[Path, str]) -> LoadResult:
@@ -52,7 +55,9 @@ def load_importers(path: str, near: str, unsaved: Mapping[Path, str]) -> Iterato
             yield loaded
 
 
-def _load(file: Path, unsaved: Mapping[Path, str]) -> LoadResult | None:
+def _load(
+    file: Path, unsaved: Mapping[Path, str], pages: KeptPages | None = None
+) -> LoadResult | None:
     try:
         text = unsaved.get(file.resolve())
         main, also = with_test_files(str(file))
@@ -60,6 +65,6 @@ def _load(file: Path, unsaved: Mapping[Path, str]) -> LoadResult | None:
             return None
         if text is None:
             text = read_source(file)
-        return load_text(text, main, unsaved, also=also, parser=cached_parse)
+        return load_text(text, main, unsaved, also=also, parser=cached_parse, pages=pages)
     except OSError:
         return None

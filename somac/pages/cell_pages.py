@@ -1,7 +1,8 @@
 """What the pages of one cell share, and the code that their lowering adds to the program."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
+from itertools import chain, count
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -17,19 +18,27 @@ from ..workflows import syntax as s
 from .declared_types import DeclaredTypes, Variables
 from .syntax import VIEW, InvalidPage, placed, record_type
 
+RECORDS = ""
+"""In place of a cell, the owner of the names of records."""
+
 
 @dataclass
 class Output:
-    """The generated records, and the generated handlers by the names of their cells."""
+    """The generated records, and the generated handlers by the names of their cells.
+
+    `is_taken` tells whether other generated code has a name in an owner.
+    """
 
     program: Program
+    is_taken: Callable[[str, str], bool] = lambda _owner, _name: False
     records: list[n.Cell] = field(default_factory=list)
     handlers: dict[str, list[n.Handler]] = field(default_factory=dict)
 
     def add_handler(self, cell: n.Cell, handler: n.Handler, span: Span) -> str:
         """Add a handler under a name that is free in `cell`, and return that name."""
         added = self.handlers.setdefault(cell.name, [])
-        name = _unused(handler.name, {*handlers_of(cell), *(other.name for other in added)})
+        taken = {*handlers_of(cell), *(other.name for other in added)}
+        name = self._unused(cell.name, handler.name, taken)
         role = handler.page_role or n.PAGE_PART
         added.append(placed(replace(handler, name=name, page_role=role), span))
         return name
@@ -37,14 +46,14 @@ class Output:
     def add_record(self, words: str, fields: Iterable[n.Param], span: Span) -> n.TypeRef:
         """Add a record type whose name is made of `words`."""
         wanted = "".join(word.capitalize() for word in words.split("_"))
-        name = _unused(wanted, {cell.name for cell in (*self.program.all_cells, *self.records)})
+        taken = {cell.name for cell in (*self.program.all_cells, *self.records)}
+        name = self._unused(RECORDS, wanted, taken)
         self.records.append(record_type(name, fields, span))
         return n.TypeRef(name)
 
-
-def _unused(name: str, taken: set[str]) -> str:
-    numbered = (f"{name}{number}" for number in range(2, len(taken) + 3))
-    return next(free for free in (name, *numbered) if free not in taken)
+    def _unused(self, owner: str, wanted: str, taken: set[str]) -> str:
+        names = chain([wanted], (f"{wanted}{number}" for number in count(2)))
+        return next(x for x in names if x not in taken and not self.is_taken(owner, x))
 
 
 class CellPages:

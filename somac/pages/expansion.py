@@ -1,11 +1,17 @@
 """Replaces the pages and lookups of a program by the handlers that they are lowered to."""
 
+from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
+from itertools import takewhile
+from typing import NamedTuple
 
 from ..frontend import nodes as n
+from ..frontend.analysis_cache import AnalysisCache
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.program import Program, handlers_of, sections
-from .cell_pages import CellPages, Output
+from ..frontend.program import Program, handlers_of, sections, tracked
+from ..frontend.source import Span
+from .cell_pages import RECORDS, CellPages, Output
 from .library import LIBRARY, first_page
 from .localized_parts import localized
 from .lookups import Lookups
@@ -14,42 +20,105 @@ from .page_scope import PageScope
 from .syntax import InvalidPage, keyword_span
 
 
+class _Problem(NamedTuple):
+    message: str
+    span: Span
+    fix: str
+
+
+class LoweredCell(NamedTuple):
+    """The routes of a cell's `pages`, and all that they add, with the cell of each handler."""
+
+    pages: tuple[n.Handler, ...]
+    handlers: tuple[tuple[str, n.Handler], ...]
+    records: tuple[n.Cell, ...]
+    errors: tuple[_Problem, ...]
+    unused_lookups: tuple[_Problem, ...]
+
+
 def expand(program: Program) -> tuple[Program, list[Diagnostic]]:
     """Return the program without pages, and the errors."""
-    output = Output(program.with_cells(tuple(map(_without_pages, program.cells))))
-    lowered: dict[int, n.Handler] = {}
-    errors: list[Diagnostic] = []
-    for cell in program.all_cells:
-        if (first := first_page([cell])) is None:
-            continue
+    return with_lowered_cells(program, Expansion(program).lowered_cells())
+
+
+class Expansion:
+    """Lowers the pages of a `written` program, cell by cell."""
+
+    def __init__(self, written: Program) -> None:
+        self.written = written
+        self._analysed = written.with_cells(tuple(map(_without_pages, written.cells)))
+        self.readings = written, self._analysed
+        self._cells = _cells_with_pages(written)
+
+    @property
+    def analyses(self) -> AnalysisCache:
+        return self._analysed.analyses
+
+    def lowered_cells(self) -> tuple[LoweredCell, ...]:
+        return tuple(map(self.lowered, self._cells))
+
+    @tracked
+    def lowered(self, cell: n.Cell) -> LoweredCell:
+        output = Output(self._analysed, partial(self._is_taken, cell))
         try:
-            pages = CellPages(output, cell, _library(program, cell, first))
+            pages = CellPages(output, cell, _library(self.written, cell))
         except InvalidPage as invalid:
-            errors.append(_error(*invalid.args))
-            continue
-        lookups = Lookups(pages)
+            return LoweredCell((), (), (), (_problem(*invalid.args),), ())
+        lookups, routes, errors = Lookups(pages), [], []
         for page in sections(cell, n.Page):
             try:
                 scope = PageScope(pages, lookups, localized(pages, page))
-                lowered[id(page)] = LoweredPage(scope).handler()
+                routes.append(LoweredPage(scope).handler())
             except InvalidPage as invalid:
-                errors.append(_error(*invalid.args))
-        if errors:  # a page that has failed may use the lookups
-            continue
-        for lookup in lookups.unused():
-            message = f"no form, filter or column of this cell has a field '{lookup.field}'"
-            errors.append(
-                _error(message, lookup, "name the field that holds the key, or remove it")
-            )
-    if errors:
+                errors.append(_problem(*invalid.args))
+        added = ((owner, x) for owner, handlers in output.handlers.items() for x in handlers)
+        unused = tuple(map(_unused_lookup, lookups.unused()))
+        return LoweredCell(tuple(routes), tuple(added), (*output.records,), tuple(errors), unused)
+
+    @tracked
+    def _is_taken(self, cell: n.Cell, owner: str, name: str) -> bool:
+        """Return whether the pages before those of `cell` have added a name to `owner`."""
+        earlier = takewhile(lambda other: other is not cell, self._cells)
+        return any((owner, name) in self._added_names(other) for other in earlier)
+
+    @tracked
+    def _added_names(self, cell: n.Cell) -> set[tuple[str, str]]:
+        lowered = self.lowered(cell)
+        records = {(RECORDS, record.name) for record in lowered.records}
+        return records | {(owner, handler.name) for owner, handler in lowered.handlers}
+
+
+def with_lowered_cells(
+    program: Program, lowered: Sequence[LoweredCell]
+) -> tuple[Program, list[Diagnostic]]:
+    """Return a program with the `lowered_cells` in place of its pages, and their errors."""
+    problems: list[_Problem] = []
+    for result in lowered:
+        problems += result.errors
+        if not problems:  # a page that has failed may use the lookups
+            problems += result.unused_lookups
+    if problems:
+        errors = (
+            Diagnostic("E630", Severity.ERROR, x.message, x.span, fix=x.fix) for x in problems
+        )
         return program, list(dict.fromkeys(errors))
+    pages = (*sections(cell, n.Page) for cell in _cells_with_pages(program))
+    routes = dict(zip(map(id, pages), (*result.pages for result in lowered), strict=True))
+    handlers: dict[str, list[n.Handler]] = {}
+    for owner, handler in (*result.handlers for result in lowered):
+        handlers.setdefault(owner, []).append(handler)
 
     def expanded(cell: n.Cell) -> n.Cell:
-        kept = (lowered.get(id(x), x) for x in cell.sections if not isinstance(x, n.Lookup))
-        added = output.handlers.get(cell.name, ()) if cell.kind == "cell" else ()
+        kept = (routes.get(id(x), x) for x in cell.sections if not isinstance(x, n.Lookup))
+        added = handlers.get(cell.name, ()) if cell.kind == "cell" else ()
         return replace(cell, sections=(*kept, *added)) if added or first_page([cell]) else cell
 
-    return program.with_cells((*map(expanded, program.cells), *output.records)), []
+    records = (*result.records for result in lowered)
+    return program.with_cells((*map(expanded, program.cells), *records)), []
+
+
+def _cells_with_pages(program: Program) -> list[n.Cell]:
+    return [cell for cell in program.all_cells if first_page([cell])]
 
 
 def _without_pages(cell: n.Cell) -> n.Cell:
@@ -61,8 +130,9 @@ def _without_pages(cell: n.Cell) -> n.Cell:
     return replace(cell, sections=tuple(emptied))
 
 
-def _library(program: Program, cell: n.Cell, first: n.Node) -> str:
+def _library(program: Program, cell: n.Cell) -> str:
     """Return the name of the cell that draws the pages of `cell`."""
+    first = first_page([cell])
     if not any(cell is live for live in program.live):
         raise InvalidPage("only a top-level cell can have pages", first, "move it there")
     imported = program.imports.files.get(cell.span.source, {}).get(LIBRARY, ())
@@ -75,7 +145,11 @@ def _library(program: Program, cell: n.Cell, first: n.Node) -> str:
     )
 
 
-def _error(message: str, node: n.Node, fix: str) -> Diagnostic:
+def _unused_lookup(lookup: n.Lookup) -> _Problem:
+    message = f"no form, filter or column of this cell has a field '{lookup.field}'"
+    return _problem(message, lookup, "name the field that holds the key, or remove it")
+
+
+def _problem(message: str, node: n.Node, fix: str) -> _Problem:
     is_large = isinstance(node, n.Page | n.Lookup | n.If)
-    span = keyword_span(node) if is_large else node.span
-    return Diagnostic("E630", Severity.ERROR, message, span, fix=fix)
+    return _Problem(message, keyword_span(node) if is_large else node.span, fix)

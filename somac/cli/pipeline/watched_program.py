@@ -6,6 +6,7 @@ from dataclasses import replace
 from ...kept_program import KeptProgram
 from ...load import LoadResult
 from .compile_pipeline import CompilationUnit, unit_of
+from .module_cache import load_incrementally
 from .program_store import ProgramStore
 
 
@@ -15,6 +16,10 @@ class WatchedProgram:
     def __init__(self, store: ProgramStore) -> None:
         self.store = store
         self._kept = KeptProgram()
+
+    def load(self) -> LoadResult:
+        """Load the current version of the files."""
+        return load_incrementally(self.store.path, self.store.also, pages=self._kept.pages)
 
     def unit(self, loaded: LoadResult) -> CompilationUnit | None:
         """Do what `unit_of` does. Earlier units must not be used any more."""

@@ -31,7 +31,6 @@ lazy from ..pipeline.compile_pipeline import (
     read_runnable,
     runnable,
 )
-lazy from ..pipeline.module_cache import load_incrementally
 lazy from ..pipeline.watched_program import WatchedProgram
 lazy from .coverage_report import with_coverage
 lazy from .junit import write_junit
@@ -78,7 +77,7 @@ def watch_tests(tests: CellTestOptions) -> int:
         main, also = with_test_files(tests.path)
         if watched is None or (watched.store.path, watched.store.also) != (main, also):
             watched = WatchedProgram(ProgramStore(main, also, Purpose.IN_MEMORY))
-        loaded = load_incrementally(main, also)
+        loaded = watched.load()
         files = FileWatcher(loaded)
         try:
             code = _test_in_child(tests, loaded, watched)

@@ -10,7 +10,6 @@ from typing import NamedTuple
 
 from somac.check import check
 from somac.cli.pipeline.compile_pipeline import compile_modules
-from somac.cli.pipeline.module_cache import load_incrementally
 from somac.cli.pipeline.program_store import ProgramStore
 from somac.cli.pipeline.watched_program import WatchedProgram
 from somac.codegen import generate, modules_of
@@ -49,7 +48,7 @@ class Watcher:
     def outcome(self):
         """Return the outcome of the current files, or None unless they load."""
         with redirect_stderr(io.StringIO()):
-            unit = self._watched.unit(load_incrementally(*self._files))
+            unit = self._watched.unit(self._watched.load())
         if unit is None:
             return None
         self.kept_versions += unit.program is self.program

@@ -7,7 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
-from somac import kept_program
+from somac import kept_code
 from somac.cli.pipeline.program_store import ProgramStore
 from somac.frontend import analysis_cache
 from somac.frontend import nodes as n
@@ -184,7 +184,7 @@ def is_same_or_a_set(old, new):
 
 
 STALE_RESULTS = {
-    "positions": (kept_program._Comparison, "move_spans", lambda _: None),
+    "positions": (kept_code.Comparison, "move_spans", lambda _: None),
     "the types of callers": (ProgramTypes, "_typed", typed_without_a_signature),
     "findings": (analysis_cache.AnalysisCache, "drop_at_each_edit", lambda _: None),
     "effects": (ProgramEffects, "summary", summary_cached_by_hand),
