@@ -19,6 +19,7 @@ from .frontend.source import NOWHERE, Span
 from .resolve.code.bodies import Body, all_bodies
 
 _set = object.__setattr__
+_SCALARS = frozenset({str, int, bool, type, type(None)})
 
 
 class KeptCode:
@@ -142,6 +143,8 @@ class Comparison:
 
     def _matches(self, old: Any, new: Any) -> bool:
         kind = type(new)
+        if kind in _SCALARS:
+            return type(old) is kind and old == new
         if kind is Span:
             self.spans.append((old, new))
             if old is NOWHERE or new is NOWHERE or old is None:
@@ -157,15 +160,23 @@ class Comparison:
             return bool(old == new)
         if id(old) in self._bodies:
             return self._is_same_body(old, new)
+        return self._has_same_fields(old, new)
+
+    def _has_same_fields(self, old: n.Node, new: n.Node) -> bool:
         values = _fields_of(type(new))
-        return all(map(self._matches, values(old), values(new)))
+        for kept, value in zip(values(old), values(new), strict=True):
+            # Most fields have a default or a name, and those are one object.
+            is_shared = kept is value and type(value) in _SCALARS
+            if not (is_shared or self._matches(kept, value)):
+                return False
+        return True
 
     def _is_same_body(self, old: n.Node, new: n.Node) -> bool:
         """Compare a body. Only a block may differ, since other roots have no `statements`."""
         if id(old) in self.roots:  # the readings share it
             return self.roots[id(old)] is new
-        self.roots[id(old)], values, start = new, _fields_of(type(new)), len(self.spans)
-        if all(map(self._matches, values(old), values(new))) and all(
+        self.roots[id(old)], start = new, len(self.spans)
+        if self._has_same_fields(old, new) and all(
             a.text == b.text for a, b in self.spans[start:] if b.source in self.files
         ):
             return True

@@ -131,7 +131,7 @@ def per_program[O: HasAnalyses, R](analysis: Callable[[O], R]) -> Callable[[O], 
             tracker.refresh(result)
         if tracker.reads is not None:
             tracker.reads[result] = None
-        return cast("R", result.value)
+        return result.value  # type: ignore[no-any-return]  # `cast` would be a call
 
     return cached
 
@@ -158,7 +158,7 @@ def tracked[O: HasAnalyses, **P, R](
             tracker.refresh(result)
         if tracker.reads is not None:
             tracker.reads[result] = None
-        return cast("R", result.value)
+        return result.value  # type: ignore[no-any-return]  # `cast` would be a call
 
     return cast("Callable[Concatenate[O, P], R]", cached)
 

@@ -9,7 +9,7 @@ from typing import Any, cast
 
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic
-from ..frontend.program import Program, sections
+from ..frontend.program import Program
 from ..frontend.source import NOWHERE, Source, Span
 from ..kept_code import KeptCode
 lazy from .expansion import Expansion, expand, with_lowered_cells
@@ -40,8 +40,7 @@ class KeptPages:
     def _updated(self, program: Program) -> tuple[Expansion, _Moves]:
         if self._kept:
             expansion, code = self._kept
-            has_same_lookups = _lookup_texts(expansion.written) == _lookup_texts(program)
-            if has_same_lookups and (edit := code.compare(Expansion(program).readings)):
+            if edit := code.compare(Expansion(program).readings):
                 moves = {(old.source, old.start): new for old, new in edit.spans if old}
                 code.take(edit)
                 code.replace_bodies({root: _copy(edit.roots[root]) for root in edit.edited})
@@ -49,11 +48,6 @@ class KeptPages:
         expansion = Expansion(program.with_cells(_copy(program.cells)))
         self._kept = expansion, KeptCode(expansion.readings)
         return expansion, {}
-
-
-def _lookup_texts(program: Program) -> list[str]:
-    """Return the code that lowering reads as text, and that is in no body."""
-    return [x.span.text for cell in program.all_cells for x in sections(cell, n.Lookup)]
 
 
 def _moved(span: Span, moves: _Moves) -> Span:

@@ -14,8 +14,8 @@ def with_discards(lines: s.Lines, later: frozenset[str] = frozenset()) -> s.Line
     Computing one may fail, and so guard what follows. `later` has the names that this uses.
     """
     kept: s.Lines = []
+    used = later
     for line in reversed(lines):
-        used = later | names_in(kept)
         match line:
             case n.ExprStmt(value):
                 line = n.Let("_", value, span=line.span)
@@ -27,6 +27,7 @@ def with_discards(lines: s.Lines, later: frozenset[str] = frozenset()) -> s.Line
                 line = replace(s.when(line.condition, first, second or None), span=line.span)
         if not (isinstance(line, n.Let) and line.name == "_" and cannot_fail(line.value)):
             kept.insert(0, line)
+            used |= names_in([line])
     return kept
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from somac.cli.base.process_setup import with_deep_stack
 from tests.compiler.edits.kept_and_cold import follow_chain, write_project
 
-PROGRAMS = ("starter", "rentals", "helpdesk", "conduit", "appointments", "generated")
+PROGRAMS = ("starter", "rentals", "helpdesk", "conduit", "appointments", "pages", "generated")
 
 
 def main() -> int:

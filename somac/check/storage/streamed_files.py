@@ -98,20 +98,21 @@ def _placement_obstacle(cell: n.Cell, is_in_database: bool) -> str:
 
 
 def _printed_files(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    uses = file_uses(context.program)
     for node in context.resolution.nodes(body):
-        if any(map(file_uses(context.program).holds_file, _printed_operands(context, body, node))):
+        if any(map(uses.holds_file, _printed_operands(context, body, node))):
             message = "this fails for a streamed file, whose content is not in memory"
             yield diagnose("W422", message, node, "use `file_info(file)` or `sha256(file.content)`")
 
 
 def _printed_operands(context: CheckContext, body: Body, node: n.Node) -> list[n.Node]:
     """Return the operands that an expression prints or orders, with the content of their files."""
-    uses = file_uses(context.program)
     if isinstance(node, n.Str):
         parts = context.resolution.scopes(body).parts(node)
         return [part.expr for part in parts if not isinstance(part, str) and part.expr]
     if not isinstance(node, n.Call) or node.span in context.program.generated_spans:
         return []
+    uses = file_uses(context.program)
     if uses.is_builtin(body, node, *_PRINTING):
         return list(node.args)
     if node.args and uses.is_builtin(body, node, "distinct", "group_by", *_SORTS):

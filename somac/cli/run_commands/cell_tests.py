@@ -76,7 +76,7 @@ def watch_tests(tests: CellTestOptions) -> int:
     while True:
         main, also = with_test_files(tests.path)
         if watched is None or (watched.store.path, watched.store.also) != (main, also):
-            watched = WatchedProgram(ProgramStore(main, also, Purpose.IN_MEMORY))
+            watched = WatchedProgram(ProgramStore(main, also, Purpose.WITHOUT_DATABASE))
         loaded = watched.load()
         files = FileWatcher(loaded)
         try:
@@ -125,7 +125,7 @@ def _test(tests: CellTestOptions) -> int:
     main, also = with_test_files(tests.path)
     if not tests.has_coverage:
         with gc_paused():
-            program = load_compiled(main, also, Purpose.IN_MEMORY)
+            program = load_compiled(main, also, Purpose.WITHOUT_DATABASE)
         return 1 if program is None else _test_compiled(tests, main, program.modules)
     unit = read_runnable(main, also)
     return 1 if unit is None else _test_compiled(tests, main, compile_modules(unit), unit)

@@ -3,7 +3,7 @@
 A part is a section of a cell, such as a handler or the fields of a record. It needs the handlers
 that it runs, the types that it names, and the declarations of the cells whose slots it uses.
 Declarations of slots, rules, policies and state machines affect code in too many ways to follow,
-so all code depends on their syntax trees.
+so all code depends on their syntax trees. Only an index concerns just the users of its cell.
 """
 
 from __future__ import annotations
@@ -14,13 +14,14 @@ from typing import NamedTuple
 
 from ...analyses.rule_checks import parts_reading
 from ...frontend import nodes as n
-from ...frontend.ast_walk import walk
+from ...frontend.ast_walk import rewrite, walk
 from ...frontend.catalogue.builtins import Effect
 from ...frontend.program import Program, tracked
 from ...frontend.source import Source, Span
 from ...plan.isolated_cells import isolated_cells
 from ...plan.pipelines import pipelines_of
 from ...plan.read_plans import roles_handler
+from ...resolve.annotations.slot_properties import INDEXED
 from ...resolve.batched_reads import batched_reads, calls_stored_lambda
 from ...resolve.code.bodies import Body, all_bodies
 from ...resolve.code.effects import effects_of
@@ -49,7 +50,7 @@ class Part:
 class _Code(NamedTuple):
     """A section with the digest of its `tree`, and one that also covers its text and its types.
 
-    `words` are the names in its nodes and their types.
+    The `tree` of a memory lacks its indexes. `words` are the names in its nodes and their types.
     """
 
     node: n.Node
@@ -227,7 +228,15 @@ def _code(program: Program, section: n.Node, encoder: Encoder) -> _Code:
     for source in {source for source, _, _ in spans}:
         source.note_read()
     whole = digest([tree, decided, _texts(section.span, spans)])
+    if isinstance(section, n.Memory):
+        tree = digest(flattened(walk(rewrite(section, _without_indexes))))
     return _Code(section, tree, whole, {*scalars, *encoder.type_names}, list(spans.values()))
+
+
+def _without_indexes(node: n.Node) -> n.Node:
+    if not isinstance(node, n.Slot):
+        return node
+    return replace(node, properties=tuple(x for x in node.properties if x.name != INDEXED))
 
 
 def _texts(section: Span, extents: Iterable[tuple[Source, int, int]]) -> list[object]:

@@ -8,7 +8,7 @@ from ...frontend.catalogue.builtins import Effect
 from ...frontend.declarations.foreign_keys import foreign_keys
 from ...frontend.declarations.policies import READ, operations_of
 from ...frontend.expansion.builtin_types import tuple_key
-from ...frontend.program import Program, handlers_of, per_program, sections, slots_of
+from ...frontend.program import Program, handlers_of, per_program, sections, slots_of, tracked
 from ..annotations.access_control import PUBLIC
 from ..code.bodies import Body, handler_body
 from ..code.call_syntax import calls
@@ -143,8 +143,12 @@ def depends_on_caller(program: Program, body: Body) -> bool:
     effects = effects_of(program)
     callees = effects.graph.callees
     reached = effects.graph.reachable([body], lambda x: (y for y in callees(x) if not bypasses(y)))
-    called = (call.name for one in reached for call in calls(effects.resolution.nodes(one)))
-    if body.name == "ws" or "sse" in called:
+    return body.name == "ws" or any(_uses_caller(program, callee) for callee in reached)
+
+
+@tracked
+def _uses_caller(program: Program, body: Body) -> bool:
+    effects = effects_of(program)
+    if any(call.name == "sse" for call in calls(effects.resolution.nodes(body))):
         return True
-    operations = effects.in_bodies(reached)
-    return any(one.effects & _OWNED or policies_at(program, one) for one in operations)
+    return any(x.effects & _OWNED or policies_at(program, x) for x in effects.own(body))

@@ -59,6 +59,7 @@ def _uses_streaming(program: Program) -> bool:
     return named == {n.Call}  # a program may have its own handler of that name
 
 
+@per_program
 def streams_files(program: Program) -> bool:
     """Return whether the `content` of a `File` may be stored in chunks (design/files.md)."""
     return any(options.is_streamed for options in wire_options(program).values())

@@ -131,7 +131,7 @@ class ProgramEffects:
         """Return the operations of some nodes of `body`, and of all that those nodes may run."""
         nodes = list(nodes)
         callees = (edge.callee for node in nodes for edge in self.graph.edges_at(body, node))
-        own = list(filter(None, (self.at(body, node) for node in nodes)))
+        own = list(filter(None, map(self._by_node(body).get, map(id, nodes))))
         own += [*self.cascades(one) for one in own]
         return [*own, *self.in_bodies(self.graph.reachable(callees))]
 

@@ -617,17 +617,23 @@ def _table_access(key: Columns, clause: Criteria, order: Columns | None) -> Acce
 
 
 def _index_access(index: Index, clause: Criteria, order: Columns | None) -> Access | None:
+    if order is None:
+        return _range_access(index, clause)
     ordering = ordering_columns(index.columns)
-    start = len(ordering) - len(order or ())
-    if order is not None and (start < 0 or ordering[start:] != order):
+    start = len(ordering) - len(order)
+    if start < 0 or ordering[start:] != order:
         return None
+    access = _range_access(index, clause)
+    return access if access and start <= len(access.equal) else None
+
+
+@lru_cache(maxsize=4096)  # Plans with other orders, steps or indexes compare the same pairs.
+def _range_access(index: Index, clause: Criteria) -> Access | None:
     equal, bounds = _range(index.columns, clause)
     free = index.columns[len(equal) :]
     repeats = bool(bounds) and has_items(free[0])
     unbounded = free[1:] if repeats else free
     if any(has_items(column) or is_state(column) for column in unbounded):
-        return None
-    if order is not None and start > len(equal):
         return None
     rest = _fallible(clause, equal + bounds)
     checked = []

@@ -152,7 +152,7 @@ def test_a_watched_server_gets_the_url_in_its_environment(metronome, monkeypatch
     monkeypatch.setenv("_SOMA_DATABASE_OPTION", "")
     monkeypatch.setattr(
         "somac.cli.run_commands.serve.serve_watching",
-        lambda _, words, __: started.append(words) or 0,
+        lambda _, words, *__: started.append(words) or 0,
     )
     assert run_command(["serve", str(metronome), "--watch", "--database", url]) == 0
     assert (started, os.environ["_SOMA_DATABASE_OPTION"]) == ([[str(metronome)]], url)

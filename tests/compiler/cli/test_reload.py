@@ -13,6 +13,7 @@ import pytest
 from somac.check import passes
 from somac.cli.base.file_watcher import FileWatcher
 from somac.cli.pipeline import compile_pipeline
+from somac.cli.pipeline.program_store import ProgramStore
 from somac.cli.run_commands import serve
 from somac.cli.run_commands.serve_reload import Reloader
 from somac.load import load
@@ -52,7 +53,9 @@ def project(tmp_path, monkeypatch):
 def test_a_reload_checks_and_compiles_once(monkeypatch, capsys):
     Path("soma.toml").write_text('[package]\nname = "shop"\n')
     server = InProcessServer()
-    reloader = Reloader("app.cell", ["app.cell"], server, partial(serve._serve, "app.cell"))
+    reloader = Reloader(
+        ProgramStore("app.cell"), ["app.cell"], server, partial(serve._serve, "app.cell")
+    )
     files = reloader.reload()
     checks = Mock(wraps=passes.Checker)
     compilations = Mock(wraps=compile_pipeline._compilation)
@@ -72,7 +75,7 @@ def test_a_reload_checks_and_compiles_once(monkeypatch, capsys):
 
 def test_a_watcher_reuses_cells_without_a_cache_on_disk():
     Path("lib/till.cell").write_text("cell Till { on total() { 1 } }")
-    reloader = Reloader("app.cell", [], InProcessServer(), lambda *_: 0)
+    reloader = Reloader(ProgramStore("app.cell"), [], InProcessServer(), lambda *_: 0)
     files = reloader.reload()
     Path("lib/shop.cell").write_text(SHOP.replace("1", "22"))
     with lowered_cells() as cells:

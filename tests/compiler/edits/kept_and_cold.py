@@ -102,10 +102,12 @@ def follow_chain(main, seed, length, kinds=()):
 
 
 def write_project(name, seed):
-    """Write the starter, a generated program or an example, and return its main file."""
+    """Write the starter, an example or a program of the tests, and return its main file."""
     folder = Path(f"{name}{seed}")
     if name == "starter":
         call_soma("new", str(folder), "--template", "product").check()
+    elif name == "pages":
+        shutil.copytree(Path(__file__).with_name("pages"), folder)
     elif name == "generated":
         files = generate_service(seed).files()
         files["soma.toml"] = '[package]\nname = "service"\nentry = "app.cell"\n'

@@ -85,6 +85,11 @@ class Editor:
         name = f"added_{self._rng.randrange(1000)}"
         return self._replace(fields, lambda text: f"{name}: {added}, {text}")
 
+    def label(self):
+        fields = [field for record in self._nodes(n.RecordFields) for field in record.fields]
+        plain = [field.type for field in fields if not field.type.constraints]
+        return self._replace(plain, lambda text: f'{text} [label("Changed")]')
+
     def constant(self):
         numbers = [x for const in self._nodes(n.Const) for x in self._nodes(n.Int, const)]
         return self._replace(numbers, lambda text: f"{text}0")
@@ -168,6 +173,20 @@ class BodyEditor(Editor):
 
     def comment(self):
         return self._replace(self._statements(), lambda text: f"// moved\n  {text}")
+
+    def opening_check(self):
+        """Add a check that a button copies, to a route or to a helper that it may call."""
+        handlers = [x for x in self._nodes(n.Handler) if not isinstance(x, n.Page)]
+        checking = [x.body for x in handlers if self._nodes(n.Require, x)]
+        limit = self._rng.randrange(1, 1000)
+        check = f'require now_ms() > {limit} else 409 "Not before {limit}."'
+        return self._replace(checking, lambda text: f"{{\n{check}\n{text[1:]}")
+
+    def page(self):
+        """Copy, move or remove a part of a page. A copied button needs further names."""
+        parts = self._nodes(n.Button | n.Column | n.Heading)
+        change = self._rng.choice(["{0}\n{0}".format, "\n{}".format, lambda _: ""])
+        return self._replace(parts, change)
 
     def test(self):
         bodies = [test.body for test in self._nodes(n.Test)]

@@ -1,6 +1,7 @@
 """A cell's code is generated again if it depends on an edit in another file, however indirectly."""
 
 import sys
+from pathlib import Path
 from unittest.mock import patch
 
 import pytest
@@ -10,7 +11,7 @@ from somac.load import load
 from somac.manifest import Manifest
 from somac.resolve.code.callgraph import CallGraph
 from tests.compiler.edits.distant_edits import CASES, Case
-from tests.compiler.edits.warm_and_cold import assert_equal, cold, warm
+from tests.compiler.edits.warm_and_cold import assert_equal, cold, lowered_cells, warm
 
 
 def files_of_lib(outcome):
@@ -50,6 +51,7 @@ SUMMARIZED = """
     TermGraph.__init__ TermGraph._arguments _makers _role term_graph written_values
     CallGraph._incoming FileUses.waiting_reads ProgramRights._kept ProgramTypes.are_enforced
     ProgramTypes.reads_failures TermGraph._entries TermGraph._jobs has_decimals
+    streams_files
 """
 """These have their results in `somac/codegen/reuse/summaries.py`."""
 
@@ -104,3 +106,29 @@ def test_all_that_lowering_reads_of_the_whole_program_has_been_reviewed():
             calls = (result.call for result in program.analyses.results.values())
             names.update(call[1].__qualname__ for call in calls if not call[0])
     assert names == set(f"{SUMMARIZED} {OF_USED_PARTS} {NEVER_CACHED}".split())
+
+
+INDEXED = """
+cell type Row { id: Int, n: Int, name: String }
+cell Rows { memory { rows: Map<Int, Row> [persistent, public%s] } }
+cell Finder { on find() [GET "/find", public] { rows.values |> filter(r => r.%s == 1) |> take(5) } }
+cell Lister { on some() [GET "/some", public] { rows.values |> filter(r => r.n > 1) |> take(5) } }
+cell Notes {
+    memory { notes: Map<Int, Row> [persistent] }
+    on named() [GET "/notes", public] { notes.values |> filter(r => r.name == "a") |> take(5) }
+}
+"""
+
+
+@pytest.mark.parametrize("edit", [("", "n"), (", indexed(name)", "id")], ids=["query", "declared"])
+def test_a_new_index_lowers_only_the_cells_that_use_its_cell(edit):
+    Path("soma.toml").write_text('[package]\nname = "app"\n')
+    Path("main.cell").write_text(INDEXED % ("", "id"))
+    before = warm("main.cell").modules.texts
+    Path("main.cell").write_text(INDEXED % edit)
+    with lowered_cells() as cells:
+        after = warm("main.cell")
+    assert [cell.name for cell in cells] == ["Rows", "Finder", "Lister"]
+    of_rows = [name for name in before if "rows" in name]
+    assert any(after.modules.texts[name] != before[name] for name in of_rows)
+    assert_equal(after, cold("main.cell"))

@@ -25,6 +25,7 @@ CHAINS = {
     "starter": (3, ("message", "misspelling")),
     "rentals": (1, ("message",)),
     "appointments": (12, ()),
+    "pages": (3, ("opening_check", "page")),
     "generated": (12, ()),
 }
 """Short chains. `tests/soak/edit_campaign.py` has long ones."""
