@@ -9,16 +9,30 @@ from .compile_pipeline import CompilationUnit, unit_of
 from .module_cache import load_incrementally
 from .program_store import ProgramStore
 
+_QUIET_POLLS = 5
+"""After so many polls without a change, a new server has usually started."""
+_UNCOLLECTED_VERSIONS = 3
+
 
 class WatchedProgram:
-    """Gives each version the analyses and the code of the previous one that are still valid."""
+    """Gives each version the analyses and the code of the previous one that are still valid.
+
+    It also collects the garbage, so the automatic collector should be paused.
+    """
 
     def __init__(self, store: ProgramStore) -> None:
         self.store = store
         self._kept = KeptProgram()
+        self._uncollected_versions = self._quiet_polls = 0
+        self._has_new_program = False
+        """Whether the program has been analysed anew since the last collection."""
 
     def load(self) -> LoadResult:
         """Load the current version of the files."""
+        if self._uncollected_versions >= _UNCOLLECTED_VERSIONS:
+            self.collect_garbage()
+        self._uncollected_versions += 1
+        self._quiet_polls = 0
         return load_incrementally(self.store.path, self.store.also, pages=self._kept.pages)
 
     def unit(self, loaded: LoadResult) -> CompilationUnit | None:
@@ -26,13 +40,24 @@ class WatchedProgram:
         program = loaded.program and self._kept.updated(loaded.program)
         if self._kept.is_edited:
             self.store.is_shared = False  # no other command relies on what a watcher has kept
+        else:
+            self._has_new_program = True
         return unit_of(self.store.path, replace(loaded, program=program), self.store)
+
+    def note_quiet_poll(self) -> None:
+        """Collect the garbage once nobody is waiting. That may take a third of a reload's time."""
+        self._quiet_polls += 1
+        if self._quiet_polls == _QUIET_POLLS:
+            self.collect_garbage()
+        elif self._quiet_polls > _QUIET_POLLS:
+            gc.collect(0)  # what the poll itself has left
 
     def collect_garbage(self) -> None:
         """Free the earlier versions. Visiting the kept one each time would cost a whole edit."""
-        if self._kept.is_edited:
-            gc.collect()
-        else:
+        if self._has_new_program:
             gc.unfreeze()
             gc.collect()
             gc.freeze()
+        else:
+            gc.collect()
+        self._uncollected_versions, self._has_new_program = 0, False

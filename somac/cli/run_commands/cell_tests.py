@@ -67,6 +67,7 @@ def test_program(tests: CellTestOptions) -> int:
     return with_deep_stack(partial(_test, tests))
 
 
+@gc_paused()
 def watch_tests(tests: CellTestOptions) -> int:
     """Run the tests, and rerun them whenever the program changes, until Ctrl-C."""
     for name in ("api", "cell_tests.entry", "embedded"):  # or each run would import them again
@@ -84,9 +85,9 @@ def watch_tests(tests: CellTestOptions) -> int:
         except KeyboardInterrupt:
             return INTERRUPTED
         del loaded
-        watched.collect_garbage()  # while nobody is waiting
         try:
             while code != INTERRUPTED and not (changed := files.changed()):
+                watched.note_quiet_poll()
                 if added := set(with_test_files(tests.path)[1]) - set(also):
                     changed = str(min(added))
                     break

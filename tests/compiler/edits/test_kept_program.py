@@ -3,12 +3,13 @@
 import gc
 import weakref
 from pathlib import Path
-from unittest.mock import patch
+from unittest.mock import call, patch
 
 import pytest
 
 from somac import kept_code
 from somac.cli.pipeline.program_store import ProgramStore
+from somac.cli.pipeline.watched_program import WatchedProgram
 from somac.frontend import analysis_cache
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import children, walk
@@ -84,7 +85,7 @@ def test_an_edit_types_only_the_bodies_that_depend_on_it(old, new, checked):
     spy = patch.object(ProgramTypes, "_check", autospec=True, side_effect=ProgramTypes._check)
     with spy as check:
         write_and_compare(watcher, SHOP.replace(old, new))
-    calls = (call.args for call in check.call_args_list)
+    calls = (x.args for x in check.call_args_list)
     assert {x.name for types, x in calls if types.signatures.program is watcher.program} == checked
 
 
@@ -144,6 +145,18 @@ def test_replaced_code_is_freed():
         statements.append(weakref.ref(price_of(watcher.program).root.statements[0]))
     gc.collect()
     assert [statement() is None for statement in statements[1:]] == [True, True, True, False]
+
+
+@pytest.mark.parametrize(("versions", "polls", "collections"), [(1, 4, 0), (1, 20, 1), (7, 0, 2)])
+def test_a_watcher_collects_when_it_is_idle_or_has_much_garbage(versions, polls, collections):
+    Path("main.cell").write_text(SHOP)
+    watched = WatchedProgram(ProgramStore("main.cell"))
+    with patch.object(gc, "collect") as collect:
+        for _ in range(versions):
+            watched.load()
+        for _ in range(polls):
+            watched.note_quiet_poll()
+    assert collect.call_args_list.count(call()) == collections
 
 
 def test_other_commands_get_nothing_that_a_watcher_has_kept():
