@@ -179,7 +179,7 @@ class BodyEditor(Editor):
         handlers = [x for x in self._nodes(n.Handler) if not isinstance(x, n.Page)]
         checking = [x.body for x in handlers if self._nodes(n.Require, x)]
         limit = self._rng.randrange(1, 1000)
-        check = f'require now_ms() > {limit} else 409 "Not before {limit}."'
+        check = f'require to_string(now_ms()) != "{limit}" else 409 "Not before {limit}."'
         return self._replace(checking, lambda text: f"{{\n{check}\n{text[1:]}")
 
     def page(self):
