@@ -215,7 +215,7 @@ class FileUses:
 
     def may_be_content(self, body: Body, node: n.Node) -> bool:
         """Return whether an expression is `x.content` or `x[key]` of a record, and may be Bytes."""
-        if not isinstance(node, n.Field | n.Method) or self._resolution.slot(body, node.target):
+        if not isinstance(node, (n.Field, n.Method)) or self._resolution.slot(body, node.target):
             return False
         is_lookup = isinstance(node, n.Method) and node.name in (n.INDEX, "get")
         is_content = isinstance(node, n.Field) and node.name == CONTENT

@@ -185,7 +185,7 @@ class _Collector:
     def _values_of(self, body: Body, name: str) -> list[n.Expr]:
         """Return what a variable is given, except for a first value that is always replaced."""
         nodes = self._resolution.nodes(body)
-        writes = [x for x in nodes if isinstance(x, n.Let | n.Assign) and x.name == name]
+        writes = [x for x in nodes if isinstance(x, (n.Let, n.Assign)) and x.name == name]
         outermost = body.root.statements if isinstance(body.root, n.Block) else ()
         is_replaced = any(isinstance(x, n.Assign) and x.name == name for x in outermost)
         return [x.value for x in writes if not (is_replaced and isinstance(x, n.Let))]

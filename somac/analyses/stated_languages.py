@@ -97,7 +97,7 @@ def _locale_arguments(program: Program, body: Body) -> Iterator[n.Node]:
         elif call.name in _TAKE_A_LOCALE and resolution.builtin(body, call):
             yield call
             pending.append(call.args[-1])
-    values = [x for x in nodes if isinstance(x, n.Let | n.Assign)] if pending else []
+    values = [x for x in nodes if isinstance(x, (n.Let, n.Assign))] if pending else []
     while pending:
         inner = resolution.written(pending.pop())
         yield from inner

@@ -98,7 +98,7 @@ class TermEvaluator(Evaluator):
         term = self.term_of(value)
         if isinstance(node, n.Binary) and node.op in ("&&", "||"):
             term = t.Derived(node.op, [self.term_at(node.left), self.term_at(node.right)])
-        if isinstance(node, n.Name | n.Call | n.Field | n.Method | n.Binary):
+        if isinstance(node, (n.Name, n.Call, n.Field, n.Method, n.Binary)):
             given = self._types.of(node)
             if self._is_scalar(given):
                 term = t.Scalar(term, _may_be_numeric(given))

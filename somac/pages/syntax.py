@@ -37,7 +37,7 @@ def placed_lines(lines: Iterable[n.Stmt], construct: n.Node) -> s.Lines:
 def names_in(nodes: Iterable[n.Node]) -> set[str]:
     """Return the names that some code uses or assigns."""
     inner = (*walk(root) for root in nodes)
-    return {node.name for node in inner if isinstance(node, n.Name | n.Call | n.Assign)}
+    return {node.name for node in inner if isinstance(node, (n.Name, n.Call, n.Assign))}
 
 
 def items(values: Iterable[s.Operand]) -> n.ListLit:

@@ -72,7 +72,7 @@ def parts_of(condition: Condition) -> Iterator[Condition]:
 def operands_of(condition: Condition) -> Iterator[Term]:
     """Yield the expressions that are evaluated once, before any row is read."""
     for part in parts_of(condition):
-        if isinstance(part, Comparison | Split):
+        if isinstance(part, (Comparison, Split)):
             yield part.operand if isinstance(part, Comparison) else part.test
 
 

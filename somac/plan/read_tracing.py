@@ -127,7 +127,7 @@ class _Frame:
         elif id(node) in instance.stages:
             rows, stage = instance.stages[id(node)]
             value = self._staged(self.value(rows), stage, tuple(map(self.value, stage.args)))
-        elif isinstance(node, n.Stmt | n.Block):
+        elif isinstance(node, (n.Stmt, n.Block)):
             value = self._statement(node)
         else:
             value = self._expression(node)

@@ -68,7 +68,7 @@ def _passes_functions(nodes: Sequence[n.Node]) -> bool:
     if not lambdas:
         return False
     called = {call.name for call in calls(nodes)}
-    bound = [node for node in nodes if isinstance(node, n.Let | n.Assign)]
+    bound = [node for node in nodes if isinstance(node, (n.Let, n.Assign))]
     functions = called | {node.name for node in bound if isinstance(node.value, n.Lambda)}
     given = {node.param for node in lambdas} & called
     return any(

@@ -81,7 +81,7 @@ class Narrowing:
         if isinstance(node, n.Str) and literal_string(node) is not None:
             return node.value
         own = (getattr(node, name, None) for name in ("name", "op", "value"))
-        label = tuple(part for part in own if isinstance(part, str | int | float))
+        label = tuple(part for part in own if isinstance(part, (str, int, float)))
         return type(node), label, *(self.path(child, depth + 1) for child in children(node))
 
     def entry(self, container: n.Node, key: n.Node, depth: int = 0) -> Hashable:

@@ -246,7 +246,7 @@ class Units:
         if id(body.root) not in self._assigned:
             writes = self._assigned[id(body.root)] = defaultdict(list)
             for node in self._resolution.nodes(body):
-                if isinstance(node, n.Let | n.Assign):
+                if isinstance(node, (n.Let, n.Assign)):
                     writes[scopes.var(node)].append(node)
         return self._assigned[id(body.root)]
 
@@ -299,7 +299,7 @@ class Units:
         writes: defaultdict[Hashable, list[_Write]] = defaultdict(list)
         for body in self._graph.bodies:
             for node in self._resolution.nodes(body):
-                if isinstance(node, n.RecordBuilder | n.Record):
+                if isinstance(node, (n.RecordBuilder, n.Record)):
                     written = written_fields(node)
                     names = frozenset(written)
                     for name, value in written.items():
@@ -321,7 +321,7 @@ def _with_name(node: n.Node, given: Quantity | None) -> Quantity | None:
         return given
     if given and given.amount and looks_like_milliseconds(given.amount):
         return given  # as in `THIRTY_DAYS = 30 * 24 * 60 * 60 * 1000`
-    if not isinstance(node, n.Name | n.Field | n.Int | n.Call | n.Binary):
+    if not isinstance(node, (n.Name, n.Field, n.Int, n.Call, n.Binary)):
         return given
     name = node.name if isinstance(node, n.Field) else node.span.text
     return (named_quantity(name) if name.isidentifier() else None) or given

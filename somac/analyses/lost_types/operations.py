@@ -127,11 +127,11 @@ class _Operations:
             yield from self._route_results()
 
     def _of(self, node: n.Node) -> Iterator[Trap]:
-        if isinstance(node, n.Binary | n.Assign):
+        if isinstance(node, (n.Binary, n.Assign)):
             yield from self._operator(node)
         elif isinstance(node, n.Call):
             yield from self._call(node)
-        elif isinstance(node, n.Field | n.Method):
+        elif isinstance(node, (n.Field, n.Method)):
             yield from self._member(node)
         elif isinstance(node, n.For):
             yield from self._int_keys(node.iterable)

@@ -153,7 +153,7 @@ class BodyTerms:
                 pending.append((child, inner, repeated or loops))
 
     def _define(self, node: n.Node) -> None:
-        if isinstance(node, n.Let | n.Binding | n.PrefixPattern):
+        if isinstance(node, (n.Let, n.Binding, n.PrefixPattern)):
             self._definitions[self._scopes.var(node)] = node
         elif isinstance(node, n.For):
             self._items_of[self._scopes.var(node)] = node.iterable

@@ -55,7 +55,7 @@ def origins(context: CheckContext, body: Body, value: n.Node) -> Iterator[tuple[
             sources += (exit.value for exit in nodes if isinstance(exit, n.Return))
             pending += ((body, mark.value, True) for mark in _propagations(context, body))
         elif isinstance(node, n.Name):
-            writes = (write for write in nodes if isinstance(write, n.Let | n.Assign))
+            writes = (write for write in nodes if isinstance(write, (n.Let, n.Assign)))
             sources += (write.value for write in writes if write.name == node.name)
         pending += ((body, source, is_passed) for source in sources)
         if callee := called_handler(context, body, node):

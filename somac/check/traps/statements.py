@@ -112,7 +112,7 @@ def discarded(body: Body, nodes: Sequence[n.Node]) -> Iterator[n.Node]:
     for node in nodes:
         if type(node) is n.Block:
             roots += node.statements[:-1]
-        elif isinstance(node, n.For | n.While):
+        elif isinstance(node, (n.For, n.While)):
             roots.append(node.body)
     for tail in (*tails(root) for root in roots):
         if isinstance(tail, n.Expr) and not isinstance(tail, n.If | n.Match | n.Unit):

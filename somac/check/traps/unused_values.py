@@ -247,7 +247,7 @@ class _Liveness:
         """Return the variables that a tree reads, or that are live where it jumps to."""
         reads: set[Var] = set()
         for node in walk(root):
-            if isinstance(node, n.Break | n.Continue):
+            if isinstance(node, (n.Break, n.Continue)):
                 reads |= self._at_jump
             elif isinstance(node, n.Lambda) and id(node) in self._scopes.functions:
                 reads.update(self._scopes.functions[id(node)].copies)

@@ -124,7 +124,7 @@ class _Uses:
             yield from self._operator(node)
         elif type(node) is n.Call:
             yield from self._call(node)
-        elif isinstance(node, n.Record | n.RecordBuilder):
+        elif isinstance(node, (n.Record, n.RecordBuilder)):
             yield from self._fields(node)
         elif type(node) is n.Str and not is_plain(node):
             yield from self._text(node)

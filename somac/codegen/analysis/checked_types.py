@@ -90,7 +90,7 @@ class CheckedTypes:
         for var in parameters[len(declared) :]:
             written[var].append(k.ANY)
         for node in routine.nodes:
-            if not isinstance(node, n.Name | n.Call) and (target := scopes.var(node)) is not None:
+            if not isinstance(node, (n.Name, n.Call)) and (target := scopes.var(node)) is not None:
                 written[target].append(self._assigned_by(routine, node))
         for function in scopes.functions.values():
             for outer, copy in function.copies.items():

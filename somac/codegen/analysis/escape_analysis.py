@@ -46,7 +46,7 @@ class EscapeAnalysis:
         writes: dict[Var, list[n.Node]] = {}
         for node in self.routine.nodes:
             var = self.routine.scopes.var(node)
-            if var is not None and isinstance(node, n.Assign | n.Let | n.For | n.Binding):
+            if var is not None and isinstance(node, (n.Assign, n.Let, n.For, n.Binding)):
                 writes.setdefault(var, []).append(node)
         for var, nodes in writes.items():
             grows = all(
@@ -73,7 +73,7 @@ class EscapeAnalysis:
             self.shared.update(function.copies)
         if isinstance(node, _WITH_OPERANDS):
             self._operations += 1
-        if isinstance(node, n.Let | n.Assign):
+        if isinstance(node, (n.Let, n.Assign)):
             self._record_write(node)
             if isinstance(node, n.Assign) and (update := self._update(node)) is not None:
                 for argument in update[1]:
@@ -108,7 +108,7 @@ class EscapeAnalysis:
         if isinstance(parent, n.Call):
             name, args = self._builtin(parent)
             return has_trait(name, "borrows") and (args[0] is node or name in ("print", "join"))
-        if isinstance(parent, n.Field | n.Method):
+        if isinstance(parent, (n.Field, n.Method)):
             return parent.target is node
         if isinstance(parent, n.Binary):
             return parent.op != "??"

@@ -242,7 +242,7 @@ class RoutineLowering(Lowering):
         if id(node) in granted_statements(self.routines.program):
             self.out.add(f"{self.use('std')}.end_access_check()")
         ends = self._statement(node, dest)
-        if ends or isinstance(node, n.If | n.For | n.Each | n.ExprStmt | n.Return):
+        if ends or isinstance(node, (n.If, n.For, n.Each, n.ExprStmt, n.Return)):
             return ends
         return self.deliver(UNIT, dest)
 

@@ -6,7 +6,7 @@ from ...frontend.ast_walk import walk
 
 def located_part(node: n.Stmt) -> n.Node:
     """Return the part of a statement at which its errors are reported: its value or condition."""
-    if isinstance(node, n.Let | n.Assign | n.Return | n.ExprStmt):
+    if isinstance(node, (n.Let, n.Assign, n.Return, n.ExprStmt)):
         return node.value
     if isinstance(node, n.If | n.While | n.Ensure):
         return node.condition

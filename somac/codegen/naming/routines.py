@@ -182,7 +182,7 @@ class Routines:
 
     def _has_loop(self, routine: Routine) -> bool:
         return self.first_recursion(routine) is not None or any(
-            isinstance(node, n.For | n.While | n.Lambda)
+            isinstance(node, (n.For, n.While, n.Lambda))
             or (isinstance(node, n.Call) and node.name in HIGHER_ORDER)
             or self._polls(node)
             for node in routine.nodes

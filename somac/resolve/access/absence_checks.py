@@ -265,7 +265,7 @@ class _Finder:
         operation = self._effects.at(body, node)
         if operation and operation.slot:
             operands = list(operation.args)
-        elif isinstance(node, n.Call | n.Later | n.Emit):
+        elif isinstance(node, (n.Call, n.Later, n.Emit)):
             operands = list(node.args)
         args = [self._value(operand) for operand in operands]
         if isinstance(node, n.Call) and (var := self._var(node)):
@@ -554,7 +554,7 @@ class _Finder:
             read in frame.variables[x].absent for x in outer & frame.variables.keys()
         )
         is_test = isinstance(condition, n.If) or not isinstance(condition, n.Match | n.Stmt)
-        jumps = any(isinstance(one, n.Return | n.Propagate | n.Assign) for one in nodes)
+        jumps = any(isinstance(one, (n.Return, n.Propagate, n.Assign)) for one in nodes)
         only_reads = combined(self._effects.within(frame.body, nodes)) in Effect.REPEATABLE
         return frame.lets if is_local and is_test and only_reads and not jumps else None
 
@@ -567,7 +567,7 @@ def _text(node: n.Node, name: str, args: list[Flow]) -> str:
         return f"{args[0].text}[{args[1].text}]"
     if isinstance(node, n.Str):
         name = repr([part if isinstance(part, str) else None for part in node.parts])
-    is_known = isinstance(node, n.Call | n.ListLit | n.Str | n.Hole)
+    is_known = isinstance(node, (n.Call, n.ListLit, n.Str, n.Hole))
     return f"{name}({', '.join(one.text for one in args)})" if is_known else ""
 
 
@@ -583,7 +583,7 @@ def _rejects(node: n.Node) -> bool:
     match node:
         case n.Call("response", (n.Int(status), *_)):
             return status >= 400
-    return isinstance(node, n.Require | n.Ensure)
+    return isinstance(node, (n.Require, n.Ensure))
 
 
 def _pattern_test(patterns: Sequence[n.Pattern], subject: Flow) -> Flow:
