@@ -23,16 +23,14 @@ class WatchedProgram:
     def __init__(self, store: ProgramStore) -> None:
         self.store = store
         self._kept = KeptProgram()
-        self._uncollected_versions = self._quiet_polls = 0
+        self._uncollected_versions = self._polls = 0
         self._has_new_program = False
         """Whether the program has been analysed anew since the last collection."""
 
     def load(self) -> LoadResult:
         """Load the current version of the files."""
-        if self._uncollected_versions >= _UNCOLLECTED_VERSIONS:
-            self.collect_garbage()
         self._uncollected_versions += 1
-        self._quiet_polls = 0
+        self._polls = 0
         return load_incrementally(self.store.path, self.store.also, pages=self._kept.pages)
 
     def unit(self, loaded: LoadResult) -> CompilationUnit | None:
@@ -44,13 +42,13 @@ class WatchedProgram:
             self._has_new_program = True
         return unit_of(self.store.path, replace(loaded, program=program), self.store)
 
-    def note_quiet_poll(self) -> None:
-        """Collect the garbage once nobody is waiting. That may take a third of a reload's time."""
-        self._quiet_polls += 1
-        if self._quiet_polls == _QUIET_POLLS:
+    def before_poll(self) -> None:
+        """Collect the garbage if nobody is waiting, or there is much. That may take seconds."""
+        self._polls += 1
+        if self._polls == _QUIET_POLLS or self._uncollected_versions >= _UNCOLLECTED_VERSIONS:
             self.collect_garbage()
-        elif self._quiet_polls > _QUIET_POLLS:
-            gc.collect(0)  # what the poll itself has left
+        elif self._polls > _QUIET_POLLS:
+            gc.collect(0)  # what the last poll has left
 
     def collect_garbage(self) -> None:
         """Free the earlier versions. Visiting the kept one each time would cost a whole edit."""

@@ -86,8 +86,10 @@ def watch_tests(tests: CellTestOptions) -> int:
             return INTERRUPTED
         del loaded
         try:
-            while code != INTERRUPTED and not (changed := files.changed()):
-                watched.note_quiet_poll()
+            while code != INTERRUPTED:
+                watched.before_poll()
+                if changed := files.changed():
+                    break
                 if added := set(with_test_files(tests.path)[1]) - set(also):
                     changed = str(min(added))
                     break

@@ -147,15 +147,15 @@ def test_replaced_code_is_freed():
     assert [statement() is None for statement in statements[1:]] == [True, True, True, False]
 
 
-@pytest.mark.parametrize(("versions", "polls", "collections"), [(1, 4, 0), (1, 20, 1), (7, 0, 2)])
+@pytest.mark.parametrize(("versions", "polls", "collections"), [(1, 4, 0), (1, 20, 1), (7, 1, 2)])
 def test_a_watcher_collects_when_it_is_idle_or_has_much_garbage(versions, polls, collections):
     Path("main.cell").write_text(SHOP)
     watched = WatchedProgram(ProgramStore("main.cell"))
     with patch.object(gc, "collect") as collect:
         for _ in range(versions):
             watched.load()
-        for _ in range(polls):
-            watched.note_quiet_poll()
+            for _ in range(polls):
+                watched.before_poll()
     assert collect.call_args_list.count(call()) == collections
 
 
