@@ -22,5 +22,5 @@ def with_pages_lowered(
     if first_page(program.all_cells) is not None:
         program, errors = (kept.expand if kept else expand)(with_tenant_scopes(program))
     if has_own_redraws and not errors:
-        program = with_opening_handlers(program)
+        program, errors = with_opening_handlers(program)
     return program, errors

@@ -8,22 +8,15 @@ from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.analysis_cache import AnalysisCache
-from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, handlers_of, sections, tracked
-from ..frontend.source import Span
 from .cell_pages import RECORDS, CellPages, Output
 from .library import LIBRARY, first_page
 from .localized_parts import localized
 from .lookups import Lookups
 from .page_handlers import LoweredPage
 from .page_scope import PageScope
-from .syntax import InvalidPage, keyword_span
-
-
-class _Problem(NamedTuple):
-    message: str
-    span: Span
-    fix: str
+from .syntax import InvalidPage, page_error
 
 
 class LoweredCell(NamedTuple):
@@ -32,8 +25,8 @@ class LoweredCell(NamedTuple):
     pages: tuple[n.Handler, ...]
     handlers: tuple[tuple[str, n.Handler], ...]
     records: tuple[n.Cell, ...]
-    errors: tuple[_Problem, ...]
-    unused_lookups: tuple[_Problem, ...]
+    errors: tuple[Diagnostic, ...]
+    unused_lookups: tuple[Diagnostic, ...]
 
 
 def expand(program: Program) -> tuple[Program, list[Diagnostic]]:
@@ -63,14 +56,14 @@ class Expansion:
         try:
             pages = CellPages(output, cell, _library(self.written, cell))
         except InvalidPage as invalid:
-            return LoweredCell((), (), (), (_problem(*invalid.args),), ())
+            return LoweredCell((), (), (), (page_error(*invalid.args),), ())
         lookups, routes, errors = Lookups(pages), [], []
         for page in sections(cell, n.Page):
             try:
                 scope = PageScope(pages, lookups, localized(pages, page))
                 routes.append(LoweredPage(scope).handler())
             except InvalidPage as invalid:
-                errors.append(_problem(*invalid.args))
+                errors.append(page_error(*invalid.args))
         added = ((owner, x) for owner, handlers in output.handlers.items() for x in handlers)
         unused = tuple(map(_unused_lookup, lookups.unused()))
         return LoweredCell(tuple(routes), tuple(added), (*output.records,), tuple(errors), unused)
@@ -92,15 +85,12 @@ def with_lowered_cells(
     program: Program, lowered: Sequence[LoweredCell]
 ) -> tuple[Program, list[Diagnostic]]:
     """Return a program with the `lowered_cells` in place of its pages, and their errors."""
-    problems: list[_Problem] = []
+    errors: list[Diagnostic] = []
     for result in lowered:
-        problems += result.errors
-        if not problems:  # a page that has failed may use the lookups
-            problems += result.unused_lookups
-    if problems:
-        errors = (
-            Diagnostic("E630", Severity.ERROR, x.message, x.span, fix=x.fix) for x in problems
-        )
+        errors += result.errors
+        if not errors:  # a page that has failed may use the lookups
+            errors += result.unused_lookups
+    if errors:
         return program, list(dict.fromkeys(errors))
     pages = (*sections(cell, n.Page) for cell in _cells_with_pages(program))
     routes = dict(zip(map(id, pages), (*result.pages for result in lowered), strict=True))
@@ -145,11 +135,6 @@ def _library(program: Program, cell: n.Cell) -> str:
     )
 
 
-def _unused_lookup(lookup: n.Lookup) -> _Problem:
+def _unused_lookup(lookup: n.Lookup) -> Diagnostic:
     message = f"no form, filter or column of this cell has a field '{lookup.field}'"
-    return _problem(message, lookup, "name the field that holds the key, or remove it")
-
-
-def _problem(message: str, node: n.Node, fix: str) -> _Problem:
-    is_large = isinstance(node, n.Page | n.Lookup | n.If)
-    return _Problem(message, keyword_span(node) if is_large else node.span, fix)
+    return page_error(message, lookup, "name the field that holds the key, or remove it")

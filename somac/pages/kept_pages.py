@@ -5,6 +5,7 @@ loaded program is kept too, and changed in place, so the two exchange only copie
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any, cast
 
 from ..frontend import nodes as n
@@ -73,6 +74,8 @@ def _copy[T](root: T, located: Callable[[Span], Span] = lambda span: span) -> T:
         elif type(value) is Span:
             span = located(value)
             known = copies[id(value)] = Span(span.source, span.start, span.end)
+        elif isinstance(value, Diagnostic):
+            return replace(value, span=copy(value.span))
         elif isinstance(value, tuple):
             items = map(copy, value)
             return value._make(items) if hasattr(value, "_make") else tuple(items)

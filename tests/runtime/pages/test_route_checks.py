@@ -244,6 +244,15 @@ def test_rejected_to_shows_a_refused_caller_nothing(payroll, route):
         assert "91357" not in shown.source
 
 
+def test_its_route_cannot_check_access_by_a_helper_that_writes():
+    check = (
+        "on _seen(user: String) -> Bool { pay.delete(9)  hr.has(user) }  on _check(user: String)"
+    )
+    source = PAYROLL.replace("on _check(user: String)", check)
+    errors = diagnostics(source.replace("require hr.has(user)", "require _seen(user)"))
+    assert {x.code for x in errors} == {"E630"}
+
+
 def test_nor_does_it_after_a_rate_limit(payroll):
     eve = visitor_of(payroll, "eve")
     pages = [eve.post("/limited/1", {"salary": "5"}) for _ in range(2)]
