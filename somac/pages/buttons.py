@@ -50,7 +50,7 @@ from .syntax import (
 from .targets import VALUE, Target
 
 _FORM, _RESULT = "_form", "result"
-_OUTCOME, _OBSTACLE = "opening_outcome", "opening_obstacle"
+_OUTCOME = "opening_outcome"
 _GUARDS = (USER, ROLE, SIGNED)
 _CREATED = 201
 _ROW_IS_GONE = "This no longer exists."
@@ -168,16 +168,15 @@ class LoweredButton:
         """Return the message with which the route would reject this caller, or `()`."""
         if (opening := self._target.opening(shows_row=self._button.is_form)) is None:
             return None
-        obstacle, is_anonymous = self._refusal(opening, n.Unit()), self._lacks_login()
+        obstacle, is_anonymous = self._refusal(opening), self._lacks_login()
         return obstacle if is_anonymous is None else choice(is_anonymous, n.Unit(), obstacle)
 
-    def _refusal(self, opening: n.Call, otherwise: n.Expr) -> n.Expr:
-        """Return the message of a rejection. Without one, `otherwise` may test the `_OUTCOME`."""
-        is_no_fault = s.binary(s.field(_OUTCOME, "status"), "<", n.Int(500))
-        is_rejected = s.both(s.is_present(s.field(_OUTCOME, "error")), is_no_fault)
+    def _refusal(self, opening: n.Call) -> n.Expr:
+        """Return the message of a rejection, or `()`."""
+        is_rejected = s.both(s.is_present(s.field(_OUTCOME, "error")), _is_no_fault())
         is_secret = self._target.has_secret_messages
         message = s.text(IS_REFUSED) if is_secret else s.field(_OUTCOME, "message")
-        arm = n.Arm((n.Binding(_OUTCOME),), None, choice(is_rejected, message, otherwise))
+        arm = n.Arm((n.Binding(_OUTCOME),), None, choice(is_rejected, message, n.Unit()))
         return n.Match(n.Try(opening), (arm,))
 
     def _lacks_login(self) -> n.Expr | None:
@@ -191,10 +190,11 @@ class LoweredButton:
         """Return the code that keeps a form from a caller whom its route would reject."""
         if (opening := self._target.opening()) is None:
             return []
+        message: n.Expr = s.text(IS_REFUSED)
+        if not self._target.has_secret_messages:
+            message = choice(_is_no_fault(), s.field(_OUTCOME, "message"), message)
         has_failed = s.is_present(s.field(_OUTCOME, "error"))
-        after_fault = choice(has_failed, s.text(IS_REFUSED), n.Unit())
-        refusal = s.let(_OBSTACLE, self._refusal(opening, after_fault))
-        return [refusal, s.when(s.is_present(_OBSTACLE), [s.reject(403, n.Name(_OBSTACLE))])]
+        return [s.let(_OUTCOME, n.Try(opening)), s.when(has_failed, [s.reject(403, message)])]
 
     def _for_roles(self, shown: n.Expr) -> n.Expr:
         roles = s.field(self._scope.request, "roles")
@@ -227,6 +227,8 @@ class LoweredButton:
         action = self._pages.ui("address", address, s.map_of(query)) if query else address
         drawn = controls.of(self._target.inputs, s.field(variable, "fields"))
         question = (draw("text", text) for text in self._options.get("confirm", ()))
+        fragment = [name.value for name in self._options.get("fragment", ())]
+        options: list[n.Expr] = [n.Bool(self._is_deletion), texts(fragment)]
         return draw(
             "form",
             controls.errors(variable) if self._record else items(()),
@@ -235,8 +237,7 @@ class LoweredButton:
             self._button.text if is_in_place or not self._is_saved() else s.text("Save"),
             action,
             n.Unit() if is_in_place else draw("place", scope.address(), self._anchor()),
-            n.Bool(self._is_deletion),
-            texts(name.value for name in self._options.get("fragment", ())),
+            *(options if self._is_deletion or fragment else ()),
         )
 
     def _is_saved(self) -> bool:
@@ -400,10 +401,23 @@ class LoweredButton:
             case n.If(condition, _, otherwise):
                 return [s.when(s.negated(condition), self._way(branch_of(otherwise), goal))]
             case n.Table(_, columns) if self._rows:
-                row = self._rows.row_with([*self._keys], s.reject(404, s.text(_ROW_IS_GONE)))
+                row = self._row(self._rows)
                 buttons = [item for item in columns.statements if self._is_in(item)]
                 return row + self._way(buttons, goal)
         return goal
+
+    def _row(self, rows: RowSource) -> s.Lines:
+        """Return the code that binds the button's row. All buttons of a table share its handler."""
+        scope = self._scope
+        lines = rows.row_with([*self._keys], s.reject(404, s.text(_ROW_IS_GONE)))
+        if not rows.fields or (used := scope.parameters_for(lines)) is None:
+            return lines
+        params = (*used, *(n.Param(name, kind) for name, kind in self._keys.items()))
+        if not rows.finder:
+            name, body = f"_{scope.page.name}_{rows.prefix}row", s.block([*lines, s.do(rows.row)])
+            rows.finder = self._add(n.Handler(name, params, (), body))
+        call = s.call(rows.finder, *(param.name for param in params))
+        return [n.Let(rows.row, call, span=rows.name.span)]
 
     def _guards(self, parts: Sequence[Any]) -> s.Lines:
         """Return what the page computes for some parts. Any of it may reject the request."""
@@ -421,3 +435,7 @@ class LoweredButton:
                 case n.Let() | n.Assign() | n.Require() | n.Return():
                     lines.append(part)
         return lines
+
+
+def _is_no_fault() -> n.Expr:
+    return s.binary(s.field(_OUTCOME, "status"), "<", n.Int(500))

@@ -19,6 +19,7 @@ from .syntax import (
     annotated,
     interpolated,
     keyword_span,
+    names_in,
     noted,
     without_notes,
 )
@@ -89,6 +90,20 @@ class PageScope:
     def lookup(self, field: str, holders: Collection[n.Slot]) -> LookupUse | None:
         """Return the lookup of a field that one of the `holders` stores."""
         return self._lookups.of(field, holders, self._param_types, self.variables)
+
+    def parameters_for(self, lines: s.Lines) -> list[n.Param] | None:
+        """Return the parameters that some code of the page would need in a handler of its own.
+
+        Return None if it needs a `let`, whose type is unknown, or if it calls a handler. The access
+        table recognizes the code of a page in its forms by the calls that lead to it.
+        """
+        nodes = [*walk(line) for line in lines]
+        if any(isinstance(x, n.Call) and self.pages.types.handler(x.name) for x in nodes):
+            return None
+        used = names_in(lines)
+        if any(isinstance(x, n.Let | n.Assign) and x.name in used for x in walk(self.page.body)):
+            return None
+        return [plain_param(param) for param in self.params if param.name in used]
 
     def view(self) -> n.Let:
         return s.let(VIEW, self.pages.ui("view", self.request, self.frame))

@@ -40,6 +40,8 @@ class RowSource:
         """The slots that the rows may come from."""
         self.prefix = ""
         """What precedes the names in the query that belong to this table."""
+        self.finder = ""
+        """The handler that finds a row by its key, once a button has added it."""
         self.keys = self.named("key") or [_ID]
         self._tests = [*filter(None, [rows.condition])]
         self._keep_to_tenant(pages, variables, page)

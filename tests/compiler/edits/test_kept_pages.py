@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from somac.frontend.analysis_cache import WatchedNodes, tracked
+from somac.frontend.analysis_cache import Tracker, tracked
 from somac.frontend.ast_walk import walk
 from somac.kept_program import KeptProgram
 from somac.load import load
@@ -128,7 +128,7 @@ STALE_RESULTS = {
     "the effects of a helper": (ProgramEffects, "summary", summary_cached_by_hand),
     "a name that later pages had": (Expansion, "_is_taken", is_taken_without_its_reads),
     "the positions of checks": (kept_pages, "_moved", lambda span, _: span),
-    "a check in a helper": (WatchedNodes, "__iter__", tuple.__iter__),
+    "a check in a helper": (Tracker, "note", lambda *_: None),
 }
 
 

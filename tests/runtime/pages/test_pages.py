@@ -265,3 +265,34 @@ def test_the_explained_code_can_replace_a_page():
         return [(page.status, page.texts("main > *")) for page in pages]
 
     assert seen(pasted) == seen(SOURCE)
+
+
+SHELVES = """
+cell type Jar { id: Int, size: Int }
+cell Pantry [public] {
+    memory { jars: Map<Int, Jar> }
+    on put(id: Int, size: Int) [POST "/api/jars"] { jars.set(id, Jar { id, size }) }
+    on drop_jar(id: Int) [DELETE "/api/jars/{id}"] { jars.delete(id) }
+    on _same(size: Int) -> Int { size }
+    page shelf(most: Int) [GET "/{most}"] {
+        let limit = most
+        title "Up to {limit}"
+        table for jar in jars where jar.size <= %s {
+            size
+            button "Resize" put(jar.id)
+            button "Drop" drop_jar(jar.id)
+        }
+    }
+}"""
+
+
+@pytest.mark.parametrize(("bound", "reads"), [("most", 1), ("limit", 4), ("_same(most)", 4)])
+def test_buttons_find_only_listed_rows_and_share_that_code_if_they_can(bound, reads):
+    source = SHELVES % bound
+    line = Source("", source).position(source.index("page shelf"))[0]
+    assert page_code(load_text(source).program, "app.cell", line).count("jars.get(") == reads
+    visitor = Visitor(Served(source))
+    visitor.api("POST", "/api/jars", {"id": 1, "size": 5})
+    for button in ("put", "drop_jar"):
+        assert visitor.get(f"/5/-/{button}?row_id=1").status == 200
+        assert visitor.get(f"/4/-/{button}?row_id=1").status == 404

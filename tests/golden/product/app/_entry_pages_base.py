@@ -163,8 +163,6 @@ class _EntryPagesBase(Cell):
                 "Log in",
                 self.app.Ui.address("/login/-/login", ops.typed({"back": back})),
                 None,
-                False,
-                ops.typed([]),
             )
         ]
         _parts = _parts + [
@@ -191,8 +189,6 @@ class _EntryPagesBase(Cell):
                 "Send me a link",
                 "/link/-/request_link",
                 None,
-                False,
-                ops.typed([]),
             )
         ]
         _parts = _parts + [self.app.Ui.link(std.translate("Log in", _view), "/login")]
@@ -294,8 +290,6 @@ class _EntryPagesBase(Cell):
                         "Log in",
                         self.app.Ui.address("/login/-/login", ops.typed({"back": back})),
                         None,
-                        False,
-                        ops.typed([]),
                     ),
                     self.app.Ui.link(
                         std.translate("Sign up, or reset your password", _view), "/link"
@@ -395,8 +389,6 @@ class _EntryPagesBase(Cell):
                         "Send me a link",
                         "/link/-/request_link",
                         None,
-                        False,
-                        ops.typed([]),
                     ),
                     self.app.Ui.link(std.translate("Log in", _view), "/login"),
                 ]

@@ -133,7 +133,9 @@ class Notes(_NotesBase):
     async def delete_org(self, req: Value, org: int) -> Value:
         """on delete_org(req: Request, org: Int) — main.cell"""
         await self.app.Orgs.close_org(org, ops.entry(req, "user"))
-        self.soma_later("Notes", "erase_org", org, to=AudienceSpec("caller"))
+        self.soma_later(
+            "Notes", "erase_org", org, to=AudienceSpec("caller", self.app.Orgs.orgs.table.name, org)
+        )
         return None
 
     @handler("erase_org", "org: Int")
@@ -149,7 +151,12 @@ class Notes(_NotesBase):
         if ops.eq(batch, []):
             return await self.app.Orgs.orgs.delete(org)
         else:
-            self.soma_later("Notes", "erase_org", org, to=AudienceSpec("caller"))
+            self.soma_later(
+                "Notes",
+                "erase_org",
+                org,
+                to=AudienceSpec("caller", self.app.Orgs.orgs.table.name, org),
+            )
             return None
 
     notes = SlotDecl(
