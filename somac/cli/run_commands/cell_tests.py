@@ -31,7 +31,6 @@ lazy from ..pipeline.compile_pipeline import (
     read_runnable,
     runnable,
 )
-lazy from ..pipeline.module_cache import load_incrementally
 lazy from ..pipeline.watched_program import WatchedProgram
 lazy from .coverage_report import with_coverage
 lazy from .junit import write_junit
@@ -68,6 +67,7 @@ def test_program(tests: CellTestOptions) -> int:
     return with_deep_stack(partial(_test, tests))
 
 
+@gc_paused()
 def watch_tests(tests: CellTestOptions) -> int:
     """Run the tests, and rerun them whenever the program changes, until Ctrl-C."""
     for name in ("api", "cell_tests.entry", "embedded"):  # or each run would import them again
@@ -77,17 +77,19 @@ def watch_tests(tests: CellTestOptions) -> int:
     while True:
         main, also = with_test_files(tests.path)
         if watched is None or (watched.store.path, watched.store.also) != (main, also):
-            watched = WatchedProgram(ProgramStore(main, also, Purpose.IN_MEMORY))
-        loaded = load_incrementally(main, also)
+            watched = WatchedProgram(ProgramStore(main, also, Purpose.WITHOUT_DATABASE))
+        loaded = watched.load()
         files = FileWatcher(loaded)
         try:
             code = _test_in_child(tests, loaded, watched)
         except KeyboardInterrupt:
             return INTERRUPTED
         del loaded
-        watched.collect_garbage()  # while nobody is waiting
         try:
-            while code != INTERRUPTED and not (changed := files.changed()):
+            while code != INTERRUPTED:
+                watched.before_poll()
+                if changed := files.changed():
+                    break
                 if added := set(with_test_files(tests.path)[1]) - set(also):
                     changed = str(min(added))
                     break
@@ -126,7 +128,7 @@ def _test(tests: CellTestOptions) -> int:
     main, also = with_test_files(tests.path)
     if not tests.has_coverage:
         with gc_paused():
-            program = load_compiled(main, also, Purpose.IN_MEMORY)
+            program = load_compiled(main, also, Purpose.WITHOUT_DATABASE)
         return 1 if program is None else _test_compiled(tests, main, program.modules)
     unit = read_runnable(main, also)
     return 1 if unit is None else _test_compiled(tests, main, compile_modules(unit), unit)
