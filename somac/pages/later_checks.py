@@ -14,11 +14,13 @@ from typing import cast
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import bound_names, walk
+from ..frontend.expansion.constant_defaults import as_argument
 from ..frontend.program import Program
 from ..resolve.access.policies import BYPASS
 from ..resolve.code.bodies import Body
 from ..resolve.code.callgraph import call_graph
 from ..workflows import syntax as s
+from .merged_rows import without_input
 from .route_paths import Origin, Path, RouteValues, Work, has_node
 from .route_refusals import (
     always_refuses,
@@ -139,8 +141,8 @@ class LaterChecks:
             path.has_tested_caller |= path.uses_caller(line) and self._may_fail(line)
         elif isinstance(line, n.Require):
             own = _Branch(self._requirement(line, path), path)
-        elif merged := self._merged(line, path):
-            return merged
+        elif (merged := without_input(self._values, line, path)) is not None:
+            return _Branch(merged, path)
         else:
             own = self._left_out(line, origin, path)
         if isinstance(line, n.Let) or (isinstance(line, n.Assign) and not is_known):
@@ -158,7 +160,7 @@ class LaterChecks:
 
     def _end(self, path: Path, is_fixed: bool = False) -> _Branch:
         """Return the code for a `return`. One that `is_fixed` is early, and has a known value."""
-        work = path.work
+        work = Work.DONE if path.has_other_work and not path.is_in_branch else path.work
         if path.is_chosen and not self._is_final:
             work = Work.DONE  # Other input may take a path that has work.
         if self._only_computes and is_fixed and not (path.is_chosen or path.changed):
@@ -188,50 +190,17 @@ class LaterChecks:
                 lines += self._operands(test, path)
         return lines
 
-    def _merged(self, line: n.Stmt, path: Path) -> _Branch | None:
-        """Follow `row = { ...old, ...draft }`, whose other fields are those of the known `old`."""
-        match line:
-            case n.Let(name, value) | n.Assign(name, "=", value) if isinstance(value, n.Merge):
-                first, *others = value.args
-            case n.Let(name, value) | n.Assign(name, "=", value) if isinstance(value, n.Update):
-                first, others = value, []
-            case _:
-                return None
-        fields = [*self._replaced_fields(first, others)]
-        if not isinstance(first, n.Update) or None in fields or name in path.unknown:
-            return None
-        is_own = first.base == n.Name(name) and isinstance(line, n.Assign)
-        if not (is_own or self._values.origin(first.base, path) is Origin.KNOWN):
-            return None
-        if self._values.leaves_trace(walk(value)):
-            return None
-        if not is_own:
-            path.bind([name], Origin.KNOWN, first.base)
-        path.fields |= {(name, str(field)) for field in fields}
-        copy = (
-            s.let(name, first.base) if isinstance(line, n.Let) else replace(line, value=first.base)
-        )
-        return _Branch([] if is_own else [copy], path)
-
-    def _replaced_fields(self, first: n.Node, others: Sequence[n.Node]) -> Iterator[str | None]:
-        """Yield the fields that the parts of a merge set, or None for a part that may set any."""
-        assert self._body.handler is not None
-        types = {param.name: param.type.name for param in self._body.handler.params}
-        for part in (first, *others):
-            if not isinstance(part, n.RecordBuilder):
-                yield None
-                continue
-            yield from (key.value if type(key) is n.Str else None for key, _ in part.entries)
-            if part is not first and part.base is not None:
-                declared = types.get(part.base.name, "") if type(part.base) is n.Name else ""
-                record = self._program.records.get(declared)
-                yield from [field.name for field in record.fields] if record else [None]
-
     def _left_out(self, line: n.Stmt, origin: Origin, path: Path) -> _Branch:
         """Return the checks that a statement which cannot be copied is certain to make."""
         is_loop = isinstance(line, n.For | n.While)
         if origin is Origin.OPAQUE and is_loop and has_node(line, n.Return, n.Require):
             refuse_if_about_access(self._calls[0], line, line, path)
+        elif isinstance(line, n.For) and not (
+            path.uses_input(line.iterable) or path.has_tested_caller
+        ):
+            for check in (node for node in walk(line) if isinstance(node, n.Require)):
+                if path.uses_caller(check.constraint) and not path.uses_input(check.constraint):
+                    refuse_if_about_access(self._calls[0], check.constraint, check, path)
         lines = self._operands(line, path, isinstance(line, n.Return) and self._is_final)
         for assignment in (node for node in walk(line) if isinstance(node, n.Assign)):
             path.bind([assignment.name], origin, line)
@@ -252,6 +221,10 @@ class LaterChecks:
         own = (node for node in walk(code) if id(node) not in followed)
         if uses_input and self._values.leaves_trace(own):
             path.work = Work.DONE
+        if uses_input:
+            path.has_tested_input = True
+        elif path.has_tested_input and not path.is_in_branch:
+            path.has_other_work |= self._values.leaves_trace(walk(code))
         self._values.note_changes(code, path)
         return lines
 
@@ -273,6 +246,10 @@ class LaterChecks:
                 is_failure = type(node) is n.Propagate and self._values.leaves_trace(walk(test))
                 if self._values.origin(test, path) is not Origin.INPUT and not is_failure:
                     refuse_if_about_access(self._calls[0], test, node, path)
+            case n.Try(attempt) if not path.has_tested_caller and path.uses_input(attempt):
+                inner = path.copy()
+                if [*self._certain(attempt, inner, set(), None)] and inner.has_tested_caller:
+                    refuse_if_about_access(self._calls[0], node, node, path)
         for operand in certain_operands(node):
             yield from self._certain(operand, path, followed, result)
         helper = helper_of(self._program, self._body, node)
@@ -298,14 +275,17 @@ class LaterChecks:
     def _helper(self, call: n.Call, helper: Body, path: Path, is_final: bool) -> _Helper:
         assert helper.handler is not None
         args = dict(zip(helper.params, call.args, strict=False))
+        for param in helper.handler.params[len(call.args) :]:
+            args[param.name] = as_argument(param.default or n.Unit(), param.type, self._program)
         origins = {name: self._values.origin(value, path) for name, value in args.items()}
-        unknown = {name: origins.get(name, Origin.INPUT) for name in helper.params}
         start = replace(
             path,
-            unknown={name: x for name, x in unknown.items() if x is not Origin.KNOWN},
+            unknown={name: x for name, x in origins.items() if x is not Origin.KNOWN},
             fields=frozenset(),
             of_caller=frozenset(name for name in args if path.uses_caller(args[name])),
             of_form=frozenset(name for name in args if path.uses_input(args[name])),
+            has_tested_input=False,
+            has_other_work=False,
             work=Work.NONE,
         )
         checks = LaterChecks(self._program, [*self._calls, helper], self._add, is_final=is_final)
@@ -390,7 +370,11 @@ class LaterChecks:
             assigned = (node.name for node in walk(choice) if isinstance(node, n.Assign))
             path.bind(assigned, origin, choice)
         branches = []
-        for number, start in enumerate(_starts(choice, origin, path)):
+        subject = choice.subject if isinstance(choice, n.Match) else choice.condition
+        bound = (
+            Origin.INPUT if self._values.origin(subject, path) is Origin.INPUT else Origin.OPAQUE
+        )
+        for number, start in enumerate(_starts(choice, bound, path)):
             start.is_chosen |= is_choice and origin is Origin.INPUT
             parts = necessary_parts(choice.condition, not number) if type(choice) is n.If else ()
             known = [part for part in parts if self._values.origin(part, start) is Origin.KNOWN]
@@ -430,8 +414,8 @@ class LaterChecks:
 def _starts(choice: n.If | n.Match, origin: Origin, path: Path) -> list[Path]:
     """Return the path at the start of each branch, with the variables of its patterns."""
     if isinstance(choice, n.If):
-        return [path.copy(), path.copy()]
-    starts = [path.copy() for _ in choice.arms]
+        return [path.branch(), path.branch()]
+    starts = [path.branch() for _ in choice.arms]
     for arm, start in zip(choice.arms, starts, strict=True):
         nodes = (*walk(pattern) for pattern in arm.patterns)
         start.bind((*bound_names(node) for node in nodes), origin, choice.subject)

@@ -47,6 +47,7 @@ class Path:
       form has although the input is invalid.
     * `changed`: the ids of the slots that were written. None stands for states and jobs.
     * `is_chosen`: whether the input has decided that this path is taken.
+    * `has_other_work`: whether a change outside any branch has followed a test of the input.
     """
 
     unknown: dict[str, Origin] = field(default_factory=dict)
@@ -55,11 +56,17 @@ class Path:
     of_form: frozenset[str] = frozenset()
     changed: frozenset[int | None] = frozenset()
     has_tested_caller: bool = False
+    has_tested_input: bool = False
+    is_in_branch: bool = False
     is_chosen: bool = False
+    has_other_work: bool = False
     work: Work = Work.NONE
 
     def copy(self) -> Path:
         return replace(self, unknown=dict(self.unknown))
+
+    def branch(self) -> Path:
+        return replace(self.copy(), is_in_branch=True)
 
     def join(self, branches: list[Path]) -> None:
         """Continue after some branches, which began as copies of this path."""
@@ -106,12 +113,13 @@ class RouteValues:
     """
 
     def __init__(self, program: Program, body: Body, fields: frozenset[str]) -> None:
-        self._effects, self._body, self._fields = effects_of(program), body, fields
+        self.program, self.body = program, body
+        self._effects, self._fields = effects_of(program), fields
 
     @cached_property
     def _variables(self) -> set[str]:
-        lets = (node.name for node in walk(self._body.root) if isinstance(node, n.Let))
-        return {*lets, *self._body.params}
+        lets = (node.name for node in walk(self.body.root) if isinstance(node, n.Let))
+        return {*lets, *self.body.params}
 
     def origin(self, code: n.Node, path: Path) -> Origin:
         """Return whether an expression or a statement can be copied, and else why not."""
@@ -153,7 +161,7 @@ class RouteValues:
         return (id(operation.slot[1]) if operation.slot else None) in path.changed
 
     def _operations(self, nodes: Iterable[n.Node]) -> list[Operation]:
-        return self._effects.within(self._body, nodes)
+        return self._effects.within(self.body, nodes)
 
 
 def has_node(root: n.Node, *kinds: type[n.Node]) -> bool:

@@ -9,14 +9,14 @@ from ..frontend.program import Program
 from ..resolve.code.bodies import Body
 from ..resolve.code.name_resolution import HandlerCall, resolve
 from ..workflows import syntax as s
-from .route_paths import Path
+from .route_paths import Path, Work
 from .syntax import InvalidPage
 
 _FORBIDDEN = frozenset({401, 403})
 _NOT_FOUND = 404
 _FIX = (
-    "test a value that is computed without them; if this is no check of access, such as a quota,"
-    " give it a status other than 401, 403 and 404"
+    "test a value that is computed without those; if this is no check of access, such as a quota,"
+    " reject with a status other than 401, 403 and 404"
 )
 
 
@@ -47,11 +47,12 @@ def refuse_if_about_access(route: Body, test: n.Node, guarded: n.Node, path: Pat
     The rejections that it leads to are in `guarded`.
     """
     statuses = set(_statuses(guarded))
-    is_personal = statuses <= {_NOT_FOUND} and path.uses_caller(test)
+    # After its work, a route may read back a row, or choose where to go.
+    is_personal = statuses <= {_NOT_FOUND} and path.uses_caller(test) and path.work is not Work.DONE
     if is_personal or statuses & _FORBIDDEN:
         message = (
             f"this check decides who may see the form of '{route.name}', but the form cannot run"
-            " it, because it depends on side effects"
+            " it: it depends on side effects, a loop, a `return` or a `?`"
         )
         raise InvalidPage(message, test, _FIX)
 

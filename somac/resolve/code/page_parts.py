@@ -1,5 +1,7 @@
 """Recognises the code of pages that analyses may skip (design/web-pages.md)."""
 
+from somart.core.model.page_handlers import OPENING_OF
+
 from ...frontend import nodes as n
 from ...frontend.linking.import_paths import UI_LIBRARY
 from ...frontend.program import Program, per_program
@@ -51,10 +53,11 @@ def adds_no_check(program: Program, body: Body) -> bool:
     """Return whether the proofs about other routes cover a button's post or form.
 
     A post does what its route does. A form writes nothing, and has the checks of its page unless
-    it calls a further handler of the program.
+    it calls a further handler of the program. The opening checks of a route are a part of it.
     """
-    is_post = body.handler is not None and body.handler.page_role == n.BUTTON_POST
-    return is_post or id(body.root) in _plain_forms(program)
+    role = body.handler.page_role if body.handler else None
+    is_copy = role == n.BUTTON_POST or (role is not None and body.name.startswith(OPENING_OF))
+    return is_copy or id(body.root) in _plain_forms(program)
 
 
 @per_program

@@ -75,7 +75,10 @@ class Template:
         for part in reversed(middle) if from_end else middle:
             if not part or part not in rest:
                 return None
-            value, _, rest = rest.rpartition(part)[::-1] if from_end else rest.partition(part)
+            if from_end:
+                rest, _, value = rest.rpartition(part)
+            else:
+                value, _, rest = rest.partition(part)
             values.append(value)
         values = [rest, *reversed(values)] if from_end else [*values, rest]
         return dict(zip(self.names, values, strict=True)) if rest else None

@@ -42,6 +42,10 @@ cell Staff [user] {
         require saved(user, id, draft) else 409 "No."
         redirect("/")
     }
+    on guarded(user: String, id: Int, draft: Draft, is_dry: Bool = false) {
+        if is_dry { return () }
+        require saved(user, id, draft) else 409 "No."
+    }
     on approve_raise(user: String, draft: Draft) {
         if draft.salary < 99999 { return () }
         require hr.has(user) else 403 "No."
@@ -84,6 +88,7 @@ ONLY_FOR_ANN = {
     "loop": 'let ok = false; for u in ["ann"] { ok = u == req.user }; if !ok { DENY }; SAVE',
     "condition": 'require saved(req.user, id, draft) else 409 "No."',
     "helper_ignores": "save_if_hr(req.user, id, draft); DONE",
+    "default": "guarded(req.user, id, draft)",
     "last_helper": "finish(req.user, id, draft)",
 }
 FOR_ALL = {
@@ -94,6 +99,8 @@ FOR_ALL = {
     "valid_first": 'if !(LOW) { SAVE; return DONE }; fail(422, "Low.")',
     "only_computes": 'if !(LOW) { return draft.salary * 2 }; fail(422, "Low.")',
     "only_tests": 'require !(LOW) else 422 "Low."; note("x"); DONE',
+    "other_work": 'require !(LOW) else 422 "Low."; note("x"); if HR { note(draft.name) }; DONE',
+    "reads_back": 'hr.set("by {req.user}", LOW); hr["by {req.user}"] ?? fail(404, "Gone.")',
     "work_in_a_loop": 'for word in split(draft.name, " ") { note(word) }',
     "quota": 'require is_hr(req.user) || true else 429 "Too many."; SAVE',
     "impersonal": 'require noted(id).salary > 0 else "Unpaid."; SAVE',
@@ -105,6 +112,9 @@ NEED_SIDE_EFFECTS = {
     "redirect": 'if !is_hr(req.user) { return redirect("/login") }; SAVE; DONE',
     "success_first": "if is_hr(req.user) { SAVE; return DONE }; DENY",
     "argument": "demand(req.user, noted(id)); SAVE",
+    "loop": "for p in [person(id)] { OWNER; SAVE }",
+    "attempt": "if try { saved(req.user, id, draft) }.error != () { DENY }",
+    "guard": "match people[id] { () if LOW -> DENY; () -> DENY; p -> { OWNER; SAVE } }",
     "reads_its_write": "SAVE; let p = person(id); OWNER",
 }
 

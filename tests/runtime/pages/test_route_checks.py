@@ -253,6 +253,44 @@ def test_its_route_cannot_check_access_by_a_helper_that_writes():
     assert {x.code for x in errors} == {"E630"}
 
 
+ENROLMENT = """
+cell type Draft { nick: String }
+cell type Member { owner: String, ...Draft }
+cell Club [user] {
+    memory { members: Map<(Int, String), Member> }
+    on login(name: String) [POST "/login/{name}", public] { sign_in(name) }
+    on is_member(org: Int, user: String) -> Bool { members.has((org, user)) }
+    policy "for members" [read] for (key, m) in members { is_member(key[0], caller.user) }
+    policy "join" [write] for (key, m) in members { key[1] == caller.user }
+    on again(req: Request) { markup("Again, {members[(1, req.user)]?.nick ?? "stranger"}.") }
+    on enrol(req: Request, org: Int, form: Form<Draft>) [POST "/{org}/join", rejected_to(again)] {
+        require !is_member(org, req.user) else 409 "You are a member already."
+        let draft = form?
+        members.set((org, req.user), { owner: req.user, ...draft })
+    }
+    on rename(req: Request, name: String, form: Form<Draft>)
+        [POST "/of/1/{name}", rejected_to(again)]
+    {
+        let old = members[(1, name)] ?? fail(404, "Nobody.")
+        let draft = form?
+        let row = { ...old, ...draft }
+        require row.owner == req.user else 403 "Not yours."
+        members.set((1, name), row)
+    }
+}"""
+
+
+def test_its_checks_are_no_call_of_their_own_and_follow_the_fields_of_a_form():
+    served = Served(ENROLMENT)
+    ann, eve = visitor_of(served, "ann"), visitor_of(served, "eve")
+    for visitor in (ann, eve):
+        visitor.post("/1/join", {"nick": "N"})
+    assert ["Again" in x.post("/of/1/ann", {"other": "x"}).source for x in (ann, eve)] == [
+        True,
+        False,
+    ]
+
+
 def test_nor_does_it_after_a_rate_limit(payroll):
     eve = visitor_of(payroll, "eve")
     pages = [eve.post("/limited/1", {"salary": "5"}) for _ in range(2)]
