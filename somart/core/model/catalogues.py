@@ -72,7 +72,8 @@ class Template:
         if not (text.startswith(first) and text.endswith(last)):
             return None
         rest, values = text[len(first) : len(text) - len(last)], []
-        for part in reversed(middle) if from_end else middle:
+        separators = middle[::-1] if from_end else middle
+        for part in separators:
             if not part or part not in rest:
                 return None
             if from_end:
