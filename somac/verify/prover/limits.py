@@ -73,9 +73,9 @@ SEARCHES_SHARE = 0.65
 """The part of these that the searches use in a large program. They count their own work."""
 LARGE_PROGRAM = 80
 """The entry points from which a program is that large."""
-THOROUGH_RESOURCES = 150_000_000
+THOROUGH_RESOURCES = 330_000_000
 """The resources of the prover for `--strict` and `--thorough`."""
-RESOURCES_PER_HANDLER = 300_000
+RESOURCES_PER_HANDLER = 1_000_000
 """The same for each entry point of a very large program."""
 TRANSLATION_SHARE = 0.5
 """The part of the prover's resources that the translation may use."""
