@@ -25,6 +25,8 @@ class KeptPages:
 
     def __init__(self) -> None:
         self._kept: tuple[Expansion, KeptCode] | None = None
+        self.is_edited = False
+        """Whether any version has had pages from an earlier one."""
 
     def expand(self, program: Program) -> tuple[Program, list[Diagnostic]]:
         """Return what `expansion.expand` would."""
@@ -43,6 +45,7 @@ class KeptPages:
             expansion, code = self._kept
             if edit := code.compare(Expansion(program).readings):
                 moves = {(old.source, old.start): new for old, new in edit.spans if old}
+                self.is_edited = True
                 code.take(edit)
                 code.replace_bodies({root: _copy(edit.roots[root]) for root in edit.edited})
                 return expansion, moves

@@ -6,11 +6,13 @@ from contextlib import suppress
 from importlib.util import cache_from_source
 from pathlib import Path
 
-from somart.core.base.source_digests import sources_in
+from somart.core.base.source_digests import program_files_in
+from somart.core.validation.env_file import FILE as ENV_FILE
 
+from ...frontend.manifest_file import MANIFEST
 from ...input_files import changed_paths
 from ...load import LoadResult
-from ...resolve.code.python_modules import module_paths, own_files
+from ...resolve.code.python_modules import watched_files
 
 POLL_SECONDS = 0.2
 _MISSING, _FOLDER, _OUTDATED = 0, -1, -2  # in place of a modification time
@@ -19,11 +21,13 @@ _MISSING, _FOLDER, _OUTDATED = 0, -1, -2  # in place of a modification time
 class FileWatcher:
     """Polls the modification times of a program's files, including new ones in imported folders."""
 
-    def __init__(self, loaded: LoadResult) -> None:
+    def __init__(self, loaded: LoadResult, env_file: str = ENV_FILE) -> None:
         """Watch the inputs of a load. A change that was saved during the load counts too."""
         self._paths = list(map(Path, loaded.inputs))
+        projects = [path.parent for path in self._paths if path.name == MANIFEST]
+        self._paths += (Path(folder, env_file) for folder in (*projects, ""))
         if loaded.program is not None:
-            self._paths += (*own_files(loaded.program), *module_paths(loaded.program))
+            self._paths += watched_files(loaded.program)
         self._times = self._read()
         self._times.update((Path(path), _OUTDATED) for path in changed_paths(loaded.inputs))
 
@@ -32,7 +36,7 @@ class FileWatcher:
         for path in self._paths:
             if os.path.isdir(path):  # its own time also changes with an editor's swap files
                 times[path] = _FOLDER
-                times.update((file, _modified(file)) for file in sources_in(path))
+                times.update((file, _modified(file)) for file in program_files_in(path))
             else:
                 times[path] = _modified(path)
         return times

@@ -36,10 +36,9 @@ class WatchedProgram:
     def unit(self, loaded: LoadResult) -> CompilationUnit | None:
         """Do what `unit_of` does. Earlier units must not be used any more."""
         program = loaded.program and self._kept.updated(loaded.program)
-        if self._kept.is_edited:
+        if self._kept.is_edited or self._kept.pages.is_edited:
             self.store.is_shared = False  # no other command relies on what a watcher has kept
-        else:
-            self._has_new_program = True
+        self._has_new_program |= not self._kept.is_edited
         return unit_of(self.store.path, replace(loaded, program=program), self.store)
 
     def before_poll(self) -> None:

@@ -14,6 +14,7 @@ from somart.operator_commands.terminal import INTERRUPTED
 lazy from somart.cell_tests.entry import TestResult, run_tests
 lazy from somart.core.errors import SomaError
 lazy from somart.core.txn.program import ProgramSpec
+lazy from somart.core.validation.env_file import TEST_FILE
 
 from ...compiled_program import CompiledModules, Purpose
 from ...frontend.base.gc_pause import gc_paused
@@ -79,7 +80,7 @@ def watch_tests(tests: CellTestOptions) -> int:
         if watched is None or (watched.store.path, watched.store.also) != (main, also):
             watched = WatchedProgram(ProgramStore(main, also, Purpose.WITHOUT_DATABASE))
         loaded = watched.load()
-        files = FileWatcher(loaded)
+        files = FileWatcher(loaded, TEST_FILE)
         try:
             code = _test_in_child(tests, loaded, watched)
         except KeyboardInterrupt:

@@ -52,12 +52,9 @@ class MethodEdit(NamedTuple):
 
 
 def method_edit(old: CompiledProgram, new: CompiledProgram) -> MethodEdit | None:
-    """Return the edit from `old` to `new`, or None unless only the bodies of methods differ.
-
-    Saving unchanged sources is no edit either, so that users can force a restart.
-    """
+    """Return the edit from `old` to `new`, or None unless only the bodies of methods differ."""
     before, after = old.modules, new.modules
-    if _outline(old) != _outline(new) or before.sources == after.sources:
+    if _outline(old) != _outline(new):
         return None
     methods: list[NewMethod] = []
     for filename, text in _changed(before.texts, after.texts).items():

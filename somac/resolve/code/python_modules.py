@@ -105,19 +105,30 @@ def own_files(program: Program) -> tuple[Path, ...]:
     These are the modules that handlers name and, transitively, their imports from the same
     directory. A Python package is included in full.
     """
+    return tuple(_own_and_possible_files(program)[0])
+
+
+def watched_files(program: Program) -> list[Path]:
+    """Return `own_files`, and the paths at which a new file would become one of them."""
+    return [*files for files in _own_and_possible_files(program)]
+
+
+def _own_and_possible_files(program: Program) -> tuple[list[Path], list[Path]]:
     folder = folder_of(program)
     queue = [call.module for _, call in python_calls(program)]
     seen: set[str] = set()
     found: list[Path] = []
+    possible = module_paths(program)
     for name in queue:
         top = name.partition(".")[0]
-        if top in seen or own_file(folder, name) is None:
-            continue
-        seen.add(top)
-        files = list(_files(folder, top))
-        found += files
-        queue += (*_imported(file) for file in files if file.suffix == ".py")
-    return tuple(found)
+        if top not in seen and own_file(folder, name) is not None:
+            seen.add(top)
+            files = list(_files(folder, top))
+            found += files
+            imported = [*_imported(file) for file in files if file.suffix == ".py"]
+            queue += imported
+            possible += (*_candidates(folder, other) for other in imported)
+    return found, possible
 
 
 def _files(folder: Path, top: str) -> Iterator[Path]:

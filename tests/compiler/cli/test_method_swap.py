@@ -419,7 +419,6 @@ def test_swapped_methods_have_the_lines_of_a_new_compilation(tmp_path):
 
 
 OTHER_EDITS = {
-    "nothing": ("hourly", "hourly"),
     "a route": ('"/hello"', '"/greeting"'),
     "a signature": ("hello() [", 'hello(to: String = "") ['),
     "a new handler": ("cell Log {", "cell Log { on closed() { 1 }"),

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import sys
 import urllib.request
 from functools import partial
@@ -88,6 +89,31 @@ def test_a_new_python_module_is_noticed():
     files = FileWatcher(load("app.cell"))
     Path("rates.py").write_text("def price(): return 1")
     assert files.changed().endswith("rates.py")
+
+
+@pytest.mark.parametrize("name", ["locale/fr.po", ".env", "tariffs.py"])
+def test_a_new_file_that_the_server_would_read_is_noticed(name):
+    Path("lib/shop.cell").write_text('cell Shop { on price() [python("rates:price")] }')
+    Path("rates.py").write_text("from tariffs import price")
+    Path("locale").mkdir()
+    files = FileWatcher(load("app.cell"))
+    Path(name).touch()
+    assert files.changed().endswith(name)
+
+
+def test_undoing_a_typo_keeps_the_server_and_saving_again_restarts_it(capsys):
+    server = InProcessServer()
+    server.swap = Mock(return_value=True)
+    reloader = Reloader(ProgramStore("app.cell"), [], server, lambda *_: server.started())
+    reloader.reload()
+    for text in (SHOP.replace("1", "1 +"), SHOP, SHOP):
+        Path("lib/shop.cell").write_text(text)
+        reloader.reload("shop")
+    assert re.findall("shop changed: (.*)", capsys.readouterr().err) == [
+        "still serving the previous version",
+        "reloaded without a restart",
+        "restarting",
+    ]
 
 
 def test_an_edit_that_is_saved_during_a_load_is_noticed():
