@@ -1,7 +1,7 @@
 """Check the prover against the runtime: `python -m tests.soak.proof_campaign COUNT [SEED]`.
 
-On each generated program, the formulas must admit every step of a random run: its calls, jobs,
-waits and restarts. Neither that run nor the explorer may break a rule that is proved.
+On each generated program, the formulas must admit every step of a random run: its calls,
+buttons, jobs, waits and restarts. Neither that run nor the explorer may break a rule that is proved.
 """
 
 import gc
@@ -10,7 +10,10 @@ import time
 import traceback
 
 from somac.verify.prover.invariants import induction
-from tests.compiler.prove.soundness_trial import Trial, run_trial
+from tests.compiler.prove.soundness_trial import Trial, run_page_trial, run_trial
+
+WITH_PAGES = 13
+"""One in so many programs has a page."""
 
 
 def main(count: int, first: int = 0) -> int:
@@ -21,7 +24,7 @@ def main(count: int, first: int = 0) -> int:
     begin, steps, proved, broken, wrong = time.process_time(), 0, 0, 0, 0
     for done, seed in enumerate(range(first, first + count), 1):
         try:
-            trial = run_trial(seed)
+            trial = run_page_trial(seed) if seed % WITH_PAGES == 0 else run_trial(seed)
         except Exception:
             trial = Trial([f"seed {seed}: {traceback.format_exc()}"], 0, 0, 0)
         steps, proved, broken = steps + trial.steps, proved + trial.proved, broken + trial.broken

@@ -2,9 +2,9 @@
 
 No run of a generated program may contradict what is proved or bounded, and every violation must
 replay. The runs have failing jobs, an advancing clock, imports, migrations and two processes.
-Of six programs, two have several users, policies with bypasses, and workflows. One waits for
-requests that carry an id in their path, headers or cookies, and one has private rows behind a job,
-a wait or imported data.
+Of seven programs, two have several users, policies with bypasses, and workflows. One waits for
+requests that carry an id in their path, headers or cookies, one has private rows behind a job, a
+wait or imported data, and one has a page whose buttons compute their arguments.
 """
 
 import gc
@@ -15,6 +15,7 @@ from collections import Counter
 from functools import partial
 
 from tests.compiler.verify.verdict_hidden_programs import generate_with_hidden_rows
+from tests.compiler.verify.verdict_pages import PageTrial
 from tests.compiler.verify.verdict_requests import RequestTrial
 from tests.compiler.verify.verdict_trial import Trial
 from tests.compiler.verify.verdict_user_programs import generate_with_users
@@ -24,7 +25,9 @@ TRIALS = (Trial, partial(Trial, generator=generate_with_users))
 
 def trial_of(seed: int) -> Trial:
     """Run a trial. Each generator gets consecutive seeds."""
-    group, position = divmod(seed, 6)
+    group, position = divmod(seed, 7)
+    if position == 6:
+        return PageTrial(group)
     if position == 5:
         return Trial(group, generate_with_hidden_rows)
     if position == 4:

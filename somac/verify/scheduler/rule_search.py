@@ -46,7 +46,7 @@ class RuleSearch:
             return explorer.search_before_proofs(self._budget, self._on_violation, self._skipped)
 
     def rejecting_rules(self) -> set[str]:
-        return self._explorer.world.rejecting_rules.copy()
+        return self._explorer.world.change_monitor.rejecting_rules.copy()
 
     def states(self) -> list[SeenState]:
         """Return some of the states that the rounds so far have reached."""

@@ -29,7 +29,7 @@ from .options import RunOptions, run_resources
 from .own_sources import with_own_sources
 from .progress import Progress, Stage
 from .proof_plan import ProofPlan, proof_plan
-lazy from ..search.explorer import compiled_program
+lazy from ..search.model.compilation import compiled_program
 lazy from ..search.model.properties import compared_statuses
 lazy from .rule_search import RuleSearch, prior_results
 

@@ -33,7 +33,7 @@ from .explorer import ProgramExplorer
 from .inputs.field_sampler import FieldSampler
 from .inputs.scenario_traces import traces_with_test_data
 from .model.access_faults import (
-    HIDDEN_ROW,
+    LEAK,
     SECRET_NUMBERS,
     SECRET_TEXT,
     Fault,
@@ -41,7 +41,7 @@ from .model.access_faults import (
     is_planted,
 )
 from .model.access_model import AccessModel, AccessStep, Call
-from .model.actions import EntryPoint, tested_roles
+from .model.actions import EntryPoint
 from .model.caller_knowledge import rows_of_test
 from .model.program_state import ModelWorld, State
 from .model.search_budget import SearchBudget
@@ -136,8 +136,7 @@ def _confirmed(
 ) -> PolicyCounterexample:
     """Return a counterexample, which is only a warning unless an ordinary node shows it too."""
     calls, fault = example
-    hiding = fault.policy.node.name if fault.kind == HIDDEN_ROW else ""
-    if fault.is_violation and (difference := runtime.of_policy_fault(access, calls, hiding)):
+    if fault.is_violation and (difference := runtime.of_policy_fault(access, calls, fault)):
         fault = fault._replace(sentence=unconfirmed_sentence(difference), is_violation=False)
     return PolicyCounterexample(calls, fault)
 
@@ -202,7 +201,7 @@ class _Search:
         self._focuses = _in_turns(list(self._suspects(slicer, checks)), checks)
         self._traces: list[list[AccessStep]] = []
         """The earlier walks, each up to the first change by one of the handlers."""
-        self._roles = sorted(set(tested_roles(program)))
+        self._roles = self._world.tested_roles
         self._claims = [self._world.claims_of(user) for user in USERS]
         stranger = _stranger_name(self._world)
         claims = self._world.claims_of(stranger)
@@ -309,7 +308,9 @@ class _Search:
                 self._detect_faults([*trace, self._model.step(last.after, variant)])
 
     def _violations(self) -> int:
-        return sum(example.fault.is_violation for example in self.counterexamples.values())
+        """Return the number of violations, except leaks, which an access file may accept."""
+        faults = (example.fault for example in self.counterexamples.values())
+        return sum(fault.is_violation and fault.kind != LEAK for fault in faults)
 
     def _detect_faults(self, trace: list[AccessStep]) -> None:
         """Record each fault that the last step of `trace` shows."""
@@ -501,10 +502,10 @@ class _Search:
             for call in calls:
                 trace.append(self._model.step(trace[-1].after if trace else self._start, call))
             for fault in list(self._detector.faults(trace)):
-                shorter = PolicyCounterexample(calls, fault)
+                shorter = PolicyCounterexample(tuple(step.call for step in trace), fault)
                 if fault.key == example.fault.key and _rank(shorter) < _rank(example):
                     example = shorter
-                    options = _shortened(calls)
+                    options = _shortened(shorter.calls)
         self.counterexamples[key] = example
 
 

@@ -11,39 +11,24 @@ from dataclasses import replace
 from functools import cached_property
 
 lazy from somart.core.txn.machines.entity_state_machine import Machine
-lazy from somart.core.txn.program import ProgramSpec
 
-from ...codegen import generate
-from ...codegen.descriptions.row_bounds import is_declared_bounded
-from ...codegen.in_memory import modules_of
-from ...frontend import nodes as n
 from ...frontend.declarations.foreign_keys import REFERENCES
 from ...frontend.program import Program
 from ...manifest import Manifest
-from ...plan.pipelines import pipelines_of
-from ...properties.data_rules import (
-    as_handlers,
-    as_verified,
-    final_states_of,
-    has_properties,
-)
-from ...properties.per_manifest import per_manifest
-from ...resolve.access.policies import policies_of
-from ...resolve.code.callgraph import call_graph
-from ...resolve.code.scenario_helpers import with_most_scenario_helpers
-from ...resolve.stored.stored_names import without_former_names
+from ...properties.data_rules import as_verified, final_states_of, has_properties
 from .counterexamples.confirmation import Confirmation
 from .counterexamples.counterexample_report import FindingFormatter
 from .inputs.response_values import assumed_functions, invented_results, response_shape
 from .inputs.scenario_traces import traces_of_tests, traces_with_test_data
 from .model.actions import ActionGenerator
+from .model.callers import claim_names, logins_of, tested_roles
+from .model.compilation import compiled_program
 from .model.drawn_settings import compared_words
 from .model.external_stubs import sandboxed
 from .model.findings import ExplorationResult
-from .model.guard_log import GuardLog
 from .model.input_values import ValueGenerator, has_limits, hints_of
 from .model.program_state import ModelWorld
-from .model.properties import StateProperties, StateProperty, with_compared_values
+from .model.properties import StateProperties, StateProperty
 from .model.search_budget import SearchBudget
 from .model.slicing import Slice, Slicer
 from .model.timer_actions import keeps_job_keys
@@ -76,8 +61,6 @@ from .searches.symmetry import interchangeable, words_of
 lazy from ..prover.results import SeenState
 lazy from .searches.stuck_entities import StateGraph
 
-type Compiled = tuple[ProgramSpec, dict[str, n.DataRule], GuardLog]
-
 BEFORE_REPEATING = 3
 """Maximum number of setup steps before a call is repeated."""
 LOST_UPDATES = 0.1
@@ -106,6 +89,7 @@ class ProgramExplorer:
         self._spec, self._rules, self._guard_log = compiled_program(program, manifest)
         self.hints = hints_of(program, inside=has_properties(program, manifest))
         self._shape = response_shape(program)
+        self._logins = logins_of(program, manifest)
         self._worlds: dict[bool, tuple[ModelWorld, StateProperties]] = {}
         self.world, self.props = self._world_for(ONE_NODE)
         self._source_words = words_of(program) if interchangeable(program, self.hints.ids) else None
@@ -125,6 +109,9 @@ class ProgramExplorer:
             meter = self.world.meter if merges else None
             merged = merged_tables(self._spec) if merges else ()
             world = ModelWorld(self._spec, merged, meter, self._guard_log)
+            world.logins = self._logins
+            world.tested_roles = tested_roles(self.program)
+            world.untyped_claims = claim_names(self.program) if world.app.policies else ()
             if self._rules and keeps_job_keys(self.program):
                 world.never_reuse_job_keys()
             world.stubs.numbers = self.hints.compared
@@ -455,7 +442,11 @@ class ProgramExplorer:
             if self.world.stubs.results:
                 with self.model(environment, [violation.prop]) as model:
                     assumed |= assumed_functions(model, violation.steps)
-            violation = replace(violation, assumes=tuple(sorted(assumed)))
+            violation = replace(
+                violation,
+                assumes=tuple(sorted(assumed)),
+                assumed_user=self._assumed_user(violation),
+            )
             if violation.is_decisive and not violation.prop.is_goal:
                 with self.model(environment, [violation.prop]) as model:
                     runtime = Confirmation(self.program, self._manifest, model)
@@ -465,6 +456,21 @@ class ProgramExplorer:
                     self._prior.on_violation(violation.prop.name)
             result.violations[index] = violation
         return result
+
+    def _assumed_user(self, violation: Violation) -> str:
+        """Return a user whose roles or claims the rule's own data may rule out, or "".
+
+        The search does not log in, so it cannot tell what a login would make of that data.
+        """
+        if self._logins.slots.isdisjoint(self._slices[violation.prop.name].slots):
+            return ""
+        has_fixed_roles = not self._logins.has_session_roles
+        entitled = (
+            step.user
+            for step in violation.steps
+            if (step.roles and has_fixed_roles) or (step.claims and claim_names(self.program))
+        )
+        return next(entitled, "")
 
     def _stubbed(self) -> tuple[str, ...]:
         """Return the kinds of things that the searches have replaced by stubs."""
@@ -542,28 +548,6 @@ class ProgramExplorer:
             return []
         names = ", ".join(self._skipped_handlers)
         return [f"not explored, because no arguments could be generated: {names}"]
-
-
-@per_manifest
-def compiled_program(program: Program, manifest: Manifest) -> Compiled:
-    """Compile a program once for the searches about liveness, rules and policies."""
-    is_checked = has_properties(program, manifest)
-    rules: dict[str, n.DataRule] = {}
-    runnable = program  # Reusing the object keeps the cached result of `resolve`.
-    if is_checked:
-        # Helpers run as part of their tests wherever they can, so that their calls are recorded.
-        runnable, rules = as_handlers(with_compared_values(with_most_scenario_helpers(program)))
-    runnable = without_former_names(runnable)
-    if is_checked:  # A state has a few rows, which a scan reads faster than a planned query.
-        graph = call_graph(runnable)
-        # A `[bounded]` handler keeps its plans, because its reads are compared with its bound.
-        bounded = graph.reachable(filter(is_declared_bounded, graph.bodies))
-        pipelines_of(runnable).listing &= {id(body.root) for body in bounded}
-    guard_log = GuardLog()
-    modules = modules_of(generate(runnable, manifest, runtime="somart"))
-    spec = modules.load(guard_log.instrumented if is_checked or policies_of(program) else None)
-    without_history = replace(spec.manifest, history={"keep": 0})  # History is not state.
-    return replace(spec, manifest=without_history), rules, guard_log
 
 
 def _normal(budget: SearchBudget) -> SearchBudget:

@@ -115,7 +115,7 @@ def judged_policies(
 ) -> PolicyVerdicts:
     """Return the verdicts on some policies.
 
-    An access that `is_intended` gets no warning. `routes_around` names the routes that get around a
+    An access that `is_intended` is no fault. `routes_around` names the routes that get around a
     policy, for which the call graph is the default.
     """
     routes_around = routes_around or partial(bypassing_routes, program)
@@ -152,7 +152,7 @@ def _judged(
     statement = _proved_statement(program, policy, [group.proof for group in own])
     # Without calls that show a fault, an open query gets a warning and does not fail `[proved]`.
     open_queries = [x for x in own if not x.proof.proved and is_scoped_query(program, x.first)]
-    failing = {x.calls[-1].handler for x in examples if x.fault.is_violation}
+    failing = {x.calls[-1].handler for x in examples if x.fault.is_violation and not x.fault.leaked}
     excused = [group for group in open_queries if group.first.entry.name not in failing]
     own = [group for group in own if not any(group is query for query in excused)]
     trusted = list(_trusted(program, policy, gaps, scoped))

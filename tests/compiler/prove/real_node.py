@@ -22,6 +22,7 @@ from somart.core.txn.outbox.job_outbox import decode_job
 from somart.core.txn.transaction import drive
 from somart.core.validation.claims import stated_request
 from somart.core.validation.handler_signature import HandlerContract
+from somart.core.validation.request_type import request_value
 from somart.sim.disk import SimulatedDisk
 from tests.support.programs import compile_program
 
@@ -97,6 +98,15 @@ class RealNode:
         except SomaError:
             return Transition(name, args, commits=False)
         return self.call(name, args | dict(zip(given, typed, strict=True)))
+
+    def press(self, post: str, route: str, row: int) -> Transition:
+        """Call the handler of a button in a row of a table. To the prover, that is its `route`."""
+        info = self._cell.soma_handlers[post]
+        request = request_value("http", {"method": "POST"})
+        args = {name: request if name in info.requests else row for name in info.params}
+        needed = (name for name in info.params if name not in info.defaults)
+        commits = self.call(post, {name: args[name] for name in needed}).commits
+        return Transition(route, {}, commits)
 
     def validated(self, name: str, given: Sequence[object]) -> list[object]:
         """Return the arguments of a handler for their JSON form. Those of type Any are as given."""

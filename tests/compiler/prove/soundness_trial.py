@@ -13,6 +13,8 @@ from functools import lru_cache
 from itertools import count
 from typing import NamedTuple
 
+from somac.frontend import nodes as n
+from somac.frontend.program import sections
 from somac.frontend.syntax.printer import param_text
 from somac.load import load_text
 from somac.manifest import Manifest
@@ -36,19 +38,20 @@ from somac.verify.search.explorer import ProgramExplorer
 from somart.core.values import Variant
 from somart.core.values.dates import parse_datetime
 from somart.core.values.tuple_keys import decode_key
-from tests.compiler.prove.real_node import RealNode, Rows, StartRejected, Transition
-from tests.compiler.prove.rule_programs import KEYS, PARAMETERS, generate_program
+from tests.compiler.prove.real_node import CELL, RealNode, Rows, StartRejected, Transition
+from tests.compiler.prove.rule_programs import KEYS, PARAMETERS, Generated, generate_program
 from tests.compiler.prove.typed_rule_programs import (
     CHANGES,
     SEPARATE_THEMES,
     TYPED_PARAMETERS,
     generate_typed_program,
 )
+from tests.compiler.verify.page_programs import PAGE_PARAMETERS, ROW_IDS, generate_with_pages
 
 CALLS = 14
 TYPED = (1, 2, 3, 4)
 """The remainders by 7 of the seeds of typed programs."""
-_VALUES = PARAMETERS | TYPED_PARAMETERS
+_VALUES = PARAMETERS | TYPED_PARAMETERS | PAGE_PARAMETERS
 EFFORTS = (Effort.FULL, *[Effort.NO_LEMMAS, Effort.FEW_LEMMAS, Effort.NO_LEMMAS] * 5)
 """The search for lemmas takes most of the time, and most errors would show without it."""
 
@@ -71,6 +74,16 @@ def run_trial(seed: int, theme: str = "") -> Trial:
     effort = EFFORTS[seed % len(EFFORTS)]
     if is_typed:  # The other programs test the search for lemmas, at a fraction of the cost.
         effort = Effort.FEW_LEMMAS if seed % 50 == 0 else Effort.CHEAP_FACTS
+    return _trial(seed, generated, effort)
+
+
+def run_page_trial(seed: int) -> Trial:
+    """Do the same for a program with buttons, whose routes' formulas must admit what they do."""
+    text = generate_with_pages(seed).text().replace("cell Shop", f"cell {CELL}")
+    return _trial(seed, Generated(text, eventful=False), Effort.CHEAP_FACTS)
+
+
+def _trial(seed: int, generated: Generated, effort: Effort) -> Trial:
     loaded = load_text(generated.text)
     assert loaded.program is not None, (generated.text, loaded.diagnostics)
     model = ProgramModel(loaded.program, Manifest())
@@ -162,6 +175,7 @@ class RandomRun:
             params = step.body.handler.params if step.body.handler else ()
             args = {p.name: self._rng.choice(_VALUES[param_text(p)]) for p in params}
             yield call(step.name, args) if step.is_call else node.tick(step.name)
+            yield from self._pressed_buttons()
             if events.random() < 0.4:
                 yield from node.end_job(events)
             if events.random() < 0.1:
@@ -169,6 +183,14 @@ class RandomRun:
         yield from node.end_job(events)
         yield node.wait(6000)
         yield node.restart()
+
+    def _pressed_buttons(self) -> Iterator[Transition]:
+        """Press each button in some row."""
+        for cell in self._model.context.program.live:
+            for handler in sections(cell, n.Handler):
+                if handler.page_role == n.BUTTON_POST:
+                    route = handler.routes[0].path.rpartition("/")[2]
+                    yield self._node.press(handler.name, route, self._rng.choice(ROW_IDS))
 
     def _judge_rules(self, rows: Rows) -> Iterator[str]:
         state = _state(rows)
@@ -224,7 +246,8 @@ class RandomRun:
         claims += axioms(closed, self._model.context.tables.by_name)
 
         def given(term: t.Term, at: tuple[t.Term, ...]) -> t.Term | None:
-            is_input = t.has_role(term, "input")
+            # The arguments that a button computes are unknown, so any valid ones may do.
+            is_input = t.has_role(term, "input") and term.data.name in inputs
             return v.project(inputs[term.data.name], *term.data[2:4], at) if is_input else None
 
         return self._is_possible(_state(before).resolve(t.rewriter(given)(t.and_(*claims))))

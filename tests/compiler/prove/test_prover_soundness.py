@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from somac.typecheck.rules import calls
 from somac.verify.prover.invariants import properties
 from somac.verify.prover.invariants.induction import Induction
 from somac.verify.prover.memory_model import tables
@@ -24,7 +25,7 @@ from somac.verify.prover.symbolic import (
     times,
 )
 from somac.verify.prover.symbolic.execution import Execution
-from tests.compiler.prove.soundness_trial import run_trial
+from tests.compiler.prove.soundness_trial import run_page_trial, run_trial
 
 
 @pytest.mark.slow
@@ -40,6 +41,19 @@ def test_the_formulas_admit_real_runs_and_proved_rules_hold():
     trials = [run_trial(seed) for seed in range(1, 11)]
     assert [error for trial in trials for error in trial.errors] == []
     assert all(map(sum, list(zip(*trials, strict=True))[1:]))
+
+
+@pytest.mark.slow
+def test_the_formulas_of_a_route_admit_what_its_buttons_do():
+    trials = [run_page_trial(seed) for seed in range(3)]
+    assert [error for trial in trials for error in trial.errors] == []
+    assert all(trial.proved for trial in trials)
+
+
+@pytest.mark.soak
+def test_the_campaign_finds_a_button_that_is_not_validated(monkeypatch):
+    monkeypatch.setattr(calls, "_has_constrained_fields", lambda *_: False)
+    assert any(run_page_trial(seed).errors for seed in range(10))
 
 
 def _never_strict(less):

@@ -36,6 +36,11 @@ cell C {
 # Each program is correct with the first text in place of `§`, and wrong with the second.
 PAIRS = {
     "a constraint": ("on f(id: String, x: Int [ge(§)]) { n.set(id, x - 5000) }", "5000", "4999"),
+    "decimal places": (
+        "on f(id: String, x: Decimal [places(§)]) { if x != decimal(x, 1) { n.set(id, -1) } }",
+        "1",
+        "2",
+    ),
     "a constrained id": ("on f(id: String [email]) { n.set(id, §) }", "1", "-1"),
     "a constrained slot": (
         "memory { m: Map<String, Int [ge(§)]> } on f(id: String, x: Int) {"

@@ -7,6 +7,7 @@ from somac.manifest import Manifest
 from somac.verify.model_checker.results.report import VerifyReport
 from somac.verify.scheduler.options import RunOptions
 from somac.verify.scheduler.order import with_verdicts
+from somac.verify.search.model.program_state import ModelWorld
 from somac.verify.search.replay import broken_after
 
 PROGRAM = """cell Seats {
@@ -62,6 +63,46 @@ def test_a_request_may_rely_on_the_rejection(rule, extent, findings_on):
     finding = findings_on(f"on book() {{ _take() }}  {careful_job}", rule)["one seat"]
     assert finding.verdict == "checked"
     assert finding.extent.startswith(extent)
+
+
+ATTEMPT = 'try { taken.set("a", (taken["a"] ?? 0) + 1) }'
+
+
+def with_attempt(kind, statement):
+    return f"on _try() {{ {statement} }}\n" + WITHOUT_CLIENT[kind].replace("_take()", "_try()")
+
+
+@pytest.mark.parametrize("rule", [OF_ROWS, OF_CHANGES])
+@pytest.mark.parametrize("kind", WITHOUT_CLIENT)
+def test_a_rejection_that_a_try_handles_is_no_violation(kind, rule, findings_on):
+    code = with_attempt(kind, f"let outcome = {ATTEMPT}  outcome.error == ()")
+    finding = findings_on(code, rule)["one seat"]
+    assert (finding.status, finding.verdict) == ("pass", "checked"), finding.sentence
+
+
+@pytest.mark.parametrize("rule", [OF_ROWS, OF_CHANGES])
+@pytest.mark.parametrize("kind", ["job", "job with few tries", "callback", "step", "timer"])
+def test_a_rejection_that_is_passed_on_is_a_violation(kind, rule, findings_on):
+    finding = findings_on(with_attempt(kind, f"{ATTEMPT}?"), rule)["one seat"]
+    assert finding.verdict == "violated", finding.sentence
+
+
+def test_a_node_does_not_confirm_a_rejection_that_the_search_has_miscounted(
+    findings_on, monkeypatch
+):
+    run = ModelWorld.run
+
+    def counting_every_failed_check(world, *args, **named):
+        monitor = world.change_monitor
+        monitor.rejecting_rules.clear()
+        result = run(world, *args, **named)
+        world._latest_rejections |= monitor.rejecting_rules
+        return result
+
+    monkeypatch.setattr(ModelWorld, "run", counting_every_failed_check)
+    finding = findings_on(with_attempt("job", f"let outcome = {ATTEMPT}  outcome.error == ()"))
+    assert finding["one seat"].status == "warning"
+    assert "its calls do not show it on a node" in finding["one seat"].sentence
 
 
 def test_a_rejected_job_stores_nothing(findings_on):

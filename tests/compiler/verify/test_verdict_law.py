@@ -7,6 +7,7 @@ import pytest
 from somac.plan import costs
 from somac.plan.amounts import Amount, Amounts
 from somac.plan.verdicts import Cost
+from somac.typecheck.rules import calls
 from somac.verify.prover.goals import liveness, policy_comparison
 from somac.verify.prover.goals.access import AccessProver
 from somac.verify.prover.goals.liveness import MachineLiveness
@@ -23,6 +24,7 @@ from somart.core.migrations import runner
 from somart.core.rules.registry import Rules
 from tests.compiler.verify import verdict_trial
 from tests.compiler.verify.verdict_hidden_programs import generate_with_hidden_rows
+from tests.compiler.verify.verdict_pages import PageTrial
 from tests.compiler.verify.verdict_programs import generate
 from tests.compiler.verify.verdict_requests import RequestTrial, generate_with_requests
 from tests.compiler.verify.verdict_trial import Trial
@@ -155,6 +157,20 @@ def test_no_hidden_row_contradicts_a_verdict(seed):
 def test_requests_reach_every_entity_that_a_proof_covers(seed):
     trial = RequestTrial(seed)
     assert not trial.contradictions, trial.sample.text()
+
+
+@pytest.mark.parametrize("seed", ci_keeps(range(10), *range(3)))
+def test_no_button_contradicts_a_verdict(seed):
+    trial = PageTrial(seed)
+    assert not trial.contradictions, trial.sample.text()
+    assert trial.counts["rules proved"]
+    assert trial.counts["buttons pressed"] + trial.counts["buttons rejected"]
+
+
+@pytest.mark.soak
+def test_the_law_for_pages_finds_a_button_that_is_not_validated(monkeypatch):
+    monkeypatch.setattr(calls, "_has_constrained_fields", returning(False))
+    assert any("after the button" in " ".join(PageTrial(x).contradictions) for x in range(10))
 
 
 def check_reverted(monkeypatch, name, generator, patches, part, symptom, trial=Trial):

@@ -30,6 +30,7 @@ class Sample:
     is_workflow: bool = False
     requests: dict[str, tuple] = field(default_factory=dict)  # see `verdict_requests.py`
     details: tuple = ()
+    buttons: list[str] = field(default_factory=list)  # the routes that a page calls
 
     def route(self, name, params, body, arguments, guard=""):
         self.code.append(f'on {name}({params}) [POST "/{name}"{guard}] {{\n {body}\n }}')

@@ -16,16 +16,13 @@ from somart.core.errors import SomaError
 from somart.core.executor.app import App
 from somart.core.jobs.transactions import transact
 from somart.core.policies.slot_policy import Denial
-from somart.core.txn.program import ProgramSpec
 from somart.samples.entry import with_sample_settings
 
-from ....codegen import generate, load_in_memory
-from ....frontend import nodes as n
-from ....frontend.program import Program, per_program
+from ....frontend.program import Program
 from ....manifest import Manifest
-from ....properties.data_rules import as_handlers
-from ....resolve.stored.stored_names import without_former_names
+from ..model.access_faults import HIDDEN_ROW, Fault
 from ..model.access_model import AccessModel, Call
+from ..model.compilation import compiled_program
 from ..model.external_stubs import ReplayStubs, sandboxed
 from ..model.program_state import State
 from ..model.properties import StateProperty, with_stored_values
@@ -37,7 +34,6 @@ from .runtime_rules import RuntimeRule
 
 Check = Callable[[Sequence[ReplayNode]], Awaitable[None]]
 """Raises Divergence unless the nodes show the violation."""
-Compiled = tuple[ProgramSpec, dict[str, n.DataRule]]
 
 
 def unconfirmed_sentence(difference: str) -> str:
@@ -49,23 +45,22 @@ class Confirmation:
     """Replays the traces of a `model` of a program."""
 
     def __init__(self, program: Program, manifest: Manifest, model: NodeModel) -> None:
-        self._program = program
-        self._manifest = manifest
+        spec, self._rules, _ = compiled_program(program, manifest)
+        self._spec = with_sample_settings(spec)
         self._model = model
 
     def of_violation(self, prop: StateProperty, trace: Trace) -> str:
         """Return "" if the runtime's checks find `prop` false after `trace`, or else why not."""
         plan = plan_of(self._model, trace)
-        spec, handlers = self._compiled(with_rule_handlers=False)
-        declared = {rule.name for cell in spec.all_cells for rule in cell.soma_rules}
-        # The runtime has no check for a rule with effects, so that one runs as a handler.
-        if prop.rule and prop.name not in declared:
-            spec, handlers = self._compiled(with_rule_handlers=True)
-        handler = next((name for name in handlers if handlers[name].name == prop.name), "")
+        declared = {rule.name for cell in self._spec.all_cells for rule in cell.soma_rules}
+        handlers = {rule.name: handler for handler, rule in self._rules.items()}
+        handler = "" if prop.name in declared else handlers.get(prop.name, "")
         rule = RuntimeRule(prop, handler)
         ids = [self._ids(prop, state) for state in plan.ends]
 
         async def check(nodes: Sequence[ReplayNode]) -> None:
+            if any(prop.name in node.rules_against_jobs for node in nodes):
+                return
             if not any(
                 [
                     await rule.is_violated(node.app, node_ids)
@@ -74,7 +69,7 @@ class Confirmation:
             ):
                 raise Divergence("it holds after them")
 
-        return self._replay(spec, plan, check, rule.watch)
+        return self._replay(plan, check, rule.watch)
 
     def _ids(self, prop: StateProperty, state: State) -> list[str]:
         """Return the values of `_id` that the search has tried, including the computed ones."""
@@ -103,14 +98,14 @@ class Confirmation:
             if status != state:
                 raise Divergence(f"the entity is then in '{status}'")
 
-        spec, _ = self._compiled(with_rule_handlers=False)
-        return self._replay(spec, plan_of(self._model, trace), check)
+        return self._replay(plan_of(self._model, trace), check)
 
-    def of_policy_fault(self, access: AccessModel, calls: Sequence[Call], hiding: str) -> str:
+    def of_policy_fault(self, access: AccessModel, calls: Sequence[Call], fault: Fault) -> str:
         """Return "" if `calls` store the predicted keys on a node, or else how the node differs.
 
-        Unless `hiding` is "", the policy of that name must also hide a row from them.
+        A hidden row must be hidden from them there too, and leaked data must be in the response.
         """
+        hiding = fault.policy.node.name if fault.kind == HIDDEN_ROW else ""
         plan = plan_of_calls(self._model, access, calls)
         denials = list[Denial]()
 
@@ -121,10 +116,11 @@ class Confirmation:
         async def check(nodes: Sequence[ReplayNode]) -> None:
             if hiding and hiding not in (denial.policy for denial in denials):
                 raise Divergence("the policy hides no row from them")
+            if fault.leaked and fault.leaked.lower() not in repr(nodes[0].response).lower():
+                raise Divergence("the response does not have that data")
             self._check_rows(nodes[0], plan.ends[0])
 
-        spec, _ = self._compiled(with_rule_handlers=False)
-        return self._replay(spec, plan, check, observe)
+        return self._replay(plan, check, observe)
 
     def _check_rows(self, node: ReplayNode, expected: State) -> None:
         """Raise Divergence unless each slot of a node has the keys of the `expected` state."""
@@ -137,26 +133,8 @@ class Confirmation:
             if name in node.tables and keys != {*app.engine.hints().keys(node.tables[name])}:
                 raise Divergence(f"they store other rows in `{name}`")
 
-    def _compiled(self, with_rule_handlers: bool) -> Compiled:
-        """Return the program compiled as for `soma serve`, and its rules by the handlers for them.
-
-        The result is cached on the program, for the latest manifest.
-        """
-        program = self._program
-        manifest = self._manifest
-        known = _compiled_programs(program).get(with_rule_handlers)
-        if known is not None and known[0] is manifest:
-            return known[1]
-        with self._model.world.meter.paused():
-            runnable, rules = as_handlers(program) if with_rule_handlers else (program, {})
-            generated = generate(without_former_names(runnable), manifest, runtime="somart")
-            compiled = with_sample_settings(load_in_memory(generated)), rules
-        _compiled_programs(program)[with_rule_handlers] = manifest, compiled
-        return compiled
-
     def _replay(
         self,
-        spec: ProgramSpec,
         plan: Plan,
         check: Check,
         prepare: Callable[[App], None] = lambda _: None,
@@ -171,7 +149,7 @@ class Confirmation:
                 folder = None
                 if any(step.event.is_restart for step in plan.steps):
                     folder = Path(resources.enter_context(TemporaryDirectory()))
-                settings = spec, stubs, folder, prepare, model.actions.times.depends_on_time
+                settings = self._spec, stubs, folder, prepare, model.actions.times.depends_on_time
                 nodes = [resources.enter_context(closing(ReplayNode(*settings))) for _ in plan.ends]
                 await _follow(plan, nodes, stubs)
                 await check(nodes)
@@ -193,8 +171,3 @@ async def _follow(plan: Plan, nodes: Sequence[ReplayNode], stubs: ReplayStubs) -
         await nodes[step.node].take(step)
         for node, rows in zip(nodes, step.received, strict=False):
             await node.receive(rows)
-
-
-@per_program
-def _compiled_programs(_program: Program) -> dict[bool, tuple[Manifest, Compiled]]:
-    return {}

@@ -111,7 +111,7 @@ class FindingFormatter:
     def _trace_finding(self, prop: StateProperty, violation: Violation) -> TracedFinding:
         """Return the finding for a counterexample, or for a trace that reaches a goal.
 
-        A violation is only a warning if it is unconfirmed, or needs a fault or a stubbed result.
+        A violation is only a warning if it is unconfirmed, or needs a fault or an assumption.
         """
         steps = violation.steps
         calls = tuple(self.lines(steps))
@@ -140,7 +140,9 @@ class FindingFormatter:
             sentence += ": [ephemeral] data is lost on restart"
         if assumed := violation.assumes:
             sentence += f", with stubbed results of {_python(assumed)}"
-        status: Status = "warning" if violation.needs_fault or assumed else "fail"
+        if user := violation.assumed_user:
+            sentence += f", if a login can give user {with_names(user)} these roles and claims"
+        status: Status = "fail" if violation.is_decisive else "warning"
         return TracedFinding(status, sentence, prop.name, prop.location, calls=calls, trace=steps)
 
     def stuck(self, machine: str, state: str, steps: tuple[TraceEvent, ...]) -> TracedFinding:

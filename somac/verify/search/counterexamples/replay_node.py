@@ -1,7 +1,7 @@
 """An ordinary node that repeats the steps of a counterexample (design/verifier.md).
 
-It shares only the stubs with the search. The program is compiled as for `soma serve`, and its
-calls, jobs and timers commit to the embedded store.
+It shares only the generated code and the stubs with the search. Its calls, jobs and timers commit
+to the embedded store.
 """
 
 from collections.abc import Callable, Iterator
@@ -28,7 +28,7 @@ from somart.core.txn.cell import Cell
 from somart.core.txn.outbox.job_outbox import FAILURE, Job, job_entry
 from somart.core.txn.outcomes.error_responses import with_error_rollback
 from somart.core.txn.program import ProgramSpec, served_cell
-from somart.core.txn.transaction import CURRENT
+from somart.core.txn.transaction import CURRENT, Transaction
 from somart.core.validation.handler_signature import start_hook
 from somart.core.validation.request_type import request_value
 from somart.core.values.each_steps import Steps
@@ -36,6 +36,7 @@ from somart.core.values.each_steps import Steps
 from ..model.actions import VIA
 from ..model.drawn_settings import DrawnSettings
 from ..model.external_stubs import ReplayStubs
+from ..model.rejections import rejecting_rule, watch_aborted_runs
 from ..model.timer_actions import job_description
 from ..model.trace_step import JOB, NO_RESPONSE, TraceEvent
 from ..model.work_log import TimerRun
@@ -74,6 +75,12 @@ class ReplayNode:
         self._depends_on_time = depends_on_time
         self._resources = ExitStack()
         self._interrupted: tuple[Cell, Steps] | None = None
+        self._failures: list[BaseException] = []
+        """The errors for which the node has rolled a transaction back, or aborted a run."""
+        self.rules_against_jobs: set[str | None] = set()
+        """The rules whose rejection has made a job or a timer fail."""
+        self.response: object = None
+        """The result of the last call, or the value of its error."""
 
     async def start(self, runs_hook: bool = True) -> None:
         """Start the node, or restart it. The start hook runs only with `runs_hook`."""
@@ -87,6 +94,7 @@ class ReplayNode:
             app.settings = DrawnSettings(self._spec, self._stubs)
         if app.rules is not None:  # a counterexample shows what the other checks would prevent
             app.rules.check_only_enforced()
+        self._watch_failures(app)
         self._prepare(app)
         self._timers = schedule_of(app, _ignore).timers if app.has_timers else []
         self.tables = {table.name: table for table in engine.tables}
@@ -99,6 +107,17 @@ class ReplayNode:
             with suppress(SomaError):
                 await app.invoke(cell.soma_name, hook, [], caller=SYSTEM)
 
+    def _watch_failures(self, app: App) -> None:
+        """Collect the errors that end a transaction or a run, whichever checks have failed."""
+        abort = app.loop._abort
+
+        def aborted(transaction: Transaction, error: Exception) -> object:
+            self._failures.append(error)
+            return abort(transaction, error)
+
+        vars(app.loop).update(_abort=aborted)
+        watch_aborted_runs(app, self._failures.append)
+
     def close(self) -> None:
         self._resources.close()
 
@@ -106,11 +125,13 @@ class ReplayNode:
         """Take a planned step: its timers and job, then its call or restart. Raises Divergence."""
         event = step.event
         self._stubs.begin_step(event.script, step.generated)
+        self._failures.clear()
         for run in step.work:
             if isinstance(run, TimerRun):
                 await self._run_timer(run, event)
             else:
                 await self._run_job(run, step)
+        self.rules_against_jobs.update(rejecting_rule(self.app, error) for error in self._failures)
         self._stubs.advance(step.time)
         if event.is_restart:
             await self.start()
@@ -163,9 +184,10 @@ class ReplayNode:
         ):
             try:
                 method = with_error_rollback(info, getattr(cell, info.method))
-                await self.app.run(cell, info.is_async, method, args)
+                self.response = await self.app.run(cell, info.is_async, method, args)
             except SomaError as rejection:
                 error = rejection
+                self.response = rejection.value
         if (error is not None) != step.is_rejected:
             raise Divergence(f"`{event.short}` {f'fails ({error})' if error else 'succeeds'}")
 

@@ -17,7 +17,6 @@ from somart.core.values.slot_keys import escaped
 
 from ....properties.data_rules import uses_id
 from ..model.properties import StateProperty, count_transitions, rule_test
-from ..model.rejections import watch_rejections
 
 
 class _ChangeObserver(LoopExtension):
@@ -38,17 +37,15 @@ class _ChangeObserver(LoopExtension):
 
 
 class RuntimeRule:
-    """One property. `handler` evaluates a rule that has effects, which nodes cannot validate."""
+    """One property. `handler` evaluates a rule for which the compiled program has no check."""
 
     def __init__(self, prop: StateProperty, handler: str = "") -> None:
         self._prop = prop
         self._handler = handler
         self._observers: list[_ChangeObserver] = []
-        self._rejecting_rules: set[str] = set()
 
     def watch(self, app: App) -> None:
         """Observe the transactions of an app that has not started yet."""
-        watch_rejections(app, self._rejecting_rules.add)
         conditions = (check for check in self._checks(app) if isinstance(check, Condition))
         if of_changes := [check for check in conditions if check.part.over == CHANGES]:
             self._observers.append(app.loop.attach(_ChangeObserver(of_changes)))
@@ -68,12 +65,7 @@ class RuntimeRule:
         return next((rule for rule in rules if rule.name == self._prop.name), None)
 
     async def is_violated(self, app: App, ids: Sequence[str]) -> bool:
-        """Return whether a node's data violates the property, also for `ids` that have no rows.
-
-        A trace leaves out rejected requests, so a rejection was that of a job or timer.
-        """
-        if self._prop.name in self._rejecting_rules:
-            return True
+        """Return whether a node's data violates the property, also for `ids` that have no rows."""
         if any(observer.has_violation for observer in self._observers):
             return True
         return bool(await transact(app, app.top_level[0], lambda: self._problem(app, ids)))

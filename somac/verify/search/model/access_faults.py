@@ -55,7 +55,7 @@ class Fault(NamedTuple):
     """What a call does despite `policy`. Unless it `is_violation`, it may be intended.
 
     `access` is what the caller has done although the policies deny it, if anything, and `rows` are
-    the facts concerned.
+    the facts concerned. `leaked` is the text from them that a response shows.
     """
 
     kind: FaultKind
@@ -64,6 +64,7 @@ class Fault(NamedTuple):
     is_violation: bool = False
     access: Access | None = None
     rows: tuple[int, ...] = ()
+    leaked: str = ""
 
     @property
     def key(self) -> tuple[object, ...]:
@@ -353,18 +354,20 @@ class FaultDetector:
             hidden |= dict.fromkeys(sorted(denied - own_rows), policy)
         for row, policy in hidden.items():
             value = self._facts[row].entry.value
-            is_leaked = _secrets(value) & _secrets(response) - _secrets(known)
+            secrets = _secrets(value) & _secrets(response) - _secrets(known)
             quotes = [repr(value)] if isinstance(value, dict) else []
             if row in given:  # The search cannot plant its values in a test's rows.
                 quotes += self._private_strings(step, value, known)
-            if not (is_leaked or self._is_quoted(step, row, quotes)):
+            leaked = min(secrets, default="") or self._quoted(step, row, quotes)
+            if not leaked:
                 continue
             if channel := self._leak_channel(trace, value):
                 sentence = (
                     f"`{step.call.handler}` shows {_who(step.call)} data from a hidden row of"
                     f" `{policy.slot.name}`, through {channel}"
                 )
-                yield Fault(LEAK, policy, sentence, access=Access(policy.slot, "read"), rows=(row,))
+                access = Access(policy.slot, "read")
+                yield Fault(LEAK, policy, sentence, True, access, (row,), leaked)
 
     def _private_strings(self, step: AccessStep, value: object, known: object) -> list[str]:
         """Return the strings of a row that are in the response, but neither ids nor `known`."""
@@ -374,13 +377,13 @@ class FaultDetector:
         public = repr([known, self._model.world.keys(step.before)]) if shown else ""
         return [text for text in shown if text not in public]
 
-    def _is_quoted(self, step: AccessStep, row: int, quotes: Sequence[str]) -> bool:
-        """Return whether a response contains one of `quotes`, and would not without their row."""
+    def _quoted(self, step: AccessStep, row: int, quotes: Sequence[str]) -> str:
+        """Return one of `quotes` that a response contains only because of their row, or ""."""
         shown = [quote for quote in quotes if quote in repr(step.response)]
         if not shown:
-            return False
+            return ""
         without = self._model.variation(step, without=[row])
-        return any(quote not in repr(without.response) for quote in shown)
+        return next((quote for quote in shown if quote not in repr(without.response)), "")
 
     def _leak_channel(self, trace: Sequence[AccessStep], value: object) -> str:
         """Describe how the data of a hidden row has reached the last caller, or return ""."""

@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 
 from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
 from somart.core.errors import SomaError
+from somart.core.ops import rejected
 from somart.core.policies.slot_policy import Denial
 from somart.core.storage.interface import TableHandle
 from somart.core.storage.rows import Key, TableEntry
@@ -18,6 +19,7 @@ from ....frontend.program import Program
 from ....resolve.code.bodies import Body
 from ....resolve.code.name_resolution import FoundSlot
 from .actions import VIA, EntryPoint
+from .callers import may_call
 from .program_state import Action, ActionResult, ModelWorld, State, is_bookkeeping
 from .timer_actions import TimeActions
 from .trace_step import HTTP, TraceEvent
@@ -112,7 +114,28 @@ class AccessModel:
         if call.event.is_test_data:
             after = self.world.test_states[call.event.description]
             return AccessStep(call, state, after, None, None, frozenset(), ())
+        if call.entry and call.caller.user is not None:
+            call = call._replace(caller=self._existing(state, call.entry, call.caller))
+            if not may_call(call.entry.info, call.caller):
+                error = rejected(403, "the caller lacks a role")
+                return AccessStep(call, state, state, error, None, frozenset(), ())
         return self._run(state, call, as_system=False)
+
+    def _existing(self, state: State, entry: EntryPoint, wanted: Identity) -> Identity:
+        """Return the caller that can exist and is most like `wanted`.
+
+        A user whom no row names stands for a new account, which the search may be unable to open.
+        """
+        world = self.world
+        caller = world.logins.closest(entry.info, wanted)
+        if world.logins.has_session_roles:
+            world.load_state(state)
+            world.stubs.begin()
+            current = world.in_session(caller)
+            is_new = current.user is None and caller.user not in world.keys(state)
+            caller = caller._replace(roles=()) if is_new else current
+        is_same = caller.user == wanted.user and {*caller.roles} == {*wanted.roles}
+        return wanted if is_same else caller
 
     def variation(
         self, step: AccessStep, as_system: bool = False, without: Collection[int] = ()

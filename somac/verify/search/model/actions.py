@@ -8,8 +8,9 @@ from contextlib import nullcontext
 from dataclasses import replace
 from typing import Any
 
-from somart.core.context.call_context import call_scope
+from somart.core.context.call_context import OPERATOR_ROLE, Identity, call_scope, fields_of
 from somart.core.model.program_spec import HandlerInfo
+from somart.core.ops import rejected
 from somart.core.txn.outcomes.error_responses import with_error_rollback
 from somart.core.txn.program import served_cell
 from somart.core.validation.declared_types import StringType, Type
@@ -21,6 +22,7 @@ lazy from somart.core.txn.cell import Cell
 from ....frontend import nodes as n
 from ....frontend.program import Program, handlers_of, slots_of
 from ....resolve import resolve
+from .callers import Logins, may_call
 from .input_values import TEXTS, ValueGenerator, combinations_simplest_first
 from .program_state import Action, ActionResult, CallMemo, Inspector, ModelWorld, State
 from .timer_actions import TimeActions
@@ -110,47 +112,69 @@ class EntryPoint:
 
     def make_action(self, world: ModelWorld, args: tuple[object, ...]) -> Action:
         """Return the call with `args`, which include the requests."""
-        memo: CallMemo | None = None if self.cell.soma_stores else {}
-        policies = world.app.policies if self.info.runs_as == "caller" else None
-        caller = policies.caller_in(self.info, args) if policies else None
-
-        def do(inspect: Inspector | None) -> ActionResult:
-            with call_scope(*self.name, caller=caller) if caller else nullcontext():
-                result = world.run(self.body, args, inspect, memo)
-            if result.state is not world.state:
-                world.committed.add(self.name)
-            return result
-
         info = self.info
-        given = tuple(
-            arg for name, arg in zip(info.params, args, strict=True) if name not in info.requests
-        )
-        request = next((arg for arg in args if isinstance(arg, dict) and arg.get("via") == VIA), {})
+        named = dict(zip(info.params, args, strict=True))
+        request: Any = named[info.requests[0]] if info.requests else {}
         event = TraceEvent(
             cell=self.cell.soma_path,
             handler=info.name,
-            args=given,
-            user=str(request.get("user") or ""),
-            roles=tuple(request.get("roles", ())),
-            claims=request.get("claims"),
+            args=tuple(arg for name, arg in named.items() if name not in info.requests),
             to_wire=world.app.codecs.to_wire,
         )
-        return Action(event, do, memo)
+        login = Identity.of(request)
+        # The memo would not know the rows that decide the caller's roles.
+        has_session = login.user is not None and world.logins.has_session_roles
+        memo: CallMemo | None = None if self.cell.soma_stores or has_session else {}
+
+        def do(inspect: Inspector | None) -> ActionResult:
+            caller, passed = login, args
+            if has_session:
+                caller = world.last_caller = world.in_session(login)
+                current = _request_of(caller)
+                passed = tuple(current if name in info.requests else named[name] for name in named)
+            return self._run(world, caller, passed, inspect, memo)
+
+        return Action(event.by(login), do, memo)
+
+    def _run(
+        self,
+        world: ModelWorld,
+        caller: Identity,
+        args: tuple[object, ...],
+        inspect: Inspector | None,
+        memo: CallMemo | None,
+    ) -> ActionResult:
+        """Call the handler from the loaded state, if its access rules admit the caller."""
+        info = self.info
+        if info.requests and not may_call(info, caller):
+            return ActionResult(world.state, rejected(403, "the caller lacks a role"))
+        has_policies = info.requests and info.runs_as == "caller" and world.app.policies
+        with call_scope(*self.name, caller=caller) if has_policies else nullcontext():
+            result = world.run(self.body, args, inspect, memo)
+        if result.state is not world.state:
+            world.committed.add(self.name)
+        return result
 
 
 def request_from(world: ModelWorld, info: HandlerInfo, user: str) -> object:
-    """Return a request from `user` that has the roles the handler requires.
+    """Return a request from `user`, with the roles that the handler requires if a login gives them.
 
     A user who is named after a role has that one too, and a user of a test has the roles from
-    there, so the name suffices to replay the call.
+    there, so the name suffices to replay the call. The user "" is anonymous.
     """
-    roles = list(info.access.roles) if info.access else []
-    if user in world.tested_roles and user not in roles:
+    if not user:
+        return _request_of(Identity())
+    roles = [*group for group in info.access.role_groups] if info.access else []
+    if user in world.tested_roles:
         roles.append(user)
     if user in world.test_users:
-        roles += [role for role in world.test_users[user].roles if role not in roles]
-    claims = world.claims_of(user)
-    return request_value(VIA, {"method": "POST", "user": user, "roles": roles, "claims": claims})
+        roles += world.test_users[user].roles
+    wanted = Identity(user, list(dict.fromkeys(roles)), world.claims_of(user))
+    return _request_of(world.logins.closest(info, wanted))
+
+
+def _request_of(caller: Identity) -> object:
+    return request_value(VIA, {"method": "POST", **fields_of(caller)})
 
 
 class ActionGenerator:
@@ -162,8 +186,6 @@ class ActionGenerator:
         """`sampling` adds the waits that would make an exhaustive search too wide."""
         self.world = world
         self.values = values
-        world.untyped_claims = sorted(set(claim_names(program))) if world.app.policies else ()
-        world.tested_roles = sorted(set(tested_roles(program)))
         self.start_hook = _start_hook(world)
         """The handler that runs when a node starts. Clients cannot call it."""
         self.default_ids = values.ids
@@ -200,7 +222,7 @@ class ActionGenerator:
                 if body is not None and body == self.start_hook:
                     continue
                 body = body and with_error_rollback(info, body)
-                if body is not None and _lacks_caller(info):
+                if body is not None and _lacks_caller(info, self.world.logins):
                     info, body = _with_request(info, body)
                 type_names = info.types or [""] * len(info.params)
                 param_types = [self._codecs.of(name) for name in type_names]
@@ -339,10 +361,17 @@ class ActionGenerator:
             yield entry_point.called(self.world, args, call.user)
 
 
-def _lacks_caller(info: HandlerInfo) -> bool:
-    """Return whether policies apply to a published handler that takes no request."""
-    is_published = info.route is not None or info.access is not None
-    return info.runs_as == "caller" and is_published and not info.requests
+def _lacks_caller(info: HandlerInfo, logins: Logins) -> bool:
+    """Return whether a handler takes no request, although its caller matters.
+
+    That is so if policies apply to it, or if the data decides who has its role.
+    """
+    if info.requests:
+        return False
+    roles = info.access.roles if info.access else ()
+    if logins.has_session_roles and roles and OPERATOR_ROLE not in roles:
+        return True
+    return info.runs_as == "caller" and (info.route is not None or info.access is not None)
 
 
 def _with_request(
@@ -352,24 +381,6 @@ def _with_request(
     types = "Request", *(info.types or [""] * len(info.params))
     wider = replace(info, params=(_CALLER, *info.params), types=types, requests=(_CALLER,))
     return wider, lambda _, *args: body(*args)
-
-
-def tested_roles(program: Program) -> Iterator[str]:
-    """Yield the roles that policies and handlers look for among those of their caller."""
-    for node in (*resolve(program).written(cell) for cell in program.live):
-        match node:
-            case n.Call(_, (n.Field(_, "roles"), n.Str(role))):
-                yield role
-
-
-def claim_names(program: Program) -> Iterator[str]:
-    """Yield the claims that policies and handlers read from their caller."""
-    for node in (*resolve(program).written(cell) for cell in program.live):
-        match node:
-            case n.Field(n.Field(_, "claims"), name):
-                yield name
-            case n.Method(n.Field(_, "claims"), _, (n.Str(name), *_)):
-                yield name
 
 
 def _start_hook(world: ModelWorld) -> Callable[..., Any] | None:

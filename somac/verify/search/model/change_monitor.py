@@ -7,33 +7,37 @@ A node checks every rule at commit, but the model must run as if the checks of p
 absent. `ChangeMonitor` therefore leaves only the `[enforced]` rules in `Rules.at_commit`.
 """
 
-from collections.abc import Callable
+from collections.abc import Iterable
+from functools import partial
+from typing import Any
 
+from somart.core.executor.app import App
 from somart.core.model.rule_spec import CHANGES
 from somart.core.rules.condition import Condition
 from somart.core.rules.incremental import Violation
-from somart.core.rules.registry import Rules
 from somart.core.storage.interface import TableHandle
 from somart.core.storage.rows import Key, TableEntry
-from somart.core.txn.transaction import CURRENT, drive
+from somart.core.txn.transaction import CURRENT, Transaction, drive
 from somart.core.values import text
 
-Committed = dict[TableHandle, dict[Key, TableEntry | None]]
-"""The writes of the earlier batches of an `each`, which the explorer runs in one transaction."""
+from .rejections import rejecting_rule
 
 
 class ChangeMonitor:
     """Checks the rules about changes in place of the runtime.
 
     The explorer runs all batches of an `each` in one transaction, so only it knows where each one
-    ends. `on_rejection` gets the name of an enforced rule that rejects a change.
+    ends.
     """
 
-    def __init__(
-        self, rules: Rules | None, scratch: TableHandle, on_rejection: Callable[[str], None]
-    ) -> None:
+    def __init__(self, app: App, scratch: TableHandle) -> None:
+        self._app = app
         self._scratch = scratch
-        self._on_rejection = on_rejection
+        self.committed: dict[TableHandle, dict[Key, TableEntry | None]] = {}
+        """The writes of the earlier batches of the running `each`."""
+        self.rejecting_rules: set[str] = set()
+        """The enforced rules that have rejected a write, also within a `try`."""
+        rules = app.rules
         checks = (*constraint.checks for constraint in rules.constraints) if rules else ()
         self.conditions = [
             check for check in checks if isinstance(check, Condition) and check.part.over == CHANGES
@@ -43,27 +47,43 @@ class ChangeMonitor:
             rules.at_commit = [
                 (rule, check) for rule, check in rules.at_commit if check not in self.conditions
             ]
+            vars(rules).update(check=partial(self._check_enforced, rules.check))
 
-    def check(self, committed: Committed) -> None:
+    async def _check_enforced(
+        self, check: Any, transaction: Transaction, changes: Any = None
+    ) -> None:
+        """Stand in for `Rules.check`. A `try` passes its `changes`, which any rule may reject."""
+        try:
+            await check(transaction, changes)
+        except Violation as violation:
+            self.rejecting_rules.update(filter(None, [rejecting_rule(self._app, violation)]))
+            raise
+        if changes is not None:
+            for condition in self.conditions:
+                if condition.rule.enforced:
+                    self._check_rows(condition, changes.get(condition.tables[0][0].table, ()))
+
+    def check(self) -> None:
         """Check the writes since `committed` and add them to it. An enforced rule may raise."""
-        transaction = CURRENT.get()
+        writes = CURRENT.get().writes
         for condition in self.conditions:
-            source = condition.tables[0][0]
-            rule = condition.rule
-            pending = transaction.writes.get(source.table)
-            if pending is None:
-                continue
-            for key in pending.data:
-                problem = drive(
-                    condition.change_problem(key, committed.get(source.table)), "a rule"
-                )
-                if problem and rule.enforced:
-                    self._on_rejection(rule.name)
-                    raise Violation(rule.kind, rule.title)
-                if problem:
-                    row = f"{source.name}[{text(source.key(key))}]"
-                    self.record(rule.name, f"the rule {problem} for a change of {row}")
-        committed.update((table, dict(writes.data)) for table, writes in transaction.writes.items())
+            if (pending := writes.get(condition.tables[0][0].table)) is not None:
+                self._check_rows(condition, pending.data)
+        self.committed.update((table, dict(pending.data)) for table, pending in writes.items())
+
+    def _check_rows(self, condition: Condition, keys: Iterable[Key]) -> None:
+        """Check the changes of some rows. Raises Violation for an enforced rule."""
+        source = condition.tables[0][0]
+        rule = condition.rule
+        for key in keys:
+            earlier = self.committed.get(source.table)
+            problem = drive(condition.change_problem(key, earlier), "a rule")
+            if problem and rule.enforced:
+                self.rejecting_rules.add(rule.name)
+                raise Violation(rule.kind, rule.title)
+            if problem:
+                row = f"{source.name}[{text(source.key(key))}]"
+                self.record(rule.name, f"the rule {problem} for a change of {row}")
 
     def record(self, name: str, reason: str) -> None:
         """Make it a part of the next state that a rule was violated. The first reason stays."""

@@ -18,7 +18,7 @@ from collections.abc import (
     Iterator,
     Sequence,
 )
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from decimal import Decimal
 from functools import cached_property, partial
@@ -32,7 +32,7 @@ from somart.core.backends.exploration import (
     set_eviction_order,
 )
 from somart.core.base.lazy_dataclass import Frozen
-from somart.core.context.call_context import Identity
+from somart.core.context.call_context import OPERATOR_ROLE, SYSTEM, Identity, call_scope
 from somart.core.errors import FAILURES, FINAL, INTERNAL, SomaError, as_soma_error
 from somart.core.executor.app import App
 from somart.core.executor.enforced_rules import checked
@@ -43,18 +43,22 @@ from somart.core.storage.table_writes import TableWrites
 from somart.core.txn.outbox.job_failures import check_requests
 from somart.core.txn.outcomes.caught_failures import unless_failed
 from somart.core.txn.transaction import CURRENT, Transaction, drive
+from somart.core.validation.claims import claims_codec, typed_claims, wire_claims
+from somart.core.validation.mismatch import TypeMismatch
 from somart.core.values import Variant
 from somart.core.values.each_steps import Steps
 from somart.core.values.tuple_keys import decode_key
 from somart.samples.entry import ArgumentGenerator, IdentifierPool
+lazy from somart.core.http.access.session_roles import Roles, SessionRoles
 lazy from somart.core.txn.program import ProgramSpec
 
-from .change_monitor import ChangeMonitor, Committed
+from .callers import Logins
+from .change_monitor import ChangeMonitor
 from .drawn_settings import DrawnSettings
 from .external_stubs import StubEnvironment
 from .guard_log import GuardLog
 from .progress import CALL_SECONDS_MAX, HandlerTimeout, Watchdog, WorkMeter
-from .rejections import watch_rejections
+from .rejections import rejecting_rule, watch_aborted_runs
 from .trace_step import Script, TraceEvent, nth_uuid
 from .work_log import Work
 
@@ -156,8 +160,8 @@ class ModelWorld:
             self.app.settings = DrawnSettings(spec, self.stubs)
         self.taken = engine.scratch_table("#taken")
         """Records which entities have taken the transitions that a `once` property names."""
-        self.change_monitor = ChangeMonitor(self.app.rules, self.taken, self._note_rejection)
-        watch_rejections(self.app, self._note_rejection)
+        self.change_monitor = ChangeMonitor(self.app, self.taken)
+        watch_aborted_runs(self.app, self._note_unhandled)
         self._start_observations()
         self.names = engine.scratch_table("#names")
         """Counts the ids that `uuid` has returned, so that none repeats."""
@@ -188,6 +192,9 @@ class ModelWorld:
         self.transaction: Transaction | None = None
         self.state: State = frozenset()
         """The state that is currently loaded into the tables."""
+        self.logins = Logins()
+        self.last_caller: Identity | None = None
+        """The caller of the last action, if the `[session_roles]` handler has decided that."""
         self.tested_roles: list[str] = []
         self.untyped_claims: Collection[str] = ()
         """The claims that a program with policies reads without declaring them."""
@@ -205,10 +212,8 @@ class ModelWorld:
         """The public handlers, as (cell, name), whose calls have changed some state."""
         self.timed_out_handlers: set[str] = set()
         """The handlers that have timed out in a sampling search, which calls them no more."""
-        self.rejecting_rules: set[str] = set()
-        """The enforced rules that have rejected a transaction."""
         self._latest_rejections: set[str] = set()
-        """Those of them that have done so since a job or timer last began."""
+        """The rules whose rejection no `try` has handled since a job or timer last began."""
         self.searched_rules: Collection[str] = ()
         """The rules whose rejection of a job or timer is recorded in the next state."""
         self.overwritten: set[int] = set()
@@ -218,9 +223,36 @@ class ModelWorld:
         """Return the claims of a user, which are always the same."""
         if user in self.test_users:
             return dict(self.test_users[user].claims or {})
+        if not self.logins.give_claims:
+            with suppress(TypeMismatch):  # Then only callers with claims reach a handler.
+                return dict(typed_claims(claims_codec(self.app.spec, self.app.codecs), {}))
         if self.app.spec.exposure.claims:
             return self._claims_generator.claims_of(user)
         return dict.fromkeys(self.untyped_claims, user)
+
+    def in_session(self, login: Identity) -> Identity:
+        """Return the caller that the `[session_roles]` handler makes of a login in this state."""
+        source, app = self._session_roles, self.app
+        given: list[Roles | None] = []
+
+        def read() -> None:
+            claims = wire_claims(app.spec, app.codecs, dict(login.claims or {}))
+            session = source.of_login(login._replace(claims=claims))
+            given.append(drive(source.read(session), "the explored program"))
+
+        with call_scope("", "", caller=SYSTEM):
+            self.run(read)
+        roles = given[0] if given else None
+        if roles is None:
+            return login._replace(roles=()) if self.logins.has_tokens else Identity()
+        is_operator = OPERATOR_ROLE in login.roles and OPERATOR_ROLE not in roles
+        return login._replace(roles=(*roles, OPERATOR_ROLE) if is_operator else roles)
+
+    @cached_property
+    def _session_roles(self) -> SessionRoles:
+        handler = self.app.spec.exposure.session_roles
+        assert handler is not None
+        return SessionRoles(self.app, handler)
 
     @cached_property
     def _claims_generator(self) -> ArgumentGenerator:
@@ -395,6 +427,7 @@ class ModelWorld:
         """Run an action from the current state, with the outcomes that `script` selects."""
         self.stubs.begin(script)
         self.has_failed_partly = False
+        self.last_caller = None
         return action.do(inspect)
 
     def without_client(
@@ -403,6 +436,7 @@ class ModelWorld:
         """Run a job or a timer. An enforced rule that rejects it is violated in the next state.
 
         The rejection still takes effect as on a node, because the proofs of other rules assume it.
+        One that a `try` handles is no violation.
         """
         self._latest_rejections.clear()
         self._is_in_timer = kind == "timer"
@@ -429,6 +463,8 @@ class ModelWorld:
     def event_of(self, action: Action) -> TraceEvent:
         """Return the trace step for the action that was just performed."""
         event, draws = action.event, self.stubs.draws
+        if self.last_caller is not None:
+            event = event.by(self.last_caller)
         if self.has_failed_partly:
             event = replace(event, has_failed_partly=True)
         return replace(event, draws=tuple(draws)) if draws else event
@@ -472,6 +508,7 @@ class ModelWorld:
         """Do `work` in one trial transaction."""
         self.meter.work += RUN_COST + FACT_COST * len(self.state)
         self._last_job_key = 0
+        self.change_monitor.committed.clear()
         memo = None if self.interrupt else memo  # It holds the writes of complete calls.
         for table in self._evicting:
             memo = None  # Reads change the eviction order, so do not memoize.
@@ -502,6 +539,7 @@ class ModelWorld:
             reader.stop_recording()
             return ActionResult(state, None, None if inspect is None else inspect(state))
         except Exception as error:
+            self._note_unhandled(error)
             if memo is not None and not self._committed:
                 self._memoize(memo, reader, [])
             return ActionResult(self.state, as_soma_error(error))
@@ -514,13 +552,14 @@ class ModelWorld:
             transaction.abort()
             self._store.reset_record_numbers()
 
-    def _note_rejection(self, rule: str) -> None:
-        self.rejecting_rules.add(rule)
-        self._latest_rejections.add(rule)
+    def _note_unhandled(self, error: BaseException) -> None:
+        """Note an error that has ended a transaction, a batch or the run of a workflow."""
+        if rule := rejecting_rule(self.app, error):
+            self._latest_rejections.add(rule)
 
     def _run_transactions(self, body: Body, args: Sequence[Any]) -> None:
         """Run a handler, and then the batches of its `each`."""
-        committed: Committed = {}
+        committed = self.change_monitor.committed
 
         def finish_transaction(result: Any, is_batch: bool = False) -> Any:
             result = unless_failed(drive(result, "the explored program"))
@@ -529,7 +568,7 @@ class ModelWorld:
             ):
                 drive(extension.before_commit(CURRENT.get()), "the explored program")
             if self.change_monitor.conditions:
-                self.change_monitor.check(committed)
+                self.change_monitor.check()
             if is_batch or type(result) is Steps:  # A later failure does not undo this one.
                 check_requests()
                 checked(None)
@@ -545,6 +584,7 @@ class ModelWorld:
             except FAILURES as error:
                 if not self._is_in_timer or transaction.final or as_soma_error(error).kind == FINAL:
                     raise
+                self._note_unhandled(error)
                 transaction.rollback(mark)
                 committed.clear()
                 committed.update(before)

@@ -3,12 +3,13 @@
 import json
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import field
+from dataclasses import field, replace
 from hashlib import sha256
 from typing import Any, Literal, NamedTuple
 
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.values.byte_strings import base64_of
+lazy from somart.core.context.call_context import Identity
 
 RESTART = "the program is restarted"
 TEST_DATA = "start with the data of"
@@ -103,6 +104,11 @@ class TraceEvent(Frozen):
     )
     activity: str = field(default="", compare=False, repr=False)
     has_failed_partly: bool = field(default=False, compare=False, repr=False)
+
+    def by(self, caller: Identity) -> TraceEvent:
+        """Return this call as a caller makes it."""
+        claims = caller.claims if caller.user else None
+        return replace(self, user=caller.user or "", roles=tuple(caller.roles), claims=claims)
 
     @property
     def sent(self) -> tuple[object, ...]:

@@ -100,7 +100,8 @@ def combine_results(
 
 def _seriousness(violation: Violation) -> tuple[bool, bool, bool]:
     """Return a sort key that is highest for a confirmed violation without stubs or faults."""
-    return not violation.difference, not violation.assumes, not violation.needs_fault
+    is_assumed = violation.assumes or violation.assumed_user
+    return not violation.difference, not is_assumed, not violation.needs_fault
 
 
 def _bounds(

@@ -44,8 +44,9 @@ class ParentLink(NamedTuple):
 class Violation(Frozen):
     """A counterexample, or a witness of a reachability property, with its trace.
 
-    `assumes` names the Python functions whose invented results it depends on. `difference` says
-    why an ordinary node does not show it, if that is so.
+    `assumes` names the Python functions whose invented results it depends on. `assumed_user` has
+    roles or claims that a login may not give. `difference` says why an ordinary node does not show
+    it, if that is so.
     """
 
     prop: StateProperty
@@ -53,11 +54,12 @@ class Violation(Frozen):
     steps: tuple[TraceEvent, ...]
     assumes: tuple[str, ...] = ()
     difference: str = ""
+    assumed_user: str = ""
 
     @property
     def is_decisive(self) -> bool:
         """Whether it decides its property, so that the search for it can end."""
-        return not (self.needs_fault or self.assumes or self.difference)
+        return not (self.needs_fault or self.assumes or self.assumed_user or self.difference)
 
     @property
     def has_invented_results(self) -> bool:

@@ -21,7 +21,7 @@ from ...values.byte_strings import TYPE as BINARY
 from ...values.dates import http_date
 from ...values.file_references import file_source
 from ...values.json_codec import json_bytes, to_json
-from ...values.markup import as_xml, is_markup, as_served
+from ...values.markup import as_served, as_xml, is_markup
 from ...values.media_types import essence, is_json
 from ...values.response_marker import PROGRESS_STREAM, SET_COOKIE, STATUS, STREAM, has_marker
 from ...values.row_source import row_source

@@ -8,7 +8,7 @@ from ...model.header_syntax import CONTROL_CHARACTER
 from ...ops import rejected, text
 from ...txn.outcomes.error_values import unhandled_error
 from ...validation.results import BODY, is_document, is_response
-from ...values.markup import is_markup, as_served
+from ...values.markup import as_served, is_markup
 from ...values.response_marker import (
     REDIRECT_STATUSES,
     SET_COOKIE,

@@ -1,0 +1,159 @@
+"""The callers that can exist, by the ways in which a program identifies its users.
+
+    sign_in(name)  sign_in(name, ["clerk"])    →    a user is a clerk or has no role, and no claims
+
+API keys and identity providers can state any roles and claims. So can the deployment of a program
+that has no login of its own.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from somart.core.context.call_context import OPERATOR_ROLE, Identity
+from somart.core.model.program_spec import HandlerInfo
+from somart.core.validation.dispatcher import Principal, denial
+
+from ....frontend import nodes as n
+from ....frontend.catalogue.builtins import Effect
+from ....frontend.declarations.identity_handlers import (
+    AUTHENTICATE,
+    SESSION_ROLES,
+    identity_handlers,
+)
+from ....frontend.program import Program, per_program
+from ....manifest import Manifest
+from ....resolve import resolve
+from ....resolve.code.bodies import Body, handler_body
+from ....resolve.code.call_syntax import literal_string, written_fields
+from ....resolve.code.effects import Operation, effects_of
+
+_LOGINS = ("sign_in", "issue_token")
+
+
+class Login(NamedTuple):
+    """A way to become a `user` with some `roles`. None stands for whatever the program computes."""
+
+    user: str | None = None
+    roles: tuple[str, ...] | None = None
+    has_claims: bool = True
+
+
+class Logins(NamedTuple):
+    """The `ways` in which callers are identified.
+
+    If it `has_session_roles`, that handler replaces the roles of a login. It also rejects users,
+    unless the program `has_tokens` for an `[authenticate]` handler. `slots` may decide who gets
+    which roles and claims at a login.
+    """
+
+    ways: Sequence[Login] = (Login(),)
+    has_session_roles: bool = False
+    has_tokens: bool = False
+    slots: frozenset[str] = frozenset()
+
+    @property
+    def give_claims(self) -> bool:
+        """Whether any login states claims."""
+        return any(login.has_claims for login in self.ways)
+
+    def closest(self, info: HandlerInfo, wanted: Identity) -> Identity:
+        """Return the result of the login that is most like `wanted`, and may best call `info`."""
+        if wanted.user is None:
+            return wanted
+        # Whoever runs the nodes can give themselves this role.
+        operator = [role for role in wanted.roles if role == OPERATOR_ROLE]
+        callers = []
+        for login in self.ways:
+            roles = wanted.roles if login.roles is None else {*login.roles, *operator}
+            callers.append(Identity(login.user or wanted.user, sorted(roles), wanted.claims))
+
+        def distance(caller: Identity) -> tuple[bool, bool, int]:
+            is_denied = not (self.has_session_roles or may_call(info, caller))
+            return is_denied, caller.user != wanted.user, len({*caller.roles} ^ {*wanted.roles})
+
+        return min(callers, key=distance)
+
+
+def may_call(info: HandlerInfo, caller: Identity) -> bool:
+    """Return whether a caller passes a handler's access rules, given any signature."""
+    return denial(info, Principal(caller.user, caller.roles, lambda _senders: True)) is None
+
+
+def logins_of(program: Program, manifest: Manifest) -> Logins:
+    """Return the ways in which the callers of a program are identified."""
+    if manifest.auth.keys or manifest.oidc or manifest.login:
+        return Logins()
+    effects = effects_of(program)
+    served = [body for body in effects.graph.bodies if body.cell.kind != "test"]
+    calls = [use for use in effects.in_bodies(served) if use.name in _LOGINS and use.slot is None]
+    sessions = [(use.body, _login_by(use)) for use in calls if use.args]
+    identifying = (handler_body(*handler) for handler in identity_handlers(program, AUTHENTICATE))
+    tokens = [(body, _login_through(program, body)) for body in identifying]
+    has_session_roles = bool(identity_handlers(program, SESSION_ROLES))
+    if any(login.roles is None for _, login in tokens):
+        has_session_roles = False  # It does not apply to these callers.
+    granting = [
+        body
+        for body, login in (*sessions, *tokens)
+        if (login.roles != () and not has_session_roles)
+        or (login.has_claims and claim_names(program))
+    ]
+    code = effects.graph.reachable(effects.graph.reaching(granting))
+    slots = (use.slot for use in effects.in_bodies(code, Effect.READ_SLOT) if use.slot)
+    ways = list(dict.fromkeys(login for _, login in (*sessions, *tokens))) or [Login()]
+    return Logins(ways, has_session_roles, bool(tokens), frozenset(slot.name for _, slot in slots))
+
+
+def _login_by(call: Operation) -> Login:
+    """Return what a call of `sign_in` or `issue_token` gives."""
+    user, roles, claims = (*call.args, n.Unit(), n.Unit())[:3]
+    items = roles.items if isinstance(roles, n.ListLit) else (roles,)
+    names = [literal_string(item) for item in items if not isinstance(item, n.Unit)]
+    known_roles = None if None in names else tuple(filter(None, names))
+    return Login(literal_string(user), known_roles, not isinstance(claims, n.Unit))
+
+
+def _login_through(program: Program, authenticator: Body) -> Login:
+    """Return what an `[authenticate]` handler may give, by the fields that its code can produce."""
+    effects = effects_of(program)
+    code = effects.graph.reachable([authenticator])
+    nodes = (*effects.resolution.nodes(body) for body in code)
+    fields = {*written_fields(node) for node in nodes}
+    for use in effects.in_bodies(code):
+        if use.effects & (Effect.PYTHON | Effect.NETWORK) or use.name == "from_json":
+            return Login()
+        if use.slot and use.slot[1].type.args:
+            row = use.slot[1].type.args[-1].name
+            if row in ("Any", "Map"):
+                return Login()
+            if row in program.records:
+                fields.update(field.name for field in program.records[row].fields)
+    return Login(roles=None if "roles" in fields else (), has_claims="claims" in fields)
+
+
+@per_program
+def tested_roles(program: Program) -> list[str]:
+    """Return the roles that policies and handlers look for among those of their caller."""
+    roles = set()
+    for node in _served_nodes(program):
+        match node:
+            case n.Call(_, (n.Field(_, "roles"), n.Str(role))):
+                roles.add(role)
+    return sorted(roles)
+
+
+@per_program
+def claim_names(program: Program) -> list[str]:
+    """Return the claims that policies and handlers read from their caller."""
+    names = set()
+    for node in _served_nodes(program):
+        match node:
+            case n.Field(n.Field(_, "claims"), name):
+                names.add(name)
+            case n.Method(n.Field(_, "claims"), _, (n.Str(name), *_)):
+                names.add(name)
+    return sorted(names)
+
+
+def _served_nodes(program: Program) -> Iterator[n.Node]:
+    return (*resolve(program).written(cell) for cell in program.live)

@@ -1,0 +1,53 @@
+"""Compiles a program once for all its searches and for the replays of their counterexamples."""
+
+from dataclasses import replace
+from typing import NamedTuple
+
+lazy from somart.core.txn.program import ProgramSpec
+
+from ....codegen import generate
+from ....codegen.descriptions.row_bounds import is_declared_bounded
+from ....codegen.in_memory import modules_of
+from ....compiled_program import Purpose
+from ....frontend import nodes as n
+from ....frontend.program import Program
+from ....manifest import Manifest
+from ....plan.pipelines import pipelines_of
+from ....properties.data_rules import as_handlers, has_properties
+from ....properties.per_manifest import per_manifest
+from ....resolve.access.policies import policies_of
+from ....resolve.code.callgraph import call_graph
+from ....resolve.code.scenario_helpers import with_most_scenario_helpers
+from ....resolve.stored.stored_names import without_former_names
+from .guard_log import GuardLog
+from .properties import with_compared_values
+
+
+class CompiledProgram(NamedTuple):
+    """A loaded program, its `rules` by the names of their handlers, and the log of its guards."""
+
+    spec: ProgramSpec
+    rules: dict[str, n.DataRule]
+    guard_log: GuardLog
+
+
+@per_manifest
+def compiled_program(program: Program, manifest: Manifest) -> CompiledProgram:
+    """Compile a program for the searches about liveness, rules and policies."""
+    is_checked = has_properties(program, manifest)
+    rules: dict[str, n.DataRule] = {}
+    runnable = program  # Reusing the object keeps the cached result of `resolve`.
+    if is_checked:
+        # Helpers run as part of their tests wherever they can, so that their calls are recorded.
+        runnable, rules = as_handlers(with_compared_values(with_most_scenario_helpers(program)))
+    runnable = without_former_names(runnable)
+    if is_checked:  # A state has a few rows, which a scan reads faster than a planned query.
+        graph = call_graph(runnable)
+        # A `[bounded]` handler keeps its plans, because its reads are compared with its bound.
+        bounded = graph.reachable(filter(is_declared_bounded, graph.bodies))
+        pipelines_of(runnable).listing &= {id(body.root) for body in bounded}
+    guard_log = GuardLog()
+    modules = modules_of(generate(runnable, manifest, runtime="somart", purpose=Purpose.IN_MEMORY))
+    spec = modules.load(guard_log.instrumented if is_checked or policies_of(program) else None)
+    without_history = replace(spec.manifest, history={"keep": 0})  # History is not state.
+    return CompiledProgram(replace(spec, manifest=without_history), rules, guard_log)
