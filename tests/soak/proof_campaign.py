@@ -1,7 +1,7 @@
 """Check the prover against the runtime: `python -m tests.soak.proof_campaign COUNT [SEED]`.
 
-On each generated program, the formulas must admit every step of a random run: its calls,
-buttons, jobs, waits and restarts. Neither that run nor the explorer may break a rule that is proved.
+On each generated program, the formulas must admit every step of a random run: its calls, buttons,
+jobs, waits and restarts. Neither that run nor the explorer may break a rule that is proved.
 """
 
 import gc

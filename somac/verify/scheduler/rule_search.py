@@ -41,22 +41,17 @@ class RuleSearch:
         self._pause.enter_context(self._explorer.world.meter.paused())
 
     def first_rounds(self) -> set[str]:
-        """Search briefly for all properties, and return the violated ones."""
+        """Search for all properties, and return the violated ones."""
         with self._running() as explorer:
             return explorer.search_before_proofs(self._budget, self._on_violation, self._skipped)
 
     def rejecting_rules(self) -> set[str]:
-        return self._explorer.world.change_monitor.rejecting_rules.copy()
+        return self._explorer.world.rejecting_rules.copy()
 
     def states(self) -> list[SeenState]:
         """Return some of the states that the rounds so far have reached."""
         with self._running() as explorer:
             return explorer.seen_states()
-
-    def further_rounds(self, proved: Collection[str]) -> None:
-        """Go on for the properties without a proof."""
-        with self._running() as explorer:
-            explorer.search_before_lemmas(self._budget, {*proved, *self._skipped})
 
     def last_rounds(self, known: PriorResults) -> ExplorationResult:
         """Search for what is not `known`, and return all findings."""

@@ -86,7 +86,6 @@ class RuleVerification(ExitStack):
         self._program, self._manifest, self._budget = program, manifest, budget
         self._options, self._progress = options, progress
         self._prover: ProgramProofs | None = None
-        self._has_continued = False
         self._earlier_failures: Mapping[str, Proof] = {}
         self._earlier_search: ExplorationResult | None = None
         self.results: dict[str, Proof] = {}
@@ -169,10 +168,7 @@ class RuleVerification(ExitStack):
         return self._search.submit(RuleSearch.states)()
 
     def continue_for_unproved(self) -> None:
-        if not self._has_continued:
-            self._has_continued = True
-            proved = [name for name, proof in self.results.items() if proof.proved]
-            self._search.submit(RuleSearch.further_rounds, [] if self._budget.is_deep else proved)
+        """The first rounds have already searched for these."""
 
     def proofs(self, budget: WorkBudget) -> dict[str, Proof]:
         """Prove the open properties, without waiting for the end of their search."""

@@ -31,7 +31,7 @@ from ...resolve.access.policy_gaps import PolicyGaps
 from .counterexamples.confirmation import Confirmation, unconfirmed_sentence
 from .explorer import ProgramExplorer
 from .inputs.field_sampler import FieldSampler
-from .inputs.scenario_traces import traces_with_test_data
+from .inputs.scenario_traces import ScenarioTraces
 from .model.access_faults import (
     LEAK,
     SECRET_NUMBERS,
@@ -117,7 +117,7 @@ def find_faults(
         closing(ProgramExplorer(program, manifest)) as explorer,
         explorer.model(ONE_NODE, ()) as node,
     ):
-        tests = list(traces_with_test_data(node, explorer.props.all))
+        tests = list(ScenarioTraces(node).with_data(explorer.props.all))
         search = _Search(program, node, checks, gaps, tests)
         search.run(budget)
         budget.monitor.timed_out |= node.world.meter.timed_out

@@ -5,10 +5,11 @@ budget. A property stays *undecided* until a round finds a decisive counterexamp
 witness. Later rounds search only for the undecided properties.
 """
 
+import sys
 from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 
 lazy from somart.core.txn.machines.entity_state_machine import Machine
 
@@ -19,7 +20,7 @@ from ...properties.data_rules import as_verified, final_states_of, has_propertie
 from .counterexamples.confirmation import Confirmation
 from .counterexamples.counterexample_report import FindingFormatter
 from .inputs.response_values import assumed_functions, invented_results, response_shape
-from .inputs.scenario_traces import traces_of_tests, traces_with_test_data
+from .inputs.scenario_traces import ScenarioTraces
 from .model.actions import ActionGenerator
 from .model.callers import claim_names, logins_of, tested_roles
 from .model.compilation import compiled_program
@@ -33,15 +34,14 @@ from .model.search_budget import SearchBudget
 from .model.slicing import Slice, Slicer
 from .model.timer_actions import keeps_job_keys
 from .model.trace_runner import NodeModel
-from .model.trace_step import RESTART, TraceEvent, starts_from_test
+from .model.trace_step import RESTART, TraceEvent
 from .searches.fault_injection import FaultInjector, has_each_loop, volatile_tables
 from .searches.guided_search import GuidedSearch
 from .searches.lost_updates import LostUpdate, LostUpdateSearch
 from .searches.replicas import ReplicaModel, merged_tables, nodes_differ, search_replicas
 from .searches.results import CombinedResults, PriorResults, combine_results
-from .searches.search import SearchResult, StateSearch, Violation
+from .searches.search import OnViolations, SearchResult, StateSearch, Violation
 from .searches.search_schedule import (
-    BEFORE_LEMMAS,
     BEFORE_PROOFS,
     EXHAUSTIVE,
     FAULTS,
@@ -95,8 +95,11 @@ class ProgramExplorer:
         self._source_words = words_of(program) if interchangeable(program, self.hints.ids) else None
         """The words of the source, or None if symmetry reduction would be unsound."""
         self._skipped_handlers: list[str] = []
+        self._writers: list[tuple[str, str]] = []
+        """The handlers that clients can call, and that write a slot or a state."""
         self._guided: dict[str, GuidedSearch] = {}
         self._prior = PriorResults()
+        self._output = sys.stdout, sys.stderr
         self._unproved: set[str] = set()
         """The safety properties for which the prover has failed, once it has finished."""
         self._early: RoundResults = []
@@ -145,21 +148,16 @@ class ProgramExplorer:
         on_violation: Callable[[str], None],
         skipped: Collection[str] = (),
     ) -> set[str]:
-        """Search briefly for the other properties, and return the names of the violated ones."""
+        """Search for the other properties, and return the names of the violated ones."""
         self._prior = PriorResults(skipped, on_violation=on_violation)
         props = self._searchable(self._prior)
         self._early += self._first_rounds(BEFORE_PROOFS, _normal(budget), props)
         return _violated(props, self._early)
 
-    def search_before_lemmas(self, budget: SearchBudget, skipped: Collection[str]) -> None:
-        """Continue `search_before_proofs` for the properties that are still open."""
-        props = _undecided(self._searchable(PriorResults(skipped)), self._early)
-        self._early += self._first_rounds(BEFORE_LEMMAS, _normal(budget), props)
-
     def seen_states(self) -> list[SeenState]:
         """Return some of the states that the guided search has reached on one node."""
         search = self._guided.get(ONE_NODE)
-        return seen_states(self.world, search.states) if search else []
+        return seen_states(self.world, search.reachable) if search else []
 
     def findings(self, budget: SearchBudget, prior: PriorResults | None) -> ExplorationResult:
         """Run the search, and return a finding for each property and each failing call."""
@@ -170,7 +168,14 @@ class ProgramExplorer:
         findings = tuple(reporter.all(results, self.props.all))
         if results.one_node.is_frontier_empty:
             findings += tuple(reporter.stuck(*entity) for entity in self.stuck())
-        return ExplorationResult(findings, tuple(self.notes()), self.world.meter.timed_out)
+        idle = (name for name in self._writers if name not in self.world.committed)
+        return ExplorationResult(
+            findings,
+            tuple(self.notes()),
+            self.world.meter.timed_out,
+            tuple(map(".".join, self._writers)),
+            tuple(map(".".join, idle)),
+        )
 
     def search(self, budget: SearchBudget, prior: PriorResults | None = None) -> CombinedResults:
         """Run the search rounds and combine their results.
@@ -184,8 +189,13 @@ class ProgramExplorer:
         if budget.is_short:
             budget = replace(budget, seconds=budget.seconds * SHORT)
         normal_budget = _normal(budget)
-        self._guided.clear()  # The later searches have other properties, and the prover's leads.
         done = list(self._early)
+        if (search := self._guided.get(ONE_NODE)) is not None:
+            search.learn_of_proofs(self._unproved, dict(prior.leads))
+            # A round without time announces the violations that have waited for the prover.
+            round_, no_time = SearchRound(GUIDED, 0), replace(budget, seconds=0)
+            undecided = _applicable(_undecided(props, done), ONE_NODE, prior)
+            done.append((round_, self._run_round(round_, no_time, undecided)))
         done += self._rounds(
             normal_budget if budget.is_deep else budget, _undecided(props, done), prior
         )
@@ -330,21 +340,28 @@ class ProgramExplorer:
     ) -> SearchResult:
         """Run one round for `props`, and confirm its violations on ordinary nodes."""
         values = ValueGenerator(self.hints, round_.edges, round_.entities)
+        confirm = partial(self._confirm_new, round_.environment, set())
         if round_.kind == GUIDED:
-            result = self._guided_search(round_.environment, budget, props)
+            result = self._guided_search(round_.environment, budget, props, confirm)
         elif round_.kind == REPETITION:
-            result = self._repetition(values, budget, props)
+            result = self._repetition(values, budget, props, confirm)
         elif round_.environment == TWO_NODES:
             with self.model(TWO_NODES, props, values) as model:
                 assert isinstance(model, ReplicaModel)
-                result = search_replicas(model, budget)
+                result = search_replicas(model, budget, confirm)
         elif round_.environment == FAULTS:
             with self._isolated(self.world, props):
                 actions = FaultInjector(self.world, self.program, values)
-                result = replace(self._search(actions, props, budget).run(), failing=[])
+                search = StateSearch(
+                    self.world, actions, props, budget, self._source_words, confirm
+                )
+                result = replace(search.run(), failing=[])
         else:
-            result = self.search_exhaustively(budget, round_.edges, round_.entities, props)
-        return self._confirmed(result, round_.environment)
+            result = self.search_exhaustively(
+                budget, round_.edges, round_.entities, props, confirm=confirm
+            )
+        confirm(result.violations)
+        return result
 
     def search_exhaustively(
         self,
@@ -353,6 +370,7 @@ class ProgramExplorer:
         count: int = 2,
         props: list[StateProperty] | None = None,
         use_symmetry: bool = True,
+        confirm: OnViolations = lambda _: None,
     ) -> SearchResult:
         """Run one breadth-first search with `count` ids, for `props` or else for all properties.
 
@@ -361,60 +379,61 @@ class ProgramExplorer:
         values = ValueGenerator(self.hints, edges, count)
         actions = FaultInjector(self.world, self.program, values, faulty=False)
         self._skipped_handlers = actions.skipped_handlers
+        footprints = self._slicer.footprints
+        names = (entry.name for entry in actions.entry_points)
+        self._writers = [name for name in names if name in footprints and footprints[name].writes]
         wanted = self.props.all if props is None else props
+        words = self._source_words if use_symmetry else None
         with self._isolated(self.world, wanted):
-            return self._search(actions, wanted, budget, use_symmetry).run()
+            return StateSearch(self.world, actions, wanted, budget, words, confirm).run()
 
     def _repetition(
-        self, values: ValueGenerator, budget: SearchBudget, props: list[StateProperty]
+        self,
+        values: ValueGenerator,
+        budget: SearchBudget,
+        props: list[StateProperty],
+        confirm: OnViolations,
     ) -> SearchResult:
         """Search a few steps deep, and then repeat each call from each state that was reached."""
         end = self.world.meter.seconds() + (budget.seconds if props else budget.query_share)
         budget = replace(budget, seconds=budget.seconds / 2, depth=BEFORE_REPEATING)
         with self._isolated(self.world, props):
             actions = ActionGenerator(self.world, self.program, values)
-            search = self._search(actions, props, budget, quick=True)
+            search = StateSearch(
+                self.world, actions, props, budget, self._source_words, confirm, quick=True
+            )
             result = search.run()
             search.repeat(self.hints.limit, end)
         return result
 
-    def _search(
-        self,
-        actions: ActionGenerator,
-        props: list[StateProperty],
-        budget: SearchBudget,
-        use_symmetry: bool = True,
-        quick: bool = False,
-    ) -> StateSearch:
-        """Set up a breadth-first search. With `quick`, it expands only one state of each shape."""
-        return StateSearch(
-            self.world, actions, props, budget, self._source_words if use_symmetry else None, quick
-        )
-
     def _guided_search(
-        self, environment: str, budget: SearchBudget, props: list[StateProperty]
+        self,
+        environment: str,
+        budget: SearchBudget,
+        props: list[StateProperty],
+        confirm: OnViolations,
     ) -> SearchResult:
         """Continue the guided search of an environment, or start it from the program's tests."""
-        if environment in self._guided:
-            world, _ = self._world_for(environment)
-            with self._isolated(world, props):
-                return self._guided[environment].run(budget, props)
-        with self.model(environment, props) as model:
-            search = self._guided[environment] = GuidedSearch(
-                model, self._slices, dict(self._prior.leads), self._unproved
-            )
-            seeds = list(traces_of_tests(model))
-            # A test's data may lack a fact that all handlers maintain, and on which a proof rests.
-            if self._unproved and environment == ONE_NODE:
-                seeds += filter(starts_from_test, traces_with_test_data(model, self.props.all))
-            return search.run(budget, props, seeds)
+        if environment not in self._guided:
+            with self.model(environment, props) as model:
+                tests = ScenarioTraces(model)
+                uses_data = environment == ONE_NODE and any(not prop.is_goal for prop in props)
+                seeds = tests.all(self.props.all) if uses_data else tests.reachable()
+                search = GuidedSearch(model, self._slices, self._slicer.footprints, seeds)
+            search.learn_of_proofs(self._unproved, dict(self._prior.leads))
+            self._guided[environment] = search
+        world, _ = self._world_for(environment)
+        with self._isolated(world, props):
+            return self._guided[environment].run(budget, props, confirm)
 
     @contextmanager
     def _isolated(self, world: ModelWorld, props: Sequence[StateProperty]) -> Iterator[None]:
         """Run a search for `props` with stubs and a time limit on calls."""
+        outer_rules = world.searched_rules
         world.searched_rules = {prop.name for prop in props if _has_stated_rule(prop)}
         with sandboxed(world.stubs), world.watchdog.watching():
             yield
+        world.searched_rules = outer_rules
 
     @contextmanager
     def model(
@@ -435,27 +454,29 @@ class ProgramExplorer:
             actions = FaultInjector(world, self.program, values, sampling, environment == FAULTS)
             yield (ReplicaModel if environment == TWO_NODES else NodeModel)(actions, wanted)
 
-    def _confirmed(self, result: SearchResult, environment: str) -> SearchResult:
-        """Note what each violation assumes, and replay the decisive ones on ordinary nodes."""
-        for index, violation in enumerate(result.violations):
-            assumed = set(self._slicer.of_rule(violation.prop.rule).python)
-            if self.world.stubs.results:
-                with self.model(environment, [violation.prop]) as model:
-                    assumed |= assumed_functions(model, violation.steps)
-            violation = replace(
-                violation,
-                assumes=tuple(sorted(assumed)),
-                assumed_user=self._assumed_user(violation),
-            )
-            if violation.is_decisive and not violation.prop.is_goal:
-                with self.model(environment, [violation.prop]) as model:
-                    runtime = Confirmation(self.program, self._manifest, model)
-                    difference = runtime.of_violation(model.props[0], violation.steps)
-                violation = replace(violation, difference=difference)
-                if violation.is_decisive and self._prior.on_violation:
+    def _confirm_new(self, environment: str, done: set[int], violations: list[Violation]) -> None:
+        """Confirm and announce the violations of a round, except at the indexes that are `done`."""
+        for index in range(len(done), len(violations)):
+            done.add(index)
+            violation = violations[index] = self._confirmed(violations[index], environment)
+            if violation.is_decisive and not violation.prop.is_goal and self._prior.on_violation:
+                stdout, stderr = self._output  # The search discards what handlers print.
+                with redirect_stdout(stdout), redirect_stderr(stderr):
                     self._prior.on_violation(violation.prop.name)
-            result.violations[index] = violation
-        return result
+
+    def _confirmed(self, violation: Violation, environment: str) -> Violation:
+        """Note what a violation assumes, and replay it on ordinary nodes if it is decisive."""
+        assumed = set(self._slicer.of_rule(violation.prop.rule).python)
+        with self.model(environment, [violation.prop]) as model:
+            if self.world.stubs.results:
+                assumed |= assumed_functions(model, violation.steps)
+            assumes, user = tuple(sorted(assumed)), self._assumed_user(violation)
+            violation = replace(violation, assumes=assumes, assumed_user=user)
+            if violation.prop.is_goal or not violation.is_decisive:
+                return violation
+            runtime = Confirmation(self.program, self._manifest, model)
+            difference = runtime.of_violation(model.props[0], violation.steps)
+        return replace(violation, difference=difference)
 
     def _assumed_user(self, violation: Violation) -> str:
         """Return a user whose roles or claims the rule's own data may rule out, or "".

@@ -13,7 +13,7 @@ from ...properties.data_rules import as_verified
 from ...resolve.code.project_tests import with_test_files
 from ...resolve.code.scenario_helpers import with_fixtures_as_test_cells
 from .explorer import ProgramExplorer
-from .inputs.scenario_traces import traces_of_tests, traces_with_test_data
+from .inputs.scenario_traces import ScenarioTraces
 from .liveness_search import LivenessTarget, liveness_search
 from .model.trace_step import with_uuids
 from .searches.replicas import NODE_NAMES
@@ -43,9 +43,9 @@ def broken_after(source: Path, prop: str, steps: Sequence[str]) -> str:
         with explorer.model(environment, [wanted]) as model:
             # Recording the tests makes their users and their data known to the model.
             if environment == TWO_NODES:
-                list(traces_of_tests(model))
+                list(ScenarioTraces(model).reachable())
             else:
-                list(traces_with_test_data(model, ()))
+                list(ScenarioTraces(model).with_data(()))
             return model.replay(model.props[0], map(with_uuids, steps))
     finally:
         explorer.close()

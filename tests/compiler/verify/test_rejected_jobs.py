@@ -92,14 +92,13 @@ def test_a_node_does_not_confirm_a_rejection_that_the_search_has_miscounted(
 ):
     run = ModelWorld.run
 
-    def counting_every_failed_check(world, *args, **named):
-        monitor = world.change_monitor
-        monitor.rejecting_rules.clear()
+    def counting_caught_failures(world, *args, **named):
         result = run(world, *args, **named)
-        world._latest_rejections |= monitor.rejecting_rules
+        if world.transaction and world.transaction.caught:
+            world._latest_rejections.add("one seat")
         return result
 
-    monkeypatch.setattr(ModelWorld, "run", counting_every_failed_check)
+    monkeypatch.setattr(ModelWorld, "run", counting_caught_failures)
     finding = findings_on(with_attempt("job", f"let outcome = {ATTEMPT}  outcome.error == ()"))
     assert finding["one seat"].status == "warning"
     assert "its calls do not show it on a node" in finding["one seat"].sentence

@@ -8,7 +8,7 @@ If every call of `pay` that committed had an `account` among the keys of `accoun
 mostly draw it from those keys. A *column* is one field of one table.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from random import Random
 from typing import Any
@@ -47,6 +47,8 @@ DRAWS = 4
 """The number of values that are tried to find one with those traits."""
 PRIVILEGED = 0.3
 """The probability that the caller has one of the `roles`."""
+OF_TEST = 0.8
+"""The probability that the caller is a user of the tests, if the data names one."""
 STORED_LIST = 0.3
 """The probability that a List has the values of a stored column."""
 GROUPED = 0.6
@@ -95,16 +97,23 @@ class FieldSampler:
         self._ids: Sequence[str] = ()
 
     def arguments(
-        self, entry: EntryPoint, state: State, ids: Sequence[str], focus: State | None = None
+        self,
+        entry: EntryPoint,
+        state: State,
+        ids: Sequence[str],
+        focus: State | None = None,
+        example: Mapping[str, object] = {},
     ) -> tuple[object, ...]:
-        """Return valid arguments for a call in `state`, preferably from the rows in `focus`."""
+        """Return valid arguments for a call in `state`, preferably from the rows in `focus`.
+
+        Most of them are like those in `example`, which has them by the names of their parameters.
+        """
         self._load(state)
         cells = (*self._cells[number] for number in sorted(focus or ()))
         self._focus = {(type(value), column): [value] for column, value in cells}
         self._ids = ids
         self._chosen = []
         args = []
-        example: dict[str, object] = {}
         if not focus and self._rng.random() < REPEATED:
             example = self._last.get(entry, example)
         for name, value_type in zip(entry.info.params, entry.param_types, strict=True):
@@ -118,6 +127,10 @@ class FieldSampler:
         """Return the name of a caller. A user who is named after a role has that role."""
         if self._roles and self._rng.random() < PRIVILEGED:
             return self._rng.choice(self._roles)
+        stored = self._columns[str].values()
+        known = [user for user in self._world.test_users if any(user in names for names in stored)]
+        if known and self._rng.random() < OF_TEST:
+            return self._rng.choice(known)
         return str(self._value((entry, parameter, "user_id"), _CALLER) or self._ids[0])
 
     def forget(self) -> None:

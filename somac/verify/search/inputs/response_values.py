@@ -21,6 +21,7 @@ from ....frontend.program import Program, handlers_of, per_program
 from ....resolve import resolve
 from ....resolve.code.bodies import Body
 from ....resolve.code.callgraph import call_graph
+from ....resolve.code.page_parts import only_draws
 from ..model.input_values import TEXTS, ValueGenerator, ValueHints, combinations_simplest_first
 from ..model.program_state import ModelWorld
 from ..model.trace_runner import NodeModel, Trace
@@ -98,8 +99,15 @@ class ResponseShape:
         """Propagate the parts of responses through the program, once."""
         if self._analyzed:
             return
+        graph = self._graph
+        bodies = [body for body in graph.bodies if not only_draws(graph.program, body)]
+        known = -1
         for _ in range(DEPTH_MAX):
-            for body in self._graph.bodies:
+            flows = sum(map(len, self._flows.values()))
+            if flows == known:
+                break
+            known = flows
+            for body in bodies:
                 self._flows[id(body.root), _RESULT] |= self._paths(body, body.root)
                 # The last parameter of a job's callback gets the job's result.
                 if body.name.endswith("_done") and body.params:

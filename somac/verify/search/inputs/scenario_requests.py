@@ -4,9 +4,11 @@ Credentials only name the caller and are not verified, since the search calls as
 """
 
 import json
+import re
 from base64 import urlsafe_b64decode
 from collections.abc import Callable, Sequence
 from typing import Any
+from urllib.parse import quote, unquote
 
 from somart.cell_tests.scenario_client import Browser
 from somart.core.errors import SomaError
@@ -26,6 +28,12 @@ from ..model.actions import VIA
 
 CallAs = Callable[[str | None, Cell, str, Sequence[object]], Any]
 """Calls a handler as a user, and returns its result."""
+_SESSION = re.compile(r"\bmodel_session=([^;]+)")
+
+
+def session_cookie(user: str) -> str:
+    """Return the `Set-Cookie` header of a session, which a test may send back."""
+    return f"model_session={quote(user, safe='')}; Path=/"
 
 
 class ModelServer:
@@ -41,9 +49,11 @@ class ModelServer:
         self._browser = Browser(app.spec)
 
     def send(self, user: str | None, method: object, path: object, options: object) -> object:
-        """Return the response. `user` is the caller, unless a bearer token names another."""
+        """Return the response. `user` is the caller, unless a credential names another."""
         outgoing = self._browser.prepare(method, path, options)
         user = _subject(outgoing.headers.get("authorization", "")) or user
+        if session := _SESSION.search(outgoing.headers.get("cookie", "")):
+            user = unquote(session[1])
         try:
             response = self._respond(self._browser.as_received(outgoing), user)
         except RequestRejected as rejection:

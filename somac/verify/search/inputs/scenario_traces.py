@@ -7,17 +7,20 @@
 A *direct write* is a change that no client's call makes, like that of a slot method or a fixture.
 It begins a new trace, whose first step loads the whole state. Searches remove and reorder steps, so
 a step for each write would let them build states that no test has had.
+
+A trace also has the calls that the program has rejected, which are often close to a limit.
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
-from functools import cached_property, partial
-from inspect import isawaitable
-from typing import Any
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from functools import cached_property, partial, wraps
+from inspect import isawaitable, markcoroutinefunction
+from types import MethodType
+from typing import Any, NamedTuple
 
 from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
-from somart.core.errors import FAILURES
+from somart.core.errors import FAILURES, SomaError
 from somart.core.model.program_spec import HandlerInfo, TestBlock
 from somart.core.node.doubles import is_call_of
 from somart.core.txn.outcomes.error_responses import with_error_rollback
@@ -26,63 +29,115 @@ from somart.core.validation.claims import stated_request
 from somart.core.validation.codecs import TESTED_CODECS
 from somart.core.validation.request_type import request_value
 from somart.core.values.each_steps import Steps
+lazy from somart.core.executor.app import App
 lazy from somart.core.txn.cell import Cell
 
 from ..model.actions import VIA, request_from
 from ..model.external_stubs import RecordedTest
 from ..model.input_values import MANY_IDS
-from ..model.program_state import Action, State
+from ..model.program_state import Action, ModelWorld, State
 from ..model.progress import HandlerTimeout
 from ..model.properties import StateProperty
-from ..model.trace_runner import NodeModel, Trace
+from ..model.trace_runner import NodeModel, Step, Trace
 from ..model.trace_step import TEST_DATA, TraceEvent, starts_from_test
-lazy from .scenario_requests import ModelServer
+lazy from .scenario_requests import ModelServer, session_cookie
 
 STEPS_MAX = 200
 """Maximum number of steps of one test."""
 TESTS_MAX = 200
 
 
-def traces_of_tests(model: NodeModel) -> Iterator[Trace]:
-    """Yield the steps of each test without its direct writes, so that each state is reachable."""
-    return _traces(model, keeps_writes=False)
+class ScenarioTraces:
+    """Runs the test blocks of a program on a model, each only once its traces are needed."""
 
+    def __init__(self, model: NodeModel) -> None:
+        self._model = model
+        self._results: dict[Hashable, tuple[Any, State]] = {}
+        """The results of the calls so far. Most tests begin with the same fixture."""
+        self._with_writes: list[_Test] = []
+        """The tests that have turned out to write directly."""
+        self._tests = list(_titled_tests(model.world.app))[:TESTS_MAX]
 
-def traces_with_test_data(model: NodeModel, props: Sequence[StateProperty]) -> Iterator[Trace]:
-    """Yield the traces of the tests on one node, except those whose data violates a property."""
-    safety = [prop for prop in props if not (prop.is_goal or prop.definition_error)]
-    judge = NodeModel(model.actions, safety)
-    for trace in _traces(model, keeps_writes=True):
-        if starts_from_test(trace) and judge.decided(model.world.test_states[trace[0].description]):
-            continue
-        yield trace
+    def reachable(self) -> Iterator[Trace]:
+        """Yield the steps of each test without its direct writes, so each state is reachable."""
+        for test in self._tests:
+            yield from self._traces(test, keeps_writes=False)
 
+    def with_data(self, props: Sequence[StateProperty]) -> Iterator[Trace]:
+        """Yield the traces on one node, except those whose data violates one of `props`."""
+        model = self._model
+        safety = [prop for prop in props if not (prop.is_goal or prop.definition_error)]
+        judge = NodeModel(model.actions, safety)
+        for trace in (*self._traces(test, keeps_writes=True) for test in self._tests):
+            data = model.world.test_states.get(trace[0].description)
+            if data is None or not judge.decided(data):
+                yield trace
 
-def _traces(model: NodeModel, keeps_writes: bool) -> Iterator[Trace]:
-    """Run each test block on `model`, and yield its traces."""
-    cells = model.world.app.cells.values()
-    tests = [
-        (cell, test) for cell in cells for test in cell.soma_checks if isinstance(test, TestBlock)
-    ]
-    namesakes = Counter[str]()
-    for cell, test in tests[:TESTS_MAX]:
-        namesakes[test.name] += 1
-        title = f'the test "{test.name}"'
-        if namesakes[test.name] > 1:
-            title += f" no. {namesakes[test.name]}"
-        model.world.stubs.test = RecordedTest({}, [])
-        recorder = _Recorder(model, model.world.stubs.test, title, keeps_writes)
-        model.world.watchdog.busy = True
-        token = TESTED_CODECS.set(model.world.app.codecs)
+    def all(self, props: Sequence[StateProperty]) -> Iterator[Trace]:
+        """Yield the traces `with_data`, and then the `reachable` ones that differ from those."""
+        yield from self.with_data(props)
+        for test in self._with_writes:
+            yield from self._traces(test, keeps_writes=False)
+
+    def _traces(self, test: _Test, keeps_writes: bool) -> list[Trace]:
+        """Run one test block, and return its traces."""
+        world = self._model.world
+        recorded = world.stubs.test = RecordedTest({}, [], [])
+        recorder = _Recorder(self._model, recorded, test.title, keeps_writes, self._results)
+        world.watchdog.busy = True
+        token = TESTED_CODECS.set(world.app.codecs)
         try:
-            with suppress(_TooLong, *FAILURES):
-                getattr(cell, test.method)(recorder)
+            with _recording_calls(world), suppress(_TooLong, *FAILURES):
+                test.run(recorder)
         except HandlerTimeout:
-            model.world.meter.timed_out = True
-        model.world.watchdog.busy = False
-        model.world.stubs.test = None
+            world.meter.timed_out = True
+        world.watchdog.busy = False
+        world.stubs.test = None
         TESTED_CODECS.reset(token)
-        yield from (tuple(trace) for trace in recorder.traces if trace)
+        if any(map(starts_from_test, recorder.traces)):
+            self._with_writes.append(test)
+        return [tuple(trace) for trace in recorder.traces if trace]
+
+
+class _Test(NamedTuple):
+    title: str
+    run: Callable[[_Recorder], object]
+
+
+def _titled_tests(app: App) -> Iterator[_Test]:
+    namesakes = Counter[str]()
+    for cell in app.cells.values():
+        for test in (test for test in cell.soma_checks if isinstance(test, TestBlock)):
+            namesakes[test.name] += 1
+            title = f'the test "{test.name}"'
+            if namesakes[test.name] > 1:
+                title += f" no. {namesakes[test.name]}"
+            yield _Test(title, getattr(cell, test.method))
+
+
+@contextmanager
+def _recording_calls(world: ModelWorld) -> Iterator[None]:
+    """Record the arguments of the handlers that a test can stub, such as one that sends mail."""
+
+    def recording(name: str, info: HandlerInfo, method: Callable[..., Any]) -> Callable[..., Any]:
+        @wraps(method)
+        def call(_: Cell, *args: Any) -> Any:
+            if world.stubs.test is not None:
+                named = {**info.defaults, **dict(zip(info.params, args, strict=False))}
+                world.stubs.test.calls.append((name, named))
+            return method(*args)
+
+        return markcoroutinefunction(call) if info.is_async else call
+
+    with ExitStack() as originals:
+        for cell in world.app.cells.values():
+            for info in cell.soma_handlers.values():
+                if info.outside or info.python:
+                    method = getattr(cell, info.method)
+                    originals.callback(setattr, cell, info.method, method)
+                    wrapper = recording(f"{cell.soma_name}.{info.name}", info, method)
+                    setattr(cell, info.method, MethodType(wrapper, cell))
+        yield
 
 
 class _TooLong(BaseException):
@@ -93,14 +148,22 @@ class _Recorder:
     """What the generated code of a test calls, in place of the runtime's `Scenario`."""
 
     def __init__(
-        self, model: NodeModel, test: RecordedTest, title: str, keeps_writes: bool
+        self,
+        model: NodeModel,
+        test: RecordedTest,
+        title: str,
+        keeps_writes: bool,
+        results: dict[Hashable, tuple[Any, State]],
     ) -> None:
         self._model = model
         self._title = title
+        self._results = results
         self._keeps_writes = keeps_writes
         self._state = model.start
         self._caller = Identity()
         self._signed_in: str | None = None
+        self._logins = 0
+        """How often the test has signed in or out."""
         self._test = test
         self._steps = 0
         self._direct_writes = 0
@@ -114,7 +177,11 @@ class _Recorder:
     compare = stub = passthrough = failure = check  # the search chooses external results itself
 
     def send_request(self, method: object, path: object, options: object = None, *_: object) -> Any:
-        return self._server.send(self._caller.user or self._signed_in, method, path, options or {})
+        user, logins = self._caller.user or self._signed_in, self._logins
+        response: Any = self._server.send(user, method, path, options or {})
+        if self._logins > logins and self._signed_in:
+            response["headers"]["set-cookie"] = session_cookie(self._signed_in)
+        return response
 
     @cached_property
     def _server(self) -> ModelServer:
@@ -126,8 +193,10 @@ class _Recorder:
         return server
 
     def calls(self, target: object, *_: object) -> list[object]:
-        """Return the requests to `target`, in which a test may find a mailed token."""
-        return [
+        """Return the calls or requests to `target`, in which a test may find a mailed token."""
+        calls = self._test.calls
+        sent: list[object] = [args for name, args in calls if target in (name, name.split(".")[1])]
+        return sent + [
             request
             for request in self._test.requests
             if is_call_of(str(target), f"{request['method']} {request['url']}")
@@ -157,12 +226,13 @@ class _Recorder:
                 return
             wait = min(waits, key=lambda action: abs(action.event.wait - milliseconds))
             milliseconds -= wait.event.wait
-            self._take(wait)
+            self._take(partial(self._model.step, self._state, 0, wait))
 
     def _take_due(self, action: Action) -> bool:
         """Take a job or timer, and note the requests that it sends with the test's settings."""
-        self._model.step(self._state, 0, action)
-        return self._take(action)
+        step = partial(self._model.step, self._state, 0, action)
+        step()
+        return self._take(step)
 
     def call(self, cell: Cell, name: str, args: Sequence[object]) -> Any:
         typed = self._model.world.app.codecs.arguments(cell.soma_handlers[name], args)
@@ -174,17 +244,36 @@ class _Recorder:
         pairs = zip(info.params, args, strict=False)
         given = tuple(arg for param, arg in pairs if param not in info.requests)
         named = (user or "") if info.requests or info.runs_as == "caller" else ""
-        action = self._model.actions.call_of(
-            TraceEvent("", cell.soma_path, name, given, user=named)
-        )
+        call = TraceEvent("", cell.soma_path, name, given, user=named)
         if not info.private and type(cell) in self._model.world.app.spec.live:
             self._is_setting_up = False
-        with call_scope(cell.soma_path, name, caller=self._identity(user, info)):
-            method = with_error_rollback(info, getattr(cell, info.method))
-            result, after = self._try(partial(method, *args))
-        if not (action and self._take(action)):
+        try:
+            result, after = self._result(cell, info, args, self._identity(user, info))
+        except SomaError:
+            if self._model.actions.entry_point_of(call):
+                self.traces[-1].append(call)
+            raise
+        if not self._take(partial(self._model.repeat, self._state, call)):
             self._write_directly(after)
         return result
+
+    def _result(
+        self, cell: Cell, info: HandlerInfo, args: Sequence[object], caller: Identity
+    ) -> tuple[Any, State]:
+        """Return the result of a handler under the test's settings, and the state after it."""
+        test = self._test
+        inputs = repr((args, caller, caller is SYSTEM, test.settings))
+        key = self._state, cell.soma_path, info.name, inputs
+        if key in self._results:
+            self._count_step()
+            return self._results[key]
+        effects = len(test.requests), len(test.calls), self._logins
+        with call_scope(cell.soma_path, info.name, caller=caller):
+            method = with_error_rollback(info, getattr(cell, info.method))
+            outcome = self._try(partial(method, *args))
+        if effects == (len(test.requests), len(test.calls), self._logins):
+            self._results[key] = outcome
+        return outcome
 
     def _identity(self, user: str | None, info: HandlerInfo) -> Identity:
         """Return the caller whose policies apply to a call by `user`."""
@@ -215,6 +304,7 @@ class _Recorder:
             if (session := CURRENT.get().session) is not None and SESSION in session.data:
                 entry = session.data[SESSION]
                 self._signed_in = entry.value.user if entry else None
+                self._logins += 1
             return results[0] if type(results[0]) is Steps else None
 
         self._count_step()
@@ -240,20 +330,21 @@ class _Recorder:
         self._model.world.test_states[description] = state
         self.traces.append([TraceEvent(description, kind="test data")])
 
-    def _take(self, action: Action) -> bool:
-        """Take an action, and record it if it changes the state. Return whether it does."""
+    def _take(self, take: Callable[[], Step | None]) -> bool:
+        """Take a step, and record it if it changes the state. Return whether it does."""
         self._count_step()
-        stubs = self._model.world.stubs
-        stubs.test = None  # The search must be able to repeat the step without the test's settings.
-        step = self._model.step(self._state, 0, action)
-        stubs.test = self._test
-        changed = bool(step.state != self._state)
+        world = self._model.world
+        # The search must be able to repeat the step without the test's settings.
+        world.stubs.test = None
+        step = take()
+        world.stubs.test = self._test
+        world.watchdog.busy = True
+        if step is None or step.state == self._state:
+            return False
         self._state = step.state
-        if changed:
-            self.traces[-1].append(step.event)
-            self._is_setting_up = False
-        self._model.world.watchdog.busy = True
-        return changed
+        self.traces[-1].append(step.event)
+        self._is_setting_up = False
+        return True
 
     def _count_step(self) -> None:
         """Count a step, and end the test if it has taken too many."""

@@ -20,7 +20,7 @@ from somart.core.validation.request_type import request_value
 lazy from somart.core.txn.cell import Cell
 
 from ....frontend import nodes as n
-from ....frontend.program import Program, handlers_of, slots_of
+from ....frontend.program import Program, handlers_of, per_program, slots_of
 from ....resolve import resolve
 from .callers import Logins, may_call
 from .input_values import TEXTS, ValueGenerator, combinations_simplest_first
@@ -205,7 +205,7 @@ class ActionGenerator:
         """
         app = self.world.app
         live = set(app.spec.live)
-        readers = set(_readers(program))
+        readers = _readers(program)
         logins = app.spec.exposure.login, app.spec.exposure.first_login
         for cell in app.top_level:
             if type(cell) not in live:
@@ -391,8 +391,10 @@ def _start_hook(world: ModelWorld) -> Callable[..., Any] | None:
     return None if cell is None or name is None else getattr(cell, cell.soma_handlers[name].method)
 
 
-def _readers(program: Program) -> Iterator[tuple[str, str]]:
-    """Yield (cell, handler) for each handler that mentions a slot or calls a private handler."""
+@per_program
+def _readers(program: Program) -> set[tuple[str, str]]:
+    """Return (cell, handler) for each handler that mentions a slot or calls a private handler."""
+    readers = set()
     for cell in program.live:
         slots = slots_of(cell)
         if not slots:
@@ -402,5 +404,6 @@ def _readers(program: Program) -> Iterator[tuple[str, str]]:
                 if (type(node) is n.Name and node.name in slots) or (
                     type(node) is n.Call and node.name.startswith("_")
                 ):
-                    yield cell.name, name
+                    readers.add((cell.name, name))
                     break
+    return readers

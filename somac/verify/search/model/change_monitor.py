@@ -11,16 +11,14 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Any
 
-from somart.core.executor.app import App
 from somart.core.model.rule_spec import CHANGES
 from somart.core.rules.condition import Condition
 from somart.core.rules.incremental import Violation
+from somart.core.rules.registry import Rules
 from somart.core.storage.interface import TableHandle
 from somart.core.storage.rows import Key, TableEntry
 from somart.core.txn.transaction import CURRENT, Transaction, drive
 from somart.core.values import text
-
-from .rejections import rejecting_rule
 
 
 class ChangeMonitor:
@@ -30,14 +28,10 @@ class ChangeMonitor:
     ends.
     """
 
-    def __init__(self, app: App, scratch: TableHandle) -> None:
-        self._app = app
+    def __init__(self, rules: Rules | None, scratch: TableHandle) -> None:
         self._scratch = scratch
         self.committed: dict[TableHandle, dict[Key, TableEntry | None]] = {}
         """The writes of the earlier batches of the running `each`."""
-        self.rejecting_rules: set[str] = set()
-        """The enforced rules that have rejected a write, also within a `try`."""
-        rules = app.rules
         checks = (*constraint.checks for constraint in rules.constraints) if rules else ()
         self.conditions = [
             check for check in checks if isinstance(check, Condition) and check.part.over == CHANGES
@@ -53,11 +47,7 @@ class ChangeMonitor:
         self, check: Any, transaction: Transaction, changes: Any = None
     ) -> None:
         """Stand in for `Rules.check`. A `try` passes its `changes`, which any rule may reject."""
-        try:
-            await check(transaction, changes)
-        except Violation as violation:
-            self.rejecting_rules.update(filter(None, [rejecting_rule(self._app, violation)]))
-            raise
+        await check(transaction, changes)
         if changes is not None:
             for condition in self.conditions:
                 if condition.rule.enforced:
@@ -79,7 +69,6 @@ class ChangeMonitor:
             earlier = self.committed.get(source.table)
             problem = drive(condition.change_problem(key, earlier), "a rule")
             if problem and rule.enforced:
-                self.rejecting_rules.add(rule.name)
                 raise Violation(rule.kind, rule.title)
             if problem:
                 row = f"{source.name}[{text(source.key(key))}]"

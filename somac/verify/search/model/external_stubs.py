@@ -41,10 +41,14 @@ STATUSES = (500, 404)
 
 
 class RecordedTest(NamedTuple):
-    """The settings that a test has assigned, and the requests that its calls have sent."""
+    """The settings that a test has assigned, and what its calls have sent.
+
+    `calls` are those of the handlers that a test can stub, each with its arguments by name.
+    """
 
     settings: dict[str, Value]
     requests: list[dict[str, Value]]
+    calls: list[tuple[str, dict[str, Value]]]
 
 
 class StubEnvironment(ClockOverride):

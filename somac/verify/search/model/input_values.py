@@ -9,10 +9,10 @@ For `require amount <= 40`, the Int `amount` gets a few small numbers and 40, 41
 import itertools
 import json
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
+from functools import cache
 from random import Random
 from typing import Any
 
@@ -37,7 +37,7 @@ from ....frontend import nodes as n
 from ....frontend.ast_walk import walk
 from ....frontend.catalogue.builtins import Effect, builtins_with, has_trait
 from ....frontend.catalogue.operators import COMPARISONS
-from ....frontend.program import Program, sections
+from ....frontend.program import Program, per_program, sections
 from ....resolve import resolve
 
 IDS = ("a", "b", "c", "d")
@@ -113,6 +113,8 @@ class ValueHints:
     """Whether the program treats different spellings of a string alike in some place."""
     thorough: bool = False
     """Whether the program has properties, so that each string needs at least two values."""
+    generated: dict[Hashable, list[object]] = field(default_factory=dict)
+    """The results of `ValueGenerator.of`, which all rounds of a search ask for."""
 
     @property
     def compared(self) -> list[int]:
@@ -158,6 +160,7 @@ def hints_of(program: Program, inside: bool = False) -> ValueHints:
     return hints
 
 
+@per_program
 def has_limits(program: Program) -> bool:
     """Return whether an invariant mentions a number that only repeated calls can reach."""
     blocks = (*sections(cell, n.Memory) for cell in program.live)
@@ -331,11 +334,15 @@ class ValueGenerator:
 
     def of(self, name: str, value_type: Type) -> list[object]:
         """Return the values to try that the type accepts, simplest first."""
-        values = _accepted(value_type, self._candidates(name, value_type, 0))
-        if not self._edges:
-            values[1:] = itertools.filterfalse(_is_edge, values[1:])
-        many = isinstance(value_type, MapType) or name in self.hints.parsed
-        return values[: (MAPS_MAX if many else VALUES_MAX) * self._limit_factor]
+        key = name, value_type, self.ids, self._edges, self._wide
+        if key not in self.hints.generated:
+            values = _each_accepted(value_type, self._candidates(name, value_type, 0))
+            simplest = list(itertools.islice(values, 1))
+            others = values if self._edges else itertools.filterfalse(_is_edge, values)
+            many = isinstance(value_type, MapType) or name in self.hints.parsed
+            limit = (MAPS_MAX if many else VALUES_MAX) * self._limit_factor
+            self.hints.generated[key] = [*simplest, *itertools.islice(others, limit - 1)]
+        return self.hints.generated[key]
 
     def documents(self, name: str, value_type: Type, codecs: Codecs) -> list[object]:
         """Return the values of a parameter that its calls of `from_json(name, T)` accept."""
@@ -542,28 +549,41 @@ class ValueGenerator:
 
 def _accepted(value_type: Type, values: Iterable[object]) -> list[object]:
     """Return the distinct values that a type accepts, as it converts them."""
-    distinct: dict[str, object] = {}
+    return list(_each_accepted(value_type, values))
+
+
+def _each_accepted(value_type: Type, values: Iterable[object]) -> Iterator[object]:
+    """Yield the items of `_accepted`. A record has hundreds of candidates, of which few are used."""
+    seen = set()
     for value in values:
-        with suppress(TypeMismatch):
-            distinct.setdefault(repr(accepted := value_type.accept(value)), accepted)
-    return list(distinct.values())
+        try:
+            accepted = value_type.accept(value)
+        except TypeMismatch:
+            continue
+        if (text := repr(accepted)) not in seen:
+            seen.add(text)
+            yield accepted
+
+
+@cache
+def _random_scalars(declared: TypeName) -> list[object]:
+    rng = Random(0)
+    return [constrained_scalar(rng, declared) for _ in range(_DRAWS)]
 
 
 def _at_bounds(value_type: ConstrainedType, plain: list[object]) -> list[object]:
     """Return the two simplest of `plain` that are valid, then candidates at the constraints."""
-    simplest = _accepted(value_type, plain)[:2]
+    simplest = list(itertools.islice(_each_accepted(value_type, plain), 2))
     if "max_size" in dict(value_type.constraints):
         return simplest
     if value_type.name.startswith(("List", "Map")):
         least = min(int(dict(value_type.constraints).get("min_length", 0)), LENGTH_MAX)
         return [*simplest, *(value[:1] * least for value in plain if isinstance(value, list))]
-    rng = Random(0)
     declared = TypeName(value_type.name, constraints=tuple(value_type.constraints))
-    drawn: list[Any] = _accepted(
-        value_type, (constrained_scalar(rng, declared) for _ in range(_DRAWS))
-    )
     if value_type.name in ("String", "Bytes"):
-        return [*simplest, *drawn][:2]
+        others = _accepted(value_type, _random_scalars(declared)) if len(simplest) < 2 else []
+        return [*simplest, *others][:2]
+    drawn: list[Any] = _accepted(value_type, _random_scalars(declared))
     bounds = [min(drawn), max(drawn)] if drawn else []
     # A large number may be the length of a loop, which would use up the search's time.
     return [*simplest, *(bound for bound in bounds if abs(bound) <= LIMIT_MAX or not simplest)]

@@ -160,7 +160,7 @@ class ModelWorld:
             self.app.settings = DrawnSettings(spec, self.stubs)
         self.taken = engine.scratch_table("#taken")
         """Records which entities have taken the transitions that a `once` property names."""
-        self.change_monitor = ChangeMonitor(self.app, self.taken)
+        self.change_monitor = ChangeMonitor(self.app.rules, self.taken)
         watch_aborted_runs(self.app, self._note_unhandled)
         self._start_observations()
         self.names = engine.scratch_table("#names")
@@ -212,6 +212,8 @@ class ModelWorld:
         """The public handlers, as (cell, name), whose calls have changed some state."""
         self.timed_out_handlers: set[str] = set()
         """The handlers that have timed out in a sampling search, which calls them no more."""
+        self.rejecting_rules: set[str] = set()
+        """The enforced rules that have rejected a step in a state that clients can reach."""
         self._latest_rejections: set[str] = set()
         """The rules whose rejection no `try` has handled since a job or timer last began."""
         self.searched_rules: Collection[str] = ()
@@ -551,6 +553,11 @@ class ModelWorld:
             CURRENT.reset(token)
             transaction.abort()
             self._store.reset_record_numbers()
+
+    def note_reachable_error(self, error: SomaError) -> None:
+        """Note the error of a step that has not started from the data of a test."""
+        if rule := rejecting_rule(self.app, error):
+            self.rejecting_rules.add(rule)
 
     def _note_unhandled(self, error: BaseException) -> None:
         """Note an error that has ended a transaction, a batch or the run of a workflow."""

@@ -25,3 +25,8 @@ class SearchBudget:
     monitor: ExplorationMonitor = field(default_factory=ExplorationMonitor)
     is_deep: bool = False
     is_short: bool = False
+
+    @property
+    def for_minimizing(self) -> float:
+        """The nominal seconds after which a counterexample is reported as it is."""
+        return 0.2 if self.is_short else 1.0

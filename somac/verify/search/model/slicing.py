@@ -63,6 +63,11 @@ def _slot_name(operation: Operation) -> str:
     return STATES if operation.effects & Effect.STATE else _JOBS
 
 
+def slot_of_table(table: str) -> str:
+    """Return the slot that a table belongs to, or the pseudo slot of state machines."""
+    return STATES if ".#machine." in table else table.rpartition(".")[2].partition("#")[0]
+
+
 def slots_read(operations: Iterable[Operation]) -> frozenset[str]:
     """Return the slots on which the results of `operations` may depend.
 
@@ -85,7 +90,8 @@ class Slicer:
         bodies = [body for body in self._graph.bodies if body.cell.kind == "cell"]
         self._rules = [body for body in bodies if body.kind == "rule"]
         self._starts = [(body, self._footprint(body)) for body in bodies if body.is_entry]
-        self._reads = {(body.cell.name, body.name): used.reads for body, used in self._starts}
+        self.footprints = {(body.cell.name, body.name): used for body, used in self._starts}
+        """The footprint of each entry point, by its cell and name."""
 
     def of_rule(self, rule: n.DataRule | None) -> Footprint:
         """Return the footprint of a rule, or for None that of a property of state machines."""
@@ -146,7 +152,7 @@ class Slicer:
 
     def read_by(self, handler: tuple[str, str]) -> frozenset[str]:
         """Return the slots that a handler reads."""
-        return self._reads.get(handler, frozenset())
+        return self.footprints.get(handler, Footprint(frozenset())).reads
 
     def _writers(self, slots: frozenset[str]) -> list[tuple[Body, Footprint]]:
         """Return the entry points that write `slots`, or what those read, up to a fixed point."""

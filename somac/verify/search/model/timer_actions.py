@@ -45,7 +45,7 @@ lazy from somart.core.txn.cell import Cell
 
 from ....frontend import nodes as n
 from ....frontend.catalogue.builtins import Effect, builtins_with
-from ....frontend.program import Program
+from ....frontend.program import Program, per_program
 from ....resolve import resolve
 from ....resolve.annotations.slot_annotations import written_annotations
 from .program_state import START_TIME, Action, ActionResult, Inspector, ModelWorld
@@ -138,10 +138,7 @@ class TimeActions:
         self._state_timeouts = [
             (StateTimeout(app, cell, info), cell, info) for cell, info in timers if info.state
         ]
-        written = resolve(program).written
-        nodes = [
-            node for cell in program.all_cells for node in written(cell) if type(node) in _TIMED
-        ]
+        nodes = _timed_nodes(program)
         self._spans = _durations(nodes)
         """The durations that the program mentions, in milliseconds."""
         reads_clock = any(isinstance(node, n.Call) and node.name in _CLOCKS for node in nodes)
@@ -159,11 +156,7 @@ class TimeActions:
             )
         self.depends_on_time = _depends_on_time(nodes) or bool(self._state_timeouts)
         """Whether the program's behavior depends on the time."""
-        self._reads_outcome = any(
-            OUTCOME_UNKNOWN in (getattr(node, "name", None), getattr(node, "value", None))
-            for cell in program.live
-            for node in written(cell)
-        )
+        self._reads_outcome = _reads_unknown_outcome(program)
 
     @property
     def has_timers(self) -> bool:
@@ -546,6 +539,22 @@ def _noop(*_: object) -> None:
     return
 
 
+@per_program
+def _timed_nodes(program: Program) -> list[n.Node]:
+    """Return the nodes that may read the clock or state a duration."""
+    nodes = (*resolve(program).written(cell) for cell in program.all_cells)
+    return [node for node in nodes if type(node) in _TIMED]
+
+
+@per_program
+def _reads_unknown_outcome(program: Program) -> bool:
+    return any(
+        OUTCOME_UNKNOWN in (getattr(node, "name", None), getattr(node, "value", None))
+        for cell in program.live
+        for node in resolve(program).written(cell)
+    )
+
+
 def _durations(nodes: list[n.Node]) -> list[int]:
     """Return the durations among `nodes`, except those that configure the attempts of a job."""
     options = (node for node in nodes if isinstance(node, n.Option) and node.word in _RETRY_OPTIONS)
@@ -567,6 +576,7 @@ def _depends_on_time(nodes: Iterable[n.Node]) -> bool:
     return False
 
 
+@per_program
 def _uses_time_arithmetic(program: Program) -> bool:
     """Return whether the program compares the time or computes with it, other than by `+`."""
     nodes = [*resolve(program).written(cell) for cell in program.live]

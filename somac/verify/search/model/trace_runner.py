@@ -1,8 +1,9 @@
 """Step-by-step execution of traces on a model of one node or of two."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from copy import copy
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Self
 
 from somart.core.errors import SomaError
 
@@ -15,6 +16,10 @@ BRANCHES_MAX = 2_000
 """Maximum number of states that a replay follows, if its steps leave outcomes open."""
 CHECKED_MAX = 100_000
 """Maximum number of states whose verdicts are cached."""
+CALLS_MAX = 10_000
+"""Maximum number of calls whose steps are kept."""
+RECALL_COST = 15
+"""The nominal microseconds that it takes to recall one."""
 Trace = tuple[TraceEvent, ...]
 
 
@@ -38,7 +43,14 @@ class NodeModel:
         self.props = list(props)
         """The undecided properties. A search may remove some, but not add any."""
         self.checked: dict[State, Decided] = {}
+        self._calls: dict[Hashable, tuple[Step, dict[int, Any]]] = {}
         self.start: Any = self._started()
+
+    def only_for(self, prop: StateProperty) -> Self:
+        """Return a view of this model that checks no other property."""
+        view = copy(self)
+        view.props, view.checked = [prop], {}
+        return view
 
     def _started(self) -> Any:
         return self.actions.start()
@@ -94,8 +106,7 @@ class NodeModel:
             return self._load_test_data(state, event)
         node = self.nodes.index(event.node) if event.node else 0
         if event.handler:
-            action = self.actions.call_of(event)
-            return None if action is None else self.step(state, node, action, event.script)
+            return self._call(state, node, event)
         enabled = self.events(state, node)
         if event.wait:  # Without an earlier step, the next timer may be due at another time.
             matching = [action for action in enabled if action.event.wait]
@@ -109,6 +120,27 @@ class NodeModel:
             ]
             matching.sort(key=lambda action: action.event.args != event.args)
         return self.step(state, node, matching[0], event.script) if matching else None
+
+    def _call(self, state: Any, node: int, event: TraceEvent) -> Step | None:
+        """Make a call, or recall its step. Tests and edited traces often begin alike."""
+        world = self.world
+        # A plan for a replay needs more than the step, and so do the other replicas.
+        may_recall = world.work_log is None and len(self.nodes) == 1
+        key = state, event.call_key
+        if may_recall and key in self._calls:
+            world.meter.work += RECALL_COST
+            step, guards = self._calls[key]
+            world.guard_log.guards = guards.copy()
+            return step
+        action = self.actions.call_of(event)
+        if action is None:
+            return None
+        step = self.step(state, node, action, event.script)
+        if len(self._calls) > CALLS_MAX:
+            self._calls.clear()
+        if may_recall:
+            self._calls[key] = step, world.guard_log.guards.copy()
+        return step
 
     def _load_test_data(self, state: Any, event: TraceEvent) -> Step | None:
         """Go from the initial state to one of a test. Return None in any other state."""

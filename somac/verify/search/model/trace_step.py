@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from dataclasses import field, replace
 from hashlib import sha256
 from typing import Any, Literal, NamedTuple
@@ -139,6 +139,11 @@ class TraceEvent(Frozen):
     def remarks(self) -> tuple[str, ...]:
         """Phrases that say what the environment must do in this step, such as its responses."""
         return tuple(filter(None, (draw.remark for draw in self.draws)))
+
+    @property
+    def call_key(self) -> Hashable:
+        """A value that is equal for the calls that do the same in any state."""
+        return self.cell, self.handler, repr(self.args), self.user, self.stopped, self.script
 
     @property
     def script(self) -> Script:

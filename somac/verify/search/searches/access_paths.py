@@ -1,6 +1,6 @@
 """Short traces to each path through a handler, for the search for faults of policies."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from random import Random
 
@@ -31,6 +31,8 @@ class AccessPaths:
         self._sampler = FieldSampler(node.actions, rng, node.world.tested_roles)
         self.search = GuardSearch(node, self._sampler, rng, self._record)
         self._new: list[Visit] = []
+        self._known_steps: dict[Hashable, AccessStep] = {}
+        """The calls of earlier traces, by their state. Most traces begin alike."""
         self._signups: dict[EntryPoint, None] = {}
         """The handlers that need no user and have created a row with a generated key."""
 
@@ -51,7 +53,7 @@ class AccessPaths:
             if step := self._node.repeat(visit.state, event):
                 visit = self._record(visit, step) or visit
         self._new.clear()
-        return self._steps(events)
+        return self._steps(visit.trace())
 
     def _steps(self, events: Sequence[TraceEvent]) -> list[AccessStep]:
         """Repeat a trace under the policies, without the jobs and waits that are not enabled."""
@@ -59,8 +61,12 @@ class AccessPaths:
         for event in events:
             state = trace[-1].after if trace else self._node.start
             if event.handler:
-                calls = [self._call(event)]
-            elif event.is_test_data:
+                key = state, event.call_key
+                if key not in self._known_steps:
+                    self._known_steps[key] = self._model.step(state, self._call(event))
+                trace.append(self._known_steps[key])
+                continue
+            if event.is_test_data:
                 calls = [Call(event, SYSTEM)]
             else:
                 enabled = (call for call, _ in self._model.background(state))

@@ -15,8 +15,8 @@ from somart.core.txn.transaction import CURRENT
 from somart.core.values.each_steps import Steps
 
 from ....frontend import nodes as n
-from ....frontend.ast_walk import walk
-from ....frontend.program import Program
+from ....frontend.program import Program, per_program
+from ....resolve import resolve
 from ..model.actions import ActionGenerator
 from ..model.input_values import ValueGenerator
 from ..model.program_state import Action, ActionResult, Inspector, ModelWorld, State
@@ -53,9 +53,11 @@ def volatile_tables(world: ModelWorld) -> dict[StateTable, str]:
     }
 
 
+@per_program
 def has_each_loop(program: Program) -> bool:
     """Return whether the program contains an `each`."""
-    return any(isinstance(node, n.Each) for cell in program.live for node in walk(cell))
+    written = resolve(program).written
+    return any(isinstance(node, n.Each) for cell in program.live for node in written(cell))
 
 
 class FaultInjector(ActionGenerator):

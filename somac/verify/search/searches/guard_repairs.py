@@ -34,9 +34,15 @@ def parts_of(lookup: Guard) -> list[Any]:
 
 
 class GuardRepairs:
-    """The edits for one `trace`, whose last call has started in `state`."""
+    """The edits for one `trace`, whose last call has started in `state`.
 
-    def __init__(self, world: ModelWorld, rng: Random, state: State, trace: Trace) -> None:
+    With `only_last`, numbers are moved only in that call.
+    """
+
+    def __init__(
+        self, world: ModelWorld, rng: Random, state: State, trace: Trace, only_last: bool = False
+    ) -> None:
+        self._first_edited = len(trace) - 1 if only_last else 0
         self._world = world
         self._rng = rng
         self._state = state
@@ -110,7 +116,7 @@ class GuardRepairs:
             (index, position, value)
             for index, call_inputs in enumerate(self._inputs)
             for position, value in call_inputs.items()
-            if type(value) in NUMBERS
+            if type(value) in NUMBERS and index >= self._first_edited
         ]
 
         def unlikeliness(candidate: tuple[int, Position, Any]) -> tuple[bool, bool]:

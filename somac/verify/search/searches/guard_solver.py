@@ -109,8 +109,10 @@ class GuardSolver:
         start = attempt.start
         call = attempt.call
         rng = self._rng
-        repairs = GuardRepairs(self._world, rng, start.state, (*start.trace(), call))
         is_outermost = nesting == NESTING
+        repairs = GuardRepairs(
+            self._world, rng, start.state, (*start.trace(), call), not is_outermost
+        )
         for guard in attempt.suspects:
             detours = []
             for trace in islice(repairs.of(guard), EDITS_MAX):

@@ -10,7 +10,7 @@ starts afresh.
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from decimal import Decimal
 from functools import partial
@@ -25,12 +25,13 @@ from ..model.input_values import IDS, LIMIT_MAX, MANY_IDS
 from ..model.program_state import Action, CallTimedOut, State
 from ..model.properties import StateProperty
 from ..model.search_budget import SearchBudget
-from ..model.slicing import Slice
+from ..model.slicing import Footprint, Slice
 from ..model.trace_runner import NodeModel, Step, Trace
 from ..model.trace_step import FAILURE, RESTART, Script, TraceEvent, starts_from_test
 from .guard_search import GuardSearch
 from .minimization import Minimizer
-from .search import FailedCall, SearchResult, Violation, failure_of
+from .search import FailedCall, OnViolations, SearchResult, Violation, failure_of
+from .seed_variations import SeedVariations
 from .state_features import FeatureMap, bits_of
 from .visits import Visit
 
@@ -82,6 +83,16 @@ PREPARED = 0.5
 """The probability of first calling the handlers that lead to a more likely state."""
 LED = 0.3
 """The share of the walks that follow the lead of their property."""
+SWEPT_MAX = 600
+"""The number of calls with candidate values, which all handlers share."""
+SEEDS_SECONDS = 0.7
+"""The nominal time after which a short search follows no further seeds."""
+LONGER = 5
+"""The factor by which any other search has more time for them."""
+VARIED = 4
+"""The work on variations of the seeds, as a multiple of that on walks."""
+STATES_MAX = 100_000
+"""Maximum number of `reachable` states that are kept."""
 WEIGHT_MAX = 4
 """The largest factor by which a handler that rarely succeeds is tried more often."""
 
@@ -93,24 +104,31 @@ class _StartingPoints(NamedTuple):
     large: list[Visit]
 
 
+_DONE = sentinel("_DONE")
 _ALL = 0
 """The pseudo feature that every starting point has."""
 
 
 class GuidedSearch:
-    """A search of `model` that can be resumed. `slices` and `leads` are by property name.
+    """A search of `model` that can be resumed. `slices` are by property name.
 
-    A trace that starts from a test's data can decide only the `unproved` properties.
+    The states along the traces `seeds` become starting points. A test's data may lack a fact that
+    all handlers maintain, so a violation from there is held back until the prover has failed.
     """
 
     def __init__(
         self,
         model: NodeModel,
         slices: Mapping[str, Slice],
-        leads: Mapping[str, str],
-        unproved: Collection[str] = (),
+        footprints: Mapping[tuple[str, str], Footprint],
+        seeds: Iterator[Trace],
     ) -> None:
-        self._unproved = unproved
+        self._leads: Mapping[str, str] = {}
+        self._unproved: Collection[str] = ()
+        self._suspected: dict[str, Violation] = {}
+        """The violations from a test's data, by their properties."""
+        self.reachable: dict[State, None] = {}
+        """The states on one node that calls alone have led to, oldest first."""
         self._model = model
         self._world = model.world
         self._rng = Random(0)
@@ -119,7 +137,6 @@ class GuidedSearch:
         self._features = FeatureMap(model.world, hints.literals, periods_of(hints))
         self._limits = [size for size in hints.compared if 1 < size <= LIMIT_MAX] or [len(IDS)]
         self._slices = slices
-        self._leads = leads
         self._root = Visit(model.start)
         self._starts = {_ALL: _StartingPoints([self._root], [])}
         """The starting points that have each feature."""
@@ -132,7 +149,13 @@ class GuidedSearch:
         """The calls of users in the last walk that a rival will repeat, by the code they ran."""
         self._contests: Counter[int] = Counter()
         self._list_sizes: set[tuple[EntryPoint, int]] = set()
+        self._new_seeds = seeds
         self._seeds: list[Trace] = []
+        self._followed: dict[tuple[Visit, Hashable], Visit] = {}
+        """The calls of the seeds in this epoch. Most seeds begin alike."""
+        self._budget = SearchBudget()
+        self._tasks: Iterator[object] = iter(())
+        """The work with which the current epoch begins. It pauses after each small part."""
         self._varied: set[str] = set()
         """The kinds of steps in the seeds of which variations have been tried."""
         self._attempts = 0
@@ -148,13 +171,13 @@ class GuidedSearch:
         self._failed: set[object] = set()
         self._result = SearchResult()
         self._guard_search = GuardSearch(model, self._sampler.fields, self._rng, self._visit)
+        self._variations = SeedVariations(
+            model, footprints, self._sampler.fields, self._rng, self._visit
+        )
+        self._walked = 0
+        """The work of all walks."""
         self._credit = 0.0
         """The work that the guard search may do before the next walk."""
-
-    @property
-    def states(self) -> list[State]:
-        """The states in which the properties have been checked, oldest first."""
-        return list(self._model.checked)
 
     def size(self, props: Iterable[StateProperty]) -> int:
         """Return the largest number of handlers that can influence one of `props`."""
@@ -162,21 +185,25 @@ class GuidedSearch:
             (len(self._entries(self._slices[prop.name].handlers)) for prop in props), default=0
         )
 
-    def run(
-        self, budget: SearchBudget, props: Iterable[StateProperty], seeds: Iterable[Trace] = ()
-    ) -> SearchResult:
-        """Search until `props` are decided, the budget is spent or nothing new turns up.
+    def learn_of_proofs(self, unproved: Collection[str], leads: Mapping[str, str]) -> None:
+        """Note the properties without a proof, and the handlers at which their inductions fail."""
+        self._unproved, self._leads = unproved, leads
+        self._last_progress = self._attempts
 
-        The states along the traces `seeds` become starting points.
-        """
+    def run(
+        self, budget: SearchBudget, props: Iterable[StateProperty], on_violations: OnViolations
+    ) -> SearchResult:
+        """Search until `props` are decided, the budget is spent or nothing new turns up."""
         model = self._model
         names = {prop.name for prop in props}
         model.props = [prop for prop in model.props if prop.name in names]
         result = self._result = SearchResult()
+        self._budget = budget
         end = self._world.meter.seconds() + budget.seconds
         max_attempts = budget.states * ATTEMPTS_PER_STATE
         stale_limit = STALE * (LIMIT_MAX if budget.is_deep else 1)
-        self._seeds += seeds
+        self._release_suspected()
+        on_violations(result.violations)
         # Without any property, the search goes on to look for failing calls.
         while (model.props or not names) and self._attempts < max_attempts:
             stale = self._attempts - self._last_progress > max(stale_limit, self._last_progress)
@@ -184,7 +211,10 @@ class GuidedSearch:
                 break
             if self._attempts >= self._epoch_end:
                 self._begin_epoch()
-            self._run_turn()
+            if next(self._tasks, _DONE) is _DONE:
+                self._run_turn()
+            self._release_suspected()
+            on_violations(result.violations)
         return result
 
     def _run_turn(self) -> None:
@@ -193,6 +223,8 @@ class GuidedSearch:
         model = self._model
         guards = self._guard_search
         begin = meter.work
+        if self._variations.work <= VARIED * self._walked and self._vary_seeds():
+            return
         if self._credit > 0:
             names = {*self._slices[prop.name].handlers for prop in model.props}
             guards.advance(self._entries(names) or model.actions.entry_points)
@@ -204,8 +236,16 @@ class GuidedSearch:
             self._contests[change] += 1
             self._with_rival_user(visit)
         self._contested.clear()
+        self._walked += meter.work - begin
         if len(model.nodes) == 1:  # The guard search supports only one node.
             self._credit += guards.share * (meter.work - begin)
+
+    def _vary_seeds(self) -> bool:
+        """Work on one variation of a seed. Return False if none is left."""
+        slices = [self._slices[prop.name] for prop in self._model.props]
+        has_varied = self._variations.advance({*part.writers for part in slices})
+        self._contested.clear()
+        return has_varied
 
     def _begin_epoch(self) -> None:
         """Forget the starting points, because their early choices can rule out a bug for good."""
@@ -214,21 +254,40 @@ class GuidedSearch:
         self._starts = {_ALL: _StartingPoints([self._root], [])}
         self._width = 2
         self._contests.clear()
-        for trace in self._seeds:
-            self._follow(trace)
-        if is_first:
-            for entry in self._model.actions.entry_points:
-                self._sweep(self._root, entry)
+        self._followed.clear()
+        self._tasks = self._first_tasks() if is_first else map(self._follow, self._seeds)
+
+    def _first_tasks(self) -> Iterator[object]:
+        """Follow the seeds, and call each handler in the initial state."""
+        for entry in self._model.actions.entry_points:
+            yield self._sweep(self._root, entry)
+        meter = self._world.meter
+        end = meter.seconds() + SEEDS_SECONDS * (1 if self._budget.is_short else LONGER)
+        for trace in self._new_seeds:
+            self._seeds.append(trace)
+            yield self._follow(trace)
+            if meter.seconds() > end:
+                break
 
     def _follow(self, trace: Trace) -> None:
         """Replay a seed trace, and make each state along it a starting point."""
         visit = self._root
         for event in trace:
-            start, visit = visit, self._repeat(visit, event) or visit
+            start = visit
+            key = start, event.call_key if event.handler else (event.description, event.script)
+            if key in self._followed:
+                visit = self._followed[key]
+                continue
+            step = self._model.repeat(start.state, event)
+            path = _kind_of(event), self._world.guard_log.branches()
+            visit = self._followed[key] = (step and self._visit(start, step)) or start
             self._add_starting_point(visit, visit.features)
+            if step and len(self._model.nodes) == 1:
+                self._variations.note(start, step.event, visit, path)
             if visit is not start and _kind_of(event) not in self._varied:
                 self._varied.add(_kind_of(event))
                 self._vary(start, event)
+        self._contested.clear()
 
     def _vary(self, start: Visit, event: TraceEvent) -> None:
         """Try what tests tend to omit in a step: a failed request, or an item that occurs twice."""
@@ -371,8 +430,9 @@ class GuidedSearch:
         return [int(key) if key.isdecimal() else key for key in after if key not in before]
 
     def _sweep(self, visit: Visit, entry: EntryPoint) -> None:
-        """Call a handler with each candidate value of each parameter."""
-        for action in entry.actions(self._world, IDS[: self._width]):
+        """Call a handler with each candidate value of each parameter, or the simplest ones."""
+        actions = entry.actions(self._world, IDS[: self._width])
+        for action in actions[: SWEPT_MAX // len(self._rates) + 1]:
             self._try_call(visit, 0, action)
 
     def _try_call(self, visit: Visit, node: int, action: Action) -> Visit | None:
@@ -512,7 +572,10 @@ class GuidedSearch:
         model = self._model
         event = step.event
         self._result.calls += 1
-        if step.error is not None:
+        if isinstance(step.error, CallTimedOut):
+            world.timed_out_handlers.add(event.handler)
+        # A fixture may omit the rows that its test does not need.
+        if step.error is not None and not parent.has_test_data:
             self._note_error(parent, step)
         if step.state == parent.state:
             return None
@@ -526,6 +589,9 @@ class GuidedSearch:
         invented = parent.invented or any(draw.is_invented for draw in event.draws)
         visit = Visit(step.state, features, parent, event, parent.depth + 1, invented, self._width)
         visit.large = parent.large or has_large_number(event.args)
+        visit.has_test_data = parent.has_test_data or event.is_test_data
+        if len(model.nodes) == 1 and not visit.has_test_data and len(self.reachable) < STATES_MAX:
+            self.reachable[step.state] = None
         self._result.longest = max(self._result.longest, visit.depth)
         if len(model.nodes) == 1 and visit.depth <= WALK:
             self._guard_search.note(visit)
@@ -538,14 +604,16 @@ class GuidedSearch:
             self._add_starting_point(visit, features | change)
             if is_new(None):
                 self._last_progress = self._attempts
-        if event.user and 1 < visit.depth <= WALK and self._contests[change] < CONTESTS:
+        # The data of a test would give a rival no rights.
+        has_rival = event.user and 1 < visit.depth <= WALK and not visit.has_test_data
+        if has_rival and self._contests[change] < CONTESTS:
             self._contested.setdefault(change, visit)
         return visit
 
     def _check(self, visit: Visit, node: int) -> None:
         """Report each undecided property that the state of `visit` decides."""
         for prop, _ in self._model.decided(visit.state, node):
-            if prop.name not in self._unproved and starts_from_test(visit.trace()):
+            if visit.has_test_data and (prop.is_goal or prop.name in self._suspected):
                 continue
             if not (visit.invented and prop.name in self._inconclusive):
                 self._report(prop, visit.trace())
@@ -560,34 +628,43 @@ class GuidedSearch:
             starts.append(visit)
 
     def _report(self, prop: StateProperty, trace: Trace) -> None:
-        """Minimize and record a violation. It decides `prop` unless it needs invented results."""
-        violation = minimal_violation(self._model, prop, trace)
+        """Minimize a violation, and record it or hold it back."""
+        violation = _minimal_violation(self._model, prop, trace, self._budget.for_minimizing)
         if violation is None:
             return
+        if starts_from_test(violation.steps):
+            self._suspected[prop.name] = violation
+        else:
+            self._add_violation(violation)
+
+    def _release_suspected(self) -> None:
+        """Record the violations from a test's data that contradict no proof."""
+        for prop in list(self._model.props):
+            if prop.name in self._unproved and prop.name in self._suspected:
+                self._add_violation(self._suspected.pop(prop.name))
+
+    def _add_violation(self, violation: Violation) -> None:
+        """Record a violation. It decides its property unless it needs invented results."""
         self._result.violations.append(violation)
         if violation.has_invented_results:
-            self._inconclusive.add(prop.name)
+            self._inconclusive.add(violation.prop.name)
         else:
-            self._model.props.remove(prop)
+            self._model.props.remove(violation.prop)
 
     def _note_error(self, parent: Visit, step: Step) -> None:
         """Record the error of a step with a minimal trace, if it is a bug that is not yet known."""
         assert step.error is not None
-        if isinstance(step.error, CallTimedOut):
-            self._world.timed_out_handlers.add(step.event.handler)
+        self._world.note_reachable_error(step.error)
         failure = self._failure(step)
         if failure is None or failure.key in self._failed or parent.invented:
             return
         trace = (*parent.trace(), step.event)
-        if starts_from_test(trace):  # A fixture may omit the rows that its test does not need.
-            return
         self._failed.add(failure.key)
         # Minimizing would repeat a call that times out.
         if not isinstance(step.error, CallTimedOut):
             is_same_failure = partial(self._is_failure, failure.key)
-            trace = tuple(
-                minimal.event for minimal in Minimizer(self._model, is_same_failure).minimize(trace)
-            )
+            minimizer = Minimizer(self._model, is_same_failure, self._budget.for_minimizing)
+            trace = tuple(minimal.event for minimal in minimizer.minimize(trace))
         if trace and not any(event.is_fault or event.node for event in trace):
             self._result.failing.append(replace(failure, steps=trace))
 
@@ -613,15 +690,17 @@ def _kind_of(event: TraceEvent) -> str:
     return event.handler or event.activity or event.description
 
 
-def minimal_violation(model: NodeModel, prop: StateProperty, trace: Trace) -> Violation | None:
+def _minimal_violation(
+    model: NodeModel, prop: StateProperty, trace: Trace, seconds: float
+) -> Violation | None:
     """Replay and minimize a trace that decides `prop`. Return None if it does not."""
 
-    def reasons(step: Step) -> list[str]:
-        return [
-            reason for decided, reason in model.decided(step.state, step.node) if decided is prop
-        ]
+    model = model.only_for(prop)
 
-    steps = Minimizer(model, reasons).minimize(trace)
+    def reasons(step: Step) -> list[str]:
+        return [reason for _, reason in model.decided(step.state, step.node)]
+
+    steps = Minimizer(model, reasons, seconds).minimize(trace)
     if not steps:
         return None
     return Violation(prop, reasons(steps[-1])[0], tuple(step.event for step in steps))

@@ -23,8 +23,6 @@ PAIRS_MAX = 24
 """The length of the longest trace from which pairs of steps are removed."""
 SIMPLER_MAX = 12
 """Maximum number of simpler values that are tried in place of an argument."""
-SECONDS_MAX = 2.0
-"""The nominal time after which a trace is reported as it is."""
 _GENERATED = re.compile(r"\D*\d+|[-0-9a-f]{36}")
 """The form of the ids that are built from `next_id` or `uuid`."""
 _IDS_IN_EVENT = re.compile(r"(?:(?<=\()|(?<=, )|(?<=runs for ))[^,()]+")
@@ -32,21 +30,24 @@ _IDS_IN_EVENT = re.compile(r"(?:(?<=\()|(?<=, )|(?<=runs for ))[^,()]+")
 
 
 class Minimizer:
-    """A trace that ends in a step for which `is_goal` holds, and the search for simpler ones."""
+    """A trace that ends in a step for which `is_goal` holds, and the search for simpler ones.
 
-    def __init__(self, model: NodeModel, is_goal: Callable[[Step], object]) -> None:
+    After some nominal `seconds`, the trace is left as it is.
+    """
+
+    def __init__(self, model: NodeModel, is_goal: Callable[[Step], object], seconds: float) -> None:
         self._model = model
         self._is_goal = is_goal
         self._steps: list[Step] = []
         self._derived: dict[str, str] = {}
         """The field of each stored string that the program has computed, such as a slug."""
-        self._end = model.world.meter.seconds() + SECONDS_MAX
+        self._end = model.world.meter.seconds() + seconds
 
     def minimize(self, trace: Trace) -> list[Step]:
         """Return the steps of a minimal trace, or [] if `trace` does not reach the goal."""
         if self._adopt(trace):
             before = None
-            while before != self._trace:
+            while before != self._trace and self._has_time:
                 before = self._trace
                 self._find_derived()
                 self._remove_steps()
@@ -60,14 +61,18 @@ class Minimizer:
     def _trace(self) -> Trace:
         return tuple(step.event for step in self._steps)
 
+    @property
+    def _has_time(self) -> bool:
+        return self._model.world.meter.seconds() <= self._end
+
     def _adopt(self, trace: Trace) -> bool:
         """Run `trace` and, if it reaches the goal, keep its steps that have an effect until then.
 
-        Return whether that has changed the current trace. After `SECONDS_MAX`, nothing is adopted.
+        Return whether that has changed the current trace. Without time, nothing is adopted.
         """
         model = self._model
         steps = list[Step]()
-        if self._steps and model.world.meter.seconds() > self._end:
+        if self._steps and not self._has_time:
             return False
         # Reuse the results of the steps that both traces begin with.
         for known, event in zip(self._steps[:-1], trace, strict=False):

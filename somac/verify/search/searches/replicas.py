@@ -25,7 +25,7 @@ from ..model.properties import Decided, StateProperty
 from ..model.search_budget import SearchBudget
 from ..model.trace_runner import NodeModel, Step, Trace
 from ..model.trace_step import DELIVERY, Script, TraceEvent
-from .search import SearchResult, Violation
+from .search import OnViolations, SearchResult, Violation
 
 NODE_NAMES = ("n1", "n2")
 _DELIVERIES = tuple(
@@ -324,7 +324,9 @@ class ReplicaModel(NodeModel):
         return ClusterState(nodes, (in_flight[0], in_flight[1]))
 
 
-def search_replicas(model: ReplicaModel, budget: SearchBudget) -> SearchResult:
+def search_replicas(
+    model: ReplicaModel, budget: SearchBudget, on_violations: OnViolations
+) -> SearchResult:
     """Search two nodes breadth-first until the budget is exhausted or no property is undecided."""
     meter = model.world.meter
     actions = model.actions
@@ -344,6 +346,7 @@ def search_replicas(model: ReplicaModel, budget: SearchBudget) -> SearchResult:
                     for prop, reason in model.decided(step.state, step.node):
                         model.props.remove(prop)
                         result.violations.append(Violation(prop, reason, trace))
+            on_violations(result.violations)
             continues = (
                 budget.monitor.continues(len(traces), result.depth) and len(traces) <= budget.states
             )

@@ -9,7 +9,7 @@ is not visited if a symmetric one has been.
 
 import itertools
 import re
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NamedTuple
@@ -121,6 +121,10 @@ class SearchResult:
     """Whether handlers used server responses or random numbers."""
 
 
+OnViolations = Callable[[list[Violation]], None]
+"""Gets the violations of a search so far, between its steps, and may replace the new ones."""
+
+
 class StateSearch:
     """One search of a program's state space."""
 
@@ -131,6 +135,7 @@ class StateSearch:
         props: list[StateProperty],
         budget: SearchBudget,
         source_words: frozenset[str] | None,
+        on_violations: OnViolations = lambda _: None,
         quick: bool = False,
     ) -> None:
         """Set up a search. With `quick`, it expands only one state of each shape.
@@ -142,6 +147,10 @@ class StateSearch:
         self._actions = actions
         self._undecided = list(props)
         self._budget = budget
+        self._on_violations = on_violations
+        self._end = 0.0
+        self._is_cut_short = False
+        """Whether the budget has ended among the successors of one state."""
         self._swaps = (
             id_swaps(world, actions.default_ids, source_words) if source_words is not None else ()
         )
@@ -167,6 +176,7 @@ class StateSearch:
         """
         result = self.result
         begin = self._world.meter.seconds()
+        self._end = begin + self._budget.seconds
         self._calls_at_last_failure = self._world.watchdog.begun
         start = self._actions.start()
         self._parents[start] = None
@@ -177,6 +187,7 @@ class StateSearch:
             for state in level:
                 reached = self._successors(state)
                 next_level += filter(self._has_new_shape, reached) if self._quick else reached
+                self._on_violations(result.violations)
                 if self._should_stop(begin):
                     return result
             result.depth += 1
@@ -205,9 +216,10 @@ class StateSearch:
         if not continues or len(self._parents) > budget.states:
             return True
         if self._undecided or budget.is_deep:
-            return spent > budget.seconds
+            return self._is_cut_short or spent > budget.seconds
         return (
-            spent > budget.query_share
+            self._is_cut_short
+            or spent > budget.query_share
             or self._world.watchdog.begun - self._calls_at_last_failure > budget.quiet
         )
 
@@ -218,6 +230,10 @@ class StateSearch:
         for action in list(self._actions.all(state)):
             if action.event.handler in self._timed_out_handlers:
                 continue
+            # One state of a large program has thousands of actions.
+            if self._undecided and world.meter.seconds() > self._end:
+                self._is_cut_short = True
+                return
             self.result.calls += 1
             memoized = world.memoized_successor(action.memo) if action.memo else None
             # The call need not run if it is known to lead to a visited state.
@@ -277,6 +293,7 @@ class StateSearch:
                         return
                     if action.event.handler not in self._timed_out_handlers:
                         self._follow(state, itertools.islice(series, times))
+                        self._on_violations(self.result.violations)
 
     def _follow(self, state: State, series: Iterable[Action]) -> None:
         """Run `series` from `state` for as long as each step changes the state."""
@@ -332,6 +349,7 @@ class StateSearch:
 
     def _record_error(self, state: State, action: Action, error: SomaError) -> None:
         """Note whether an error leaves the search incomplete, and record it if it is a new bug."""
+        self._world.note_reachable_error(error)
         self._has_missed_states |= error.kind == FINAL or isinstance(error, CallTimedOut)
         if isinstance(error, CallTimedOut):
             self._timed_out_handlers.add(action.event.handler)

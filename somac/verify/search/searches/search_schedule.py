@@ -24,7 +24,7 @@ SHORT = 0.25
 """The share of its time that a short search has for its main rounds, or for policies."""
 DOUBLED = 10
 """The number of handlers that can influence a property at which its budget is doubled."""
-GROWTH_MAX = 7.0
+GROWTH_MAX = 4.0
 """The largest multiple of the usual budget that a large program gets in addition."""
 
 
@@ -53,13 +53,8 @@ FOR_PROPERTIES = (
     SearchRound(EXHAUSTIVE, 0, 4, edges=True),
     SearchRound(GUIDED, 0),
 )
-BEFORE_PROOFS = (SearchRound(EXHAUSTIVE, 0.05), SearchRound(GUIDED, 0.15))
+BEFORE_PROOFS = (SearchRound(EXHAUSTIVE, 0.04), SearchRound(GUIDED, 0.66))
 """The rounds for all properties, which would also expose a false proof."""
-BEFORE_LEMMAS = (SearchRound(GUIDED, 0.15),) * 5
-"""The rounds before the prover searches for lemmas, which takes longest for false properties.
-
-They are short, because a violation is announced when its round ends.
-"""
 FOR_FAILURES = (SearchRound(EXHAUSTIVE, 0.5, 1), SearchRound(EXHAUSTIVE, 0.5, edges=True))
 """The rounds for a program without properties. Most failing calls need only one entity."""
 FOR_INVARIANTS = (*FOR_FAILURES, SearchRound(REPETITION, 0.05, 1))

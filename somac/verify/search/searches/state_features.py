@@ -13,7 +13,7 @@ from somart.core.values import Variant
 
 from ..inputs.related_times import is_time
 from ..model.program_state import ModelWorld, State, TableRow, is_bookkeeping
-from ..model.slicing import STATES
+from ..model.slicing import slot_of_table
 
 DEPTH_MAX = 2
 """Maximum nesting of the fields that have features."""
@@ -60,8 +60,7 @@ class FeatureMap:
                 mask = self._of_facts[number] = sum(
                     {self.bit(feature) for feature in self._of_fact(fact)}
                 )
-                name = fact.table.name
-                slot = STATES if ".#machine." in name else name.rpartition(".")[2].partition("#")[0]
+                slot = slot_of_table(fact.table.name)
                 self._of_slots[slot] = self._of_slots.get(slot, 0) | mask
             # Count each feature up to three, for all features at once.
             more |= twice & mask

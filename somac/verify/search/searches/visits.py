@@ -15,7 +15,8 @@ class Visit:
 
     `features` is a mask of `state_features.py`. `invented` says whether the trace has an invented
     Python result, and `large` whether it has a large number. `width` is the number of ids in use.
-    `picks` counts the walks that have started from it.
+    `picks` counts the walks that have started from it. One that `has_test_data` may be a state
+    that no client can reach.
     """
 
     state: Any
@@ -27,6 +28,7 @@ class Visit:
     width: int = 1
     large: bool = False
     picks: int = 0
+    has_test_data: bool = False
 
     def trace(self) -> Trace:
         """Return the steps from the initial state."""
