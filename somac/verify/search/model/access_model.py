@@ -131,7 +131,7 @@ class AccessModel:
         if world.logins.has_session_roles:
             world.load_state(state)
             world.stubs.begin()
-            current = world.in_session(caller)
+            current = world.sessions.caller(caller)
             is_new = current.user is None and caller.user not in world.keys(state)
             caller = caller._replace(roles=()) if is_new else current
         is_same = caller.user == wanted.user and {*caller.roles} == {*wanted.roles}

@@ -33,6 +33,8 @@ IDS_MAX = 3
 """Maximum number of program-generated ids that clients pass as arguments."""
 CALLS_MAX = 120
 """Maximum number of argument combinations per handler."""
+POLICY_COST = 80
+"""The nominal microseconds that row policies add to a call."""
 _CALLER = "the caller"
 _WORDS = re.compile(r"\w+")
 
@@ -129,7 +131,7 @@ class EntryPoint:
         def do(inspect: Inspector | None) -> ActionResult:
             caller, passed = login, args
             if has_session:
-                caller = world.last_caller = world.in_session(login)
+                caller = world.last_caller = world.sessions.caller(login)
                 current = _request_of(caller)
                 passed = tuple(current if name in info.requests else named[name] for name in named)
             return self._run(world, caller, passed, inspect, memo)
@@ -149,6 +151,8 @@ class EntryPoint:
         if info.requests and not may_call(info, caller):
             return ActionResult(world.state, rejected(403, "the caller lacks a role"))
         has_policies = info.requests and info.runs_as == "caller" and world.app.policies
+        if has_policies:
+            world.meter.work += POLICY_COST
         with call_scope(*self.name, caller=caller) if has_policies else nullcontext():
             result = world.run(self.body, args, inspect, memo)
         if result.state is not world.state:

@@ -1,7 +1,9 @@
 """Compiles a program once for all its searches and for the replays of their counterexamples."""
 
 from dataclasses import replace
+from types import ModuleType
 from typing import NamedTuple
+lazy import ast
 
 lazy from somart.core.txn.program import ProgramSpec
 
@@ -17,6 +19,7 @@ from ....properties.data_rules import as_handlers, has_properties
 from ....properties.per_manifest import per_manifest
 from ....resolve.access.policies import policies_of
 from ....resolve.code.callgraph import call_graph
+from ....resolve.code.page_parts import only_draws
 from ....resolve.code.scenario_helpers import with_most_scenario_helpers
 from ....resolve.stored.stored_names import without_former_names
 from .guard_log import GuardLog
@@ -48,6 +51,14 @@ def compiled_program(program: Program, manifest: Manifest) -> CompiledProgram:
         pipelines_of(runnable).listing &= {id(body.root) for body in bounded}
     guard_log = GuardLog()
     modules = modules_of(generate(runnable, manifest, runtime="somart", purpose=Purpose.IN_MEMORY))
-    spec = modules.load(guard_log.instrumented if is_checked or policies_of(program) else None)
+    # No search tries to pass the conditions of a test, or those that only draw a page.
+    bodies = call_graph(program).bodies
+    plain = {x.cell.name for x in bodies if x.cell.kind == "test" or only_draws(program, x)}
+
+    def instrumented(module: ModuleType, python: str) -> ast.Module | str:
+        is_plain = any(f"\nclass {name}(" in python for name in plain)
+        return python if is_plain else guard_log.instrumented(module, python)
+
+    spec = modules.load(instrumented if is_checked or policies_of(program) else None)
     without_history = replace(spec.manifest, history={"keep": 0})  # History is not state.
     return CompiledProgram(replace(spec, manifest=without_history), rules, guard_log)

@@ -17,8 +17,8 @@ class ExplorationResult(Frozen):
     """The result of an exploration.
 
     `notes` say what was skipped. `timed_out` is as in `WorkMeter`. `writers` are the handlers that
-    clients can call to write, and `idle_writers` those of them that no call of the search has got to
-    commit.
+    clients can call to write, and `idle_writers` those of them that no call of the search has got
+    to commit.
     """
 
     findings: tuple[TracedFinding, ...] = ()

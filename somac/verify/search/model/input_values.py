@@ -553,7 +553,7 @@ def _accepted(value_type: Type, values: Iterable[object]) -> list[object]:
 
 
 def _each_accepted(value_type: Type, values: Iterable[object]) -> Iterator[object]:
-    """Yield the items of `_accepted`. A record has hundreds of candidates, of which few are used."""
+    """Yield the items of `_accepted`. Few of a record's many candidates are used."""
     seen = set()
     for value in values:
         try:

@@ -32,7 +32,7 @@ from somart.core.backends.exploration import (
     set_eviction_order,
 )
 from somart.core.base.lazy_dataclass import Frozen
-from somart.core.context.call_context import OPERATOR_ROLE, SYSTEM, Identity, call_scope
+from somart.core.context.call_context import Identity
 from somart.core.errors import FAILURES, FINAL, INTERNAL, SomaError, as_soma_error
 from somart.core.executor.app import App
 from somart.core.executor.enforced_rules import checked
@@ -43,13 +43,12 @@ from somart.core.storage.table_writes import TableWrites
 from somart.core.txn.outbox.job_failures import check_requests
 from somart.core.txn.outcomes.caught_failures import unless_failed
 from somart.core.txn.transaction import CURRENT, Transaction, drive
-from somart.core.validation.claims import claims_codec, typed_claims, wire_claims
+from somart.core.validation.claims import claims_codec, typed_claims
 from somart.core.validation.mismatch import TypeMismatch
 from somart.core.values import Variant
 from somart.core.values.each_steps import Steps
 from somart.core.values.tuple_keys import decode_key
 from somart.samples.entry import ArgumentGenerator, IdentifierPool
-lazy from somart.core.http.access.session_roles import Roles, SessionRoles
 lazy from somart.core.txn.program import ProgramSpec
 
 from .callers import Logins
@@ -59,6 +58,7 @@ from .external_stubs import StubEnvironment
 from .guard_log import GuardLog
 from .progress import CALL_SECONDS_MAX, HandlerTimeout, Watchdog, WorkMeter
 from .rejections import rejecting_rule, watch_aborted_runs
+from .sessions import Sessions
 from .trace_step import Script, TraceEvent, nth_uuid
 from .work_log import Work
 
@@ -72,6 +72,8 @@ RECALL_COST = 4
 """The nominal microseconds of a memoized call."""
 FACT_COST = 1
 """The nominal microseconds that each fact in the state adds to a call."""
+READ_COST = 2
+"""The nominal microseconds of each row that a call reads."""
 
 Body = Callable[..., Any]
 _NO_ID = ("", True)
@@ -193,6 +195,7 @@ class ModelWorld:
         self.state: State = frozenset()
         """The state that is currently loaded into the tables."""
         self.logins = Logins()
+        self.sessions = Sessions(self)
         self.last_caller: Identity | None = None
         """The caller of the last action, if the `[session_roles]` handler has decided that."""
         self.tested_roles: list[str] = []
@@ -231,30 +234,6 @@ class ModelWorld:
         if self.app.spec.exposure.claims:
             return self._claims_generator.claims_of(user)
         return dict.fromkeys(self.untyped_claims, user)
-
-    def in_session(self, login: Identity) -> Identity:
-        """Return the caller that the `[session_roles]` handler makes of a login in this state."""
-        source, app = self._session_roles, self.app
-        given: list[Roles | None] = []
-
-        def read() -> None:
-            claims = wire_claims(app.spec, app.codecs, dict(login.claims or {}))
-            session = source.of_login(login._replace(claims=claims))
-            given.append(drive(source.read(session), "the explored program"))
-
-        with call_scope("", "", caller=SYSTEM):
-            self.run(read)
-        roles = given[0] if given else None
-        if roles is None:
-            return login._replace(roles=()) if self.logins.has_tokens else Identity()
-        is_operator = OPERATOR_ROLE in login.roles and OPERATOR_ROLE not in roles
-        return login._replace(roles=(*roles, OPERATOR_ROLE) if is_operator else roles)
-
-    @cached_property
-    def _session_roles(self) -> SessionRoles:
-        handler = self.app.spec.exposure.session_roles
-        assert handler is not None
-        return SessionRoles(self.app, handler)
 
     @cached_property
     def _claims_generator(self) -> ArgumentGenerator:
@@ -549,6 +528,7 @@ class ModelWorld:
             self.meter.timed_out = True
             return ActionResult(self.state, CallTimedOut())
         finally:
+            self.meter.work += READ_COST * transaction.rows_read
             self.watchdog.busy = False
             CURRENT.reset(token)
             transaction.abort()

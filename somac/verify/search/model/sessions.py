@@ -1,0 +1,63 @@
+"""Asks a program's `[session_roles]` handler who a caller is, as a node does at each request."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from functools import cached_property
+from typing import Any
+
+from somart.core.context.call_context import OPERATOR_ROLE, SYSTEM, Identity, call_scope
+from somart.core.txn.transaction import drive
+from somart.core.validation.claims import wire_claims
+lazy from somart.core.http.access.session_roles import Roles, SessionRoles
+
+lazy from .program_state import ModelWorld
+
+RESULTS_MAX = 10_000
+"""Maximum number of results that are kept."""
+
+
+class Sessions:
+    """The callers that the logins of a program become in the states of `world`."""
+
+    def __init__(self, world: ModelWorld) -> None:
+        self._world = world
+        self._results: dict[Hashable, tuple[Roles | None, dict[int, Any]]] = {}
+        """The roles in a state, with the conditions that have decided them."""
+
+    def caller(self, login: Identity) -> Identity:
+        """Return the caller in the loaded state, who is anonymous if the handler rejects them."""
+        world = self._world
+        key = world.state, repr(login)
+        if key not in self._results:
+            if len(self._results) > RESULTS_MAX:
+                self._results.clear()
+            world.guard_log.guards.clear()
+            self._results[key] = self._roles(login), world.guard_log.guards.copy()
+        roles, guards = self._results[key]
+        # The guard solver learns from these which row would give a role.
+        world.guard_log.guards = guards.copy()
+        if roles is None:
+            return login._replace(roles=()) if world.logins.has_tokens else Identity()
+        is_operator = OPERATOR_ROLE in login.roles and OPERATOR_ROLE not in roles
+        return login._replace(roles=(*roles, OPERATOR_ROLE) if is_operator else roles)
+
+    def _roles(self, login: Identity) -> Roles | None:
+        """Run the handler. Return None if it rejects the caller, or fails."""
+        world, handler = self._world, self._handler
+        given: list[Roles | None] = []
+
+        def read() -> None:
+            claims = wire_claims(world.app.spec, world.app.codecs, dict(login.claims or {}))
+            session = handler.of_login(login._replace(claims=claims))
+            given.append(drive(handler.read(session), "the explored program"))
+
+        with call_scope("", "", caller=SYSTEM):
+            world.run(read)
+        return given[0] if given else None
+
+    @cached_property
+    def _handler(self) -> SessionRoles:
+        app = self._world.app
+        assert app.spec.exposure.session_roles is not None
+        return SessionRoles(app, app.spec.exposure.session_roles)
