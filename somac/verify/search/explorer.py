@@ -48,6 +48,7 @@ from .searches.search_schedule import (
     FOR_FAILURES,
     FOR_INVARIANTS,
     GUIDED,
+    LARGE,
     ONE_NODE,
     REPETITION,
     SHORT,
@@ -187,7 +188,7 @@ class ProgramExplorer:
         props = self._searchable(prior)
         self._unproved = {prop.name for prop in props if not prop.is_goal} - {*prior.distrusted}
         if budget.is_short:
-            budget = replace(budget, seconds=budget.seconds * SHORT)
+            budget = replace(budget, seconds=budget.seconds * (SHORT + LARGE * self._growth(props)))
         normal_budget = _normal(budget)
         done = list(self._early)
         if (search := self._guided.get(ONE_NODE)) is not None:
@@ -228,15 +229,19 @@ class ProgramExplorer:
             if not (prop.definition_error or prop.name in prior.proved)
         ]
 
+    def _growth(self, props: list[StateProperty]) -> float:
+        """Return the part of a share that a program of this size gets, which is at most all."""
+        sizes = (len(self._slices[prop.name].handlers) for prop in props)
+        return min(growth(max(sizes, default=0)), 1)
+
     def _first_rounds(
         self, rounds: Sequence[SearchRound], budget: SearchBudget, props: list[StateProperty]
     ) -> RoundResults:
         """Search for as long as a proof would take, which grows with the program."""
         done: RoundResults = []
-        size = max((len(self._slices[prop.name].handlers) for prop in props), default=0)
         for round_ in rounds:
             if undecided := _undecided(props, done):
-                seconds = budget.seconds * round_.share * min(growth(size), 1)
+                seconds = budget.seconds * round_.share * self._growth(props)
                 done.append(
                     (round_, self._run_round(round_, replace(budget, seconds=seconds), undecided))
                 )

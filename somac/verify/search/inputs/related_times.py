@@ -26,6 +26,16 @@ def is_time(value: object) -> bool:
     )
 
 
+def shifted(time: str, milliseconds: int, units: int) -> str | None:
+    """Return a later time, by some `units` of a day or a minute too, or None if out of range."""
+    is_date = bool(parse_date(time))
+    moment = time_between(0, time) + milliseconds + units * (_DAY if is_date else _MINUTE)
+    try:
+        return date_(moment) if is_date else datetime_(moment)
+    except SomaError:
+        return None
+
+
 def periods_of(hints: ValueHints) -> frozenset[int]:
     """Return the milliseconds that the program may compare the distance of two times with."""
     return frozenset((*hints.durations, *(_DAY * number for number in hints.compared)))

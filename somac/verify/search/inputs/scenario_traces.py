@@ -16,6 +16,7 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property, partial, wraps
 from inspect import isawaitable, markcoroutinefunction
+from random import Random
 from types import MethodType
 from typing import Any, NamedTuple
 
@@ -75,6 +76,8 @@ class ScenarioTraces:
 
     def all(self, props: Sequence[StateProperty]) -> Iterator[Trace]:
         """Yield the traces `with_data`, and then the `reachable` ones that differ from those."""
+        # A search may lack the time for all tests, and should not spend it on one file.
+        Random(0).shuffle(self._tests)
         yield from self.with_data(props)
         for test in self._with_writes:
             yield from self._traces(test, keeps_writes=False)
@@ -166,6 +169,7 @@ class _Recorder:
         """How often the test has signed in or out."""
         self._test = test
         self._steps = 0
+        self._taken: list[TraceEvent] = []
         self._direct_writes = 0
         self._is_setting_up = False
         """Whether the test has called no handler since its latest direct write."""
@@ -247,6 +251,7 @@ class _Recorder:
         call = TraceEvent("", cell.soma_path, name, given, user=named)
         if not info.private and type(cell) in self._model.world.app.spec.live:
             self._is_setting_up = False
+        logins = self._logins
         try:
             result, after = self._result(cell, info, args, self._identity(user, info))
         except SomaError:
@@ -255,6 +260,8 @@ class _Recorder:
             raise
         if not self._take(partial(self._model.repeat, self._state, call)):
             self._write_directly(after)
+        if self._logins > logins and self._signed_in and not starts_from_test(self.traces[-1]):
+            self._model.world.sign_ups.setdefault(self._signed_in, tuple(self.traces[-1]))
         return result
 
     def _result(
@@ -328,6 +335,7 @@ class _Recorder:
         writes = "direct write" if self._direct_writes == 1 else "direct writes"
         description = f"{TEST_DATA} {self._title} after {self._direct_writes} {writes}"
         self._model.world.test_states[description] = state
+        self._model.world.test_steps[description] = tuple(self._taken)
         self.traces.append([TraceEvent(description, kind="test data")])
 
     def _take(self, take: Callable[[], Step | None]) -> bool:
@@ -343,6 +351,7 @@ class _Recorder:
             return False
         self._state = step.state
         self.traces[-1].append(step.event)
+        self._taken.append(step.event)
         self._is_setting_up = False
         return True
 

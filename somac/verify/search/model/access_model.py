@@ -130,7 +130,6 @@ class AccessModel:
         caller = world.logins.closest(entry.info, wanted)
         if world.logins.has_session_roles:
             world.load_state(state)
-            world.stubs.begin()
             current = world.sessions.caller(caller)
             is_new = current.user is None and caller.user not in world.keys(state)
             caller = caller._replace(roles=()) if is_new else current

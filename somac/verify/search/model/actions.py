@@ -33,8 +33,8 @@ IDS_MAX = 3
 """Maximum number of program-generated ids that clients pass as arguments."""
 CALLS_MAX = 120
 """Maximum number of argument combinations per handler."""
-POLICY_COST = 80
-"""The nominal microseconds that row policies add to a call."""
+POLICY_COST = 12
+"""The nominal microseconds that each slot with policies adds to a call."""
 _CALLER = "the caller"
 _WORDS = re.compile(r"\w+")
 
@@ -150,10 +150,10 @@ class EntryPoint:
         info = self.info
         if info.requests and not may_call(info, caller):
             return ActionResult(world.state, rejected(403, "the caller lacks a role"))
-        has_policies = info.requests and info.runs_as == "caller" and world.app.policies
-        if has_policies:
-            world.meter.work += POLICY_COST
-        with call_scope(*self.name, caller=caller) if has_policies else nullcontext():
+        policies = world.app.policies if info.requests and info.runs_as == "caller" else None
+        if policies:
+            world.meter.work += POLICY_COST * len(policies.slots)
+        with call_scope(*self.name, caller=caller) if policies else nullcontext():
             result = world.run(self.body, args, inspect, memo)
         if result.state is not world.state:
             world.committed.add(self.name)

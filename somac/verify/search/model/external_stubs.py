@@ -88,6 +88,14 @@ class StubEnvironment(ClockOverride):
         self.draws = []
         self.generated = []
 
+    @contextmanager
+    def aside(self) -> Iterator[None]:
+        """Give the draws in the block their first outcomes, and keep them out of the step."""
+        step = self._script, self.draws, self.generated
+        self.begin()
+        yield
+        self._script, self.draws, self.generated = step
+
     def identifier(self, make: Callable[[], str | None]) -> str | None:
         """Return the result of `uuid` or `call_key`."""
         if (value := make()) is not None:

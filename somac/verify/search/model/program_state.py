@@ -203,6 +203,10 @@ class ModelWorld:
         """The claims that a program with policies reads without declaring them."""
         self.test_states: dict[str, State] = {}
         """The states that tests have written directly, by the description of their step."""
+        self.test_steps: dict[str, Sequence[TraceEvent]] = {}
+        """For each of them, the calls and jobs that its test has run until then."""
+        self.sign_ups: dict[str, Sequence[TraceEvent]] = {}
+        """The steps by which tests have signed users in, without any direct write."""
         self.test_users: dict[str, Identity] = {}
         """The users of the tests, with the roles and claims that they first had."""
         self._last_job_key = 0

@@ -10,8 +10,8 @@ RESULTS_MAX = 20_000
 """Maximum number of results that are kept for one rule."""
 ROW_COST = 10
 """The nominal microseconds that it takes to check a rule for one row."""
-READ_COST = 5
-"""The nominal microseconds that it takes to read a key or row."""
+READ_COST = 3
+"""The nominal microseconds that a rule adds to each read of a key or row."""
 
 
 class RuleMemo:

@@ -52,7 +52,7 @@ class Sessions:
             session = handler.of_login(login._replace(claims=claims))
             given.append(drive(handler.read(session), "the explored program"))
 
-        with call_scope("", "", caller=SYSTEM):
+        with world.stubs.aside(), call_scope("", "", caller=SYSTEM):
             world.run(read)
         return given[0] if given else None
 

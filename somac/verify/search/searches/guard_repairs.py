@@ -12,7 +12,10 @@ from decimal import Decimal
 from random import Random
 from typing import Any
 
+from somart.core.std.times.dates import time_between
+
 from ..inputs.call_edits import NUMBERS, Position, distance, inputs_of, is_input, with_inputs
+from ..inputs.related_times import is_time, shifted
 from ..model.guard_log import LOOKUP, Guard
 from ..model.input_values import MANY_IDS
 from ..model.program_state import ModelWorld, State, key_parts
@@ -56,6 +59,8 @@ class GuardRepairs:
             yield from self._other_keys(guard)
         elif (gap := distance(left, right)) is not None:
             yield from self._other_numbers(left, right, gap)
+        elif is_time(left) and is_time(right):
+            yield from self._other_times(time_between(left, right))
         elif type(left) is list and is_input(right):  # A test for membership.
             items = [item for item in left if type(item) is type(right)]
             if right in items:
@@ -139,6 +144,20 @@ class GuardRepairs:
                 for sign in signs:
                     moved = value + _with_type_of(value, sign * (gap + overshoot))
                     yield self._edited(index, {position: moved})
+
+    def _other_times(self, gap: int) -> Iterator[Trace]:
+        """Move a time in the last call to the other operand, or just past it."""
+        last = len(self._trace) - 1
+        times = [position for position, value in self._inputs[last].items() if is_time(value)]
+        edits = (
+            (position, shifted(self._inputs[last][position], sign * gap, units))
+            for position in times
+            for sign in (1, -1)
+            for units in (-1, 0, 1)
+        )
+        changes = [edit for edit in edits if edit[1] not in (None, self._inputs[last][edit[0]])]
+        for position, time in self._rng.sample(changes, len(changes)):
+            yield self._edited(last, {position: time})
 
     def _alternatives(self, value: Any) -> list[Any]:
         """Return an unused value of the same type, then some of the other inputs."""

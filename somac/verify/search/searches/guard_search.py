@@ -22,14 +22,13 @@ from ..model.trace_runner import NodeModel, Trace
 from .attempts import Attempt
 from .guard_repairs import GuardRepairs
 from .guard_solver import GuardSolver, Recorder
+from .trace_growth import TraceGrowth
 from .visits import Visit
 
 FLIPS_MAX = 4
 """Maximum number of comparisons of a path whose other outcome is tried at a time."""
 EDITS_MAX = 16
 """Maximum number of edits that are tried for each of them."""
-REPEATS = 3
-"""How often the call of a path is repeated, which suffices for most quorums."""
 OTHER_CALLERS = 3
 """The number of other users who take the place of the last caller of a path."""
 SHARES = (2.5, 1.0, 0.3, 0.3, 0.1)
@@ -66,6 +65,7 @@ class GuardSearch:
         self._world = model.world
         self._rng = rng
         self._solver = GuardSolver(model, sampler, rng, record)
+        self._growth = TraceGrowth(model.world, self._solver)
         self._paths: dict[Hashable, _Path] = {}
         self._outcomes: set[Hashable] = set()
         """The outcomes of conditions in the calls that have committed."""
@@ -100,13 +100,16 @@ class GuardSearch:
             return False
         self._world.meter.work += GUARD_COST * len(guards)
         outcomes = frozenset((entry, *_outcome(site, *guard)) for site, guard in guards.items())
-        path = self._paths.get((entry, outcomes))
+        # A handler may confuse its caller with the user whose rows it changes.
+        key = entry, outcomes, call.user in ("", visit.first_user)
+        path = self._paths.get(key)
         if path is None:
             is_new = not outcomes or not outcomes <= self._outcomes
             self._outcomes |= outcomes
             attempt = Attempt(start, call, self._solver.guards(), visit)
-            self._paths[entry, outcomes] = _Path(entry, attempt, 0 if is_new else 1)
-            # Remember who writes each table, so that the solver can create missing rows.
+            self._paths[key] = _Path(entry, attempt, 0 if is_new else 1)
+            # Remember who writes what, so that the solver can create and change rows.
+            self._solver.fields.note(call, start.state, visit.state)
             for number in sorted(visit.state ^ start.state):
                 table = self._world.facts[number].table
                 self._solver.writers.setdefault(table, {}).setdefault(entry, call)
@@ -126,7 +129,8 @@ class GuardSearch:
         """Follow up the most promising path, and pause after each call that is tried.
 
         Its call is repeated, with other outcomes of its comparisons, by other users and with
-        negated Bools. Then each handler is called after it. The yielded values are not used.
+        negated Bools. Then each handler is called after it, and its trace grows. The yielded values
+        are not used.
         """
         paths = [path for path in self._paths.values() if path.entry in self._entries]
         if not paths:
@@ -144,7 +148,7 @@ class GuardSearch:
         start, _, _, visit = path.attempt
         assert visit is not None
         self._turns[path.entry] += 1
-        yield from self._repeated(visit)
+        yield from self._growth.repeated(visit, path.attempt.call)
         for site in self._unflipped(path):
             yield self._flip(path.attempt, site)
         repairs = GuardRepairs(self._world, self._rng, start.state, visit.trace())
@@ -164,6 +168,8 @@ class GuardSearch:
             )
             if entry not in committed and entry in self._solver.furthest:
                 yield self._solver.climb(self._solver.furthest[entry])
+        yield from self._growth.twins(visit)
+        yield from self._growth.after_repetitions(visit)
 
     def _shorten(self, path: _Path) -> None:
         """Drop the steps that a path does not need. `note` adopts each shorter trace to it."""
@@ -175,13 +181,6 @@ class GuardSearch:
             if index < start.depth:  # The trace may have become shorter meanwhile.
                 trace = start.trace()
                 self._solver.replay(start, (*trace[:index], *trace[index + 1 :], call))
-
-    def _repeated(self, visit: Visit | None) -> Iterator[object]:
-        """Repeat a call while it can be made to commit, as another user or for another key."""
-        for _ in range(REPEATS):
-            if visit is None or visit.event is None:
-                return
-            yield (visit := self._solver.solve(visit, visit.event))
 
     def _flip(self, attempt: Attempt, site: int) -> Visit | None:
         """Make a call commit with the other outcome of the comparison at `site`, or return None."""

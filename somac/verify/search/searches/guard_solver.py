@@ -18,12 +18,13 @@ from typing import Any
 from ..inputs.call_edits import CALLER, Position, inputs_of, with_inputs
 from ..inputs.field_sampler import FieldSampler
 from ..model.actions import EntryPoint
-from ..model.guard_log import LOOKUP, Guard
+from ..model.guard_log import COMPARISON, LOOKUP, Guard
 from ..model.input_values import IDS
 from ..model.program_state import State, key_parts
 from ..model.trace_runner import NodeModel, Step, Trace
 from ..model.trace_step import TraceEvent, uuid_numbers
 from .attempts import Attempt
+from .field_writers import FieldWriters
 from .guard_repairs import GuardRepairs, parts_of, table_of
 from .visits import Visit
 
@@ -59,6 +60,7 @@ class GuardSolver:
         """The steps taken for the current call. The solver's owner resets it."""
         self.writers: dict[object, dict[EntryPoint, TraceEvent]] = {}
         """The handlers that have written each table, with their first such call."""
+        self.fields = FieldWriters(model.world)
         self.furthest: dict[EntryPoint, Attempt] = {}
         """The rejected call that has got furthest in each handler."""
         self._failures: Counter[Hashable] = Counter()
@@ -91,7 +93,8 @@ class GuardSolver:
         After n failures in a row at the same conditions, it tries with a probability of 1/(n+1).
         """
         tables = frozenset(self._world.facts[number].table for number in attempt.start.state)
-        obstacle = attempt.call.cell, attempt.call.handler, frozenset(attempt.guards), tables
+        call, variants = attempt.call, self.fields.variants_read(attempt)
+        obstacle = call.cell, call.handler, frozenset(attempt.guards), tables, variants
         if self.steps > STEPS_MAX or self._rng.randint(0, self._failures[obstacle]):
             return None
         for other in self._variations(attempt, nesting):
@@ -123,6 +126,7 @@ class GuardSolver:
                     if other and other.progress < attempt.progress:
                         detours.append(other)
             yield from self._with_row(attempt, guard, nesting)
+            yield from self._with_field(attempt, guard, nesting)
             if is_outermost:
                 for other in detours[:DETOURS]:
                     yield self.enable(other)
@@ -139,8 +143,25 @@ class GuardSolver:
 
     def _with_row(self, attempt: Attempt, guard: Guard, nesting: int) -> Iterator[Attempt | None]:
         """Repeat a call after a handler has written the row that `guard` looks up."""
-        if nesting and guard.kind == LOOKUP and (writers := self.writers.get(table_of(guard))):
-            yield from self._prepared(attempt, writers, parts_of(guard), nesting)
+        if not (
+            nesting and guard.kind == LOOKUP and (writers := self.writers.get(table_of(guard)))
+        ):
+            return
+        for other in self._prepared(attempt, writers, parts_of(guard), nesting):
+            yield other
+            if other is not None:  # The handler may have chosen the key of the new row itself.
+                start = other.start
+                repairs = GuardRepairs(
+                    self._world, self._rng, start.state, (*start.trace(), other.call)
+                )
+                yield from (self.replay(start, trace) for trace in islice(repairs.of(guard), 2))
+
+    def _with_field(self, attempt: Attempt, guard: Guard, nesting: int) -> Iterator[Attempt | None]:
+        """Repeat a call after a handler has changed the stored field that `guard` compares."""
+        if nesting and guard.kind == COMPARISON:
+            for helper in islice(self.fields.helpers(attempt, guard), HELPERS):
+                visit = self.solve(attempt.start, helper, nesting - 1)
+                yield self._attempt(visit, attempt.call) if visit else None
 
     def enable(self, attempt: Attempt) -> Attempt:
         """Return the furthest attempt that inserting calls reaches, without editing the call.

@@ -89,6 +89,8 @@ SEEDS_SECONDS = 0.7
 """The nominal time after which a short search follows no further seeds."""
 LONGER = 5
 """The factor by which any other search has more time for them."""
+FOLLOWED_MAX = 8
+"""The number of steps of one kind in a seed, after which only its last state is checked."""
 VARIED = 4
 """The work on variations of the seeds, as a multiple of that on walks."""
 STATES_MAX = 100_000
@@ -272,21 +274,30 @@ class GuidedSearch:
     def _follow(self, trace: Trace) -> None:
         """Replay a seed trace, and make each state along it a starting point."""
         visit = self._root
+        kinds = Counter[str]()
         for event in trace:
             start = visit
+            kinds[_kind_of(event)] += 1
             key = start, event.call_key if event.handler else (event.description, event.script)
             if key in self._followed:
                 visit = self._followed[key]
                 continue
             step = self._model.repeat(start.state, event)
             path = _kind_of(event), self._world.guard_log.branches()
+            # A loop may fill a slot, whose rules would take seconds to check after each step.
+            self._checks_each_step = kinds[_kind_of(event)] <= FOLLOWED_MAX
             visit = self._followed[key] = (step and self._visit(start, step)) or start
+            if not self._checks_each_step:
+                self._checks_each_step = True
+                continue
             self._add_starting_point(visit, visit.features)
             if step and len(self._model.nodes) == 1:
                 self._variations.note(start, step.event, visit, path)
             if visit is not start and _kind_of(event) not in self._varied:
                 self._varied.add(_kind_of(event))
                 self._vary(start, event)
+                self._repeat(visit, event)  # A client may send a request twice.
+        self._check(visit, 0)
         self._contested.clear()
 
     def _vary(self, start: Visit, event: TraceEvent) -> None:
@@ -399,14 +410,11 @@ class GuidedSearch:
 
     def _with_rival_user(self, last: Visit) -> None:
         """Replay a trace, and have another user repeat each user's call on rows of their own."""
-        originals = [last]
         visit = self._root
-        while originals[0].parent is not None:
-            originals.insert(0, originals[0].parent)
         # Generated ids differ in the replay, so map the original ones to those of each user.
         original_ids: dict[object, object] = {}
         rival_ids: dict[object, object] = {}
-        for original, event in zip(originals[1:], last.trace(), strict=True):
+        for original, event in zip(last.path(), last.trace(), strict=True):
             callers = [(event.user, original_ids)]
             if event.user:
                 callers.append((IDS[-1], rival_ids))
@@ -629,7 +637,9 @@ class GuidedSearch:
 
     def _report(self, prop: StateProperty, trace: Trace) -> None:
         """Minimize a violation, and record it or hold it back."""
-        violation = _minimal_violation(self._model, prop, trace, self._budget.for_minimizing)
+        violation = _minimal_violation(
+            self._model.only_for(prop), trace, self._budget.for_minimizing
+        )
         if violation is None:
             return
         if starts_from_test(violation.steps):
@@ -638,10 +648,12 @@ class GuidedSearch:
             self._add_violation(violation)
 
     def _release_suspected(self) -> None:
-        """Record the violations from a test's data that contradict no proof."""
-        for prop in list(self._model.props):
-            if prop.name in self._unproved and prop.name in self._suspected:
-                self._add_violation(self._suspected.pop(prop.name))
+        """Repeat the violations from a test's data without it, or record those without a proof."""
+        props = self._model.props
+        for violation in [self._suspected[x.name] for x in props if x.name in self._suspected]:
+            self._variations.without_test_data(self._root, violation)
+            if violation.prop in props and violation.prop.name in self._unproved:
+                self._add_violation(self._suspected.pop(violation.prop.name))
 
     def _add_violation(self, violation: Violation) -> None:
         """Record a violation. It decides its property unless it needs invented results."""
@@ -690,12 +702,8 @@ def _kind_of(event: TraceEvent) -> str:
     return event.handler or event.activity or event.description
 
 
-def _minimal_violation(
-    model: NodeModel, prop: StateProperty, trace: Trace, seconds: float
-) -> Violation | None:
-    """Replay and minimize a trace that decides `prop`. Return None if it does not."""
-
-    model = model.only_for(prop)
+def _minimal_violation(model: NodeModel, trace: Trace, seconds: float) -> Violation | None:
+    """Replay and minimize a trace that decides a model's only property, or else return None."""
 
     def reasons(step: Step) -> list[str]:
         return [reason for _, reason in model.decided(step.state, step.node)]
@@ -703,4 +711,4 @@ def _minimal_violation(
     steps = Minimizer(model, reasons, seconds).minimize(trace)
     if not steps:
         return None
-    return Violation(prop, reasons(steps[-1])[0], tuple(step.event for step in steps))
+    return Violation(model.props[0], reasons(steps[-1])[0], tuple(step.event for step in steps))

@@ -22,6 +22,8 @@ FAULTS = "faults"
 
 SHORT = 0.25
 """The share of its time that a short search has for its main rounds, or for policies."""
+LARGE = 0.2
+"""The share that is added to the main rounds of a short search in a large program."""
 DOUBLED = 10
 """The number of handlers that can influence a property at which its budget is doubled."""
 GROWTH_MAX = 4.0
@@ -53,7 +55,7 @@ FOR_PROPERTIES = (
     SearchRound(EXHAUSTIVE, 0, 4, edges=True),
     SearchRound(GUIDED, 0),
 )
-BEFORE_PROOFS = (SearchRound(EXHAUSTIVE, 0.04), SearchRound(GUIDED, 0.66))
+BEFORE_PROOFS = (SearchRound(EXHAUSTIVE, 0.04), SearchRound(GUIDED, 0.71))
 """The rounds for all properties, which would also expose a false proof."""
 FOR_FAILURES = (SearchRound(EXHAUSTIVE, 0.5, 1), SearchRound(EXHAUSTIVE, 0.5, edges=True))
 """The rounds for a program without properties. Most failing calls need only one entity."""

@@ -11,7 +11,7 @@ rows that this step has written. `guard_solver.py` repairs it if it is rejected.
 
 from collections.abc import Collection, Hashable, Iterator, Mapping
 from dataclasses import replace
-from itertools import zip_longest
+from itertools import islice, zip_longest
 from random import Random
 from typing import NamedTuple
 
@@ -23,6 +23,7 @@ from ..model.slicing import Footprint, slot_of_table
 from ..model.trace_runner import NodeModel
 from ..model.trace_step import TraceEvent
 from .guard_solver import GuardSolver, Recorder
+from .search import Violation
 from .visits import Visit
 
 FIRST_TRIES = 4
@@ -67,10 +68,12 @@ class SeedVariations:
         self._world = model.world
         self._footprints = footprints
         self._sampler = sampler
+        self._record = record
         self._solver = GuardSolver(model, sampler, rng, record)
         self._steps: dict[Hashable, _SeedStep] = {}
         self._values: dict[Hashable, object] = {}
         """The first argument of any test for each of the `_value_keys`."""
+        self._retraced: set[Hashable] = set()
         self._writers: Collection[Handler] = ()
         self._tasks: Iterator[object] | None = None
         self.work = 0
@@ -108,6 +111,29 @@ class SeedVariations:
                     yield self._call_after(step, entry, is_exact=rank % 2 == 0)
             if rank == FIRST_TRIES - 1:
                 yield from self._at_limits()
+
+    def without_test_data(self, root: Visit, violation: Violation) -> None:
+        """Take the steps of a violation from a test's data after the calls of that test alone.
+
+        A fixture often writes only accounts and memberships directly. So one user also takes the
+        place of all, and so does one who has signed up in another test.
+        """
+        data, *calls = violation.steps
+        steps = (*self._world.test_steps[data.description], *calls)
+        first_user = next((step.user for step in steps if step.user), "")
+        sign_ups = islice(self._world.sign_ups.items(), 1)
+        for user, before in (("", ()), (first_user, ()), *sign_ups):
+            key = user, len(before), violation.prop.name
+            if key in self._retraced:
+                continue
+            self._retraced.add(key)
+            visit = root
+            for event in before:
+                step = self._model.repeat(visit.state, event)
+                visit = (step and self._record(visit, step)) or visit
+            for event in steps:
+                self._solver.steps = 0
+                visit = self._solver.solve(visit, _made_by(user, event), nesting=0) or visit
 
     # --- Further calls ----------------------------------------------------------------------------
 
@@ -186,6 +212,10 @@ class SeedVariations:
             for position, value in numbers[:INPUTS_MAX]:
                 raised = with_inputs(call, {position: value * EXCESS})
                 yield self._solver.solve(start, raised, nesting=0)
+
+
+def _made_by(user: str, step: TraceEvent) -> TraceEvent:
+    return replace(step, user=user) if user and step.user else step
 
 
 def _value_keys(name: str, declared: str) -> Iterator[Hashable]:

@@ -30,11 +30,20 @@ class Visit:
     picks: int = 0
     has_test_data: bool = False
 
+    @property
+    def first_user(self) -> str:
+        """The first user who makes a call in the trace, or ""."""
+        return next((event.user for event in self.trace() if event.user), "")
+
+    def path(self) -> list[Visit]:
+        """Return the visits after the initial state that lead to this one, which is the last."""
+        visits = []
+        visit = self
+        while visit.parent is not None:
+            visits.append(visit)
+            visit = visit.parent
+        return visits[::-1]
+
     def trace(self) -> Trace:
         """Return the steps from the initial state."""
-        events = []
-        visit = self
-        while visit.parent is not None and visit.event is not None:
-            events.append(visit.event)
-            visit = visit.parent
-        return tuple(reversed(events))
+        return tuple(visit.event for visit in self.path() if visit.event is not None)
