@@ -131,7 +131,9 @@ class EntryPoint:
         def do(inspect: Inspector | None) -> ActionResult:
             caller, passed = login, args
             if has_session:
-                caller = world.last_caller = world.sessions.caller(login)
+                caller = world.sessions.caller(login)
+            if caller != login:
+                world.last_caller = caller
                 current = _request_of(caller)
                 passed = tuple(current if name in info.requests else named[name] for name in named)
             return self._run(world, caller, passed, inspect, memo)

@@ -197,7 +197,7 @@ class ModelWorld:
         self.logins = Logins()
         self.sessions = Sessions(self)
         self.last_caller: Identity | None = None
-        """The caller of the last action, if the `[session_roles]` handler has decided that."""
+        """The caller of the last action, if the `[session_roles]` handler has changed it."""
         self.tested_roles: list[str] = []
         self.untyped_claims: Collection[str] = ()
         """The claims that a program with policies reads without declaring them."""

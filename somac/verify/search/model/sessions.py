@@ -15,6 +15,8 @@ lazy from .program_state import ModelWorld
 
 RESULTS_MAX = 10_000
 """Maximum number of results that are kept."""
+LOOKUP_COST = 50
+"""The nominal microseconds that it takes to admit or reject a caller."""
 
 
 class Sessions:
@@ -28,6 +30,7 @@ class Sessions:
     def caller(self, login: Identity) -> Identity:
         """Return the caller in the loaded state, who is anonymous if the handler rejects them."""
         world = self._world
+        world.meter.work += LOOKUP_COST
         key = world.state, repr(login)
         if key not in self._results:
             if len(self._results) > RESULTS_MAX:
@@ -40,7 +43,8 @@ class Sessions:
         if roles is None:
             return login._replace(roles=()) if world.logins.has_tokens else Identity()
         is_operator = OPERATOR_ROLE in login.roles and OPERATOR_ROLE not in roles
-        return login._replace(roles=(*roles, OPERATOR_ROLE) if is_operator else roles)
+        roles = (*roles, OPERATOR_ROLE) if is_operator else roles
+        return login if {*roles} == {*login.roles} else login._replace(roles=roles)
 
     def _roles(self, login: Identity) -> Roles | None:
         """Run the handler. Return None if it rejects the caller, or fails."""

@@ -65,7 +65,8 @@ class TraceGrowth:
             call = original.event
             assert call is not None
             inputs = inputs_of(replace(call, user="")).items()
-            changes = {position: twin_keys[old] for position, old in inputs if old in twin_keys}
+            ids = ((position, old) for position, old in inputs if type(old) in (str, int))
+            changes = {position: twin_keys[old] for position, old in ids if old in twin_keys}
             if not (changes or original is originals[0]):
                 continue
             self._solver.steps = 0
