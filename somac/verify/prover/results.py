@@ -24,9 +24,6 @@ class ConcurrentSearch(Protocol):
     def states(self) -> Sequence[SeenState]:
         """Wait for its first rounds, and return some of the states that they have reached."""
 
-    def continue_for_unproved(self) -> None:
-        """Start further rounds, because only a costly search for lemmas can give more proofs."""
-
 
 class Approximation(NamedTuple):
     """A construct that the prover does not model exactly."""

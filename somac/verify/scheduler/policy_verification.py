@@ -363,7 +363,7 @@ def _for_policies(budget: SearchBudget, has_failed: bool) -> SearchBudget:
     """Return the budget of the search. Even a short one takes longer where a proof has failed."""
     if not budget.is_short:
         return replace(budget, seconds=min(budget.seconds, DEEP_SECONDS))
-    return replace(budget, seconds=budget.seconds * SHORT * (2 if has_failed else 1))
+    return replace(budget, seconds=budget.seconds * SHORT * (3 if has_failed else 1))
 
 
 def _groups(program: Program) -> list[list[AbsenceCheck]]:

@@ -177,9 +177,6 @@ class RuleVerification(ExitStack):
     def states(self) -> Sequence[SeenState]:
         return self._search.submit(RuleSearch.states)()
 
-    def continue_for_unproved(self) -> None:
-        """The first rounds have already searched for these."""
-
     def proofs(self) -> dict[str, Proof]:
         """Prove the open properties, without waiting for the end of their search."""
         if self._prover is None:
@@ -197,7 +194,6 @@ class RuleVerification(ExitStack):
             return lambda: (earlier, shown)
         if trusts_proofs and (result := _without_search(self._program, proofs)):
             return lambda: (result, proofs)
-        self.continue_for_unproved()
         known = prior_results(proofs)
         if self._budget.is_deep:  # It trusts no proof.
             distrusted = *known.proved, *known.proved_alone

@@ -71,6 +71,8 @@ OVERWRITES = 0.4
 """The probability of keeping a step that adds no row."""
 VARIANTS = 6
 """How many variations of each call of a suspect are tried."""
+ON_NEW_PATH = 16
+"""How many are tried where the guard search has found a new path."""
 PROBES = 4
 """How many calls of a suspect are tried on a new row of a slot that it exposes."""
 SECRETS = 0.6
@@ -196,7 +198,7 @@ class _Search:
             reader for reader in self._readers() if gaps.may_leak or reader.info.name in checking
         )
         self._entries = [*actions.entry_points, *readers]
-        self._paths = AccessPaths(node, self._model, Random(0))
+        self._paths = AccessPaths(node, self._model, checks, Random(0))
         slicer = Slicer(program)
         self._focuses = _in_turns(list(self._suspects(slicer, checks)), checks)
         self._traces: list[list[AccessStep]] = []
@@ -333,6 +335,9 @@ class _Search:
             self._detect_faults(
                 [*earlier, self._model.step(last.before, last.call._replace(caller=caller))]
             )
+        for *before, call in (trace, *self._by_other_accounts(trace)):
+            for step in self._with_stored_values(Focus([entry], [entry]), [call], ON_NEW_PATH):
+                self._detect_faults([*before, step])
         access = entry.info.access
         if self._gaps.grants and not (
             entry.info.private or (access and (access.roles or access.signed))
@@ -340,6 +345,23 @@ class _Search:
             for other in self._paths.by_newcomer(trace):
                 self._detect_faults(other)
         meter.work += OVERHEAD * (meter.work - work)
+
+    def _by_other_accounts(self, trace: list[AccessStep]) -> Iterator[list[AccessStep]]:
+        """Yield a trace with a newer account in place of its last caller, who may be an admin.
+
+        The step that opens that account comes first.
+        """
+        user = trace[-1].call.caller.user
+        anonymous = (step for step in trace if step.call.entry and not step.call.caller.user)
+        signup = next(filter(self._paths.accounts, anonymous), None)
+        if user is None or signup is None:
+            return
+        steps = [self._model.step(self._start, signup.call)]
+        for account in self._paths.accounts(steps[0])[:1]:
+            for call in (step.call for step in trace if step is not signup):
+                caller = self._model.user(account) if call.caller.user == user else call.caller
+                steps.append(self._model.step(steps[-1].after, call._replace(caller=caller)))
+            yield steps
 
     def _walk(self, focus: Focus) -> None:
         """Take one random walk, and check each call that it tries for faults."""
@@ -366,8 +388,11 @@ class _Search:
                 trace.append(self._with_secret(step, len(trace)) if plants_secret else step)
                 if is_first and grows:
                     self._traces.append(trace.copy())
+                    self._paths.follow([step.call.event.by(step.call.caller) for step in trace])
 
-    def _with_stored_values(self, focus: Focus, steps: list[AccessStep]) -> Iterator[AccessStep]:
+    def _with_stored_values(
+        self, focus: Focus, steps: list[AccessStep], count: int = VARIANTS
+    ) -> Iterator[AccessStep]:
         """Repeat a call of a suspect that has got furthest, with one argument from a stored row."""
         suspect_steps = [step for step in steps if step.call.entry in focus.suspects]
         if not suspect_steps:
@@ -379,7 +404,7 @@ class _Search:
         calls = [
             call for new in stored for call, _ in _varied(step.call, partial(_if_same_type, new))
         ]
-        for call in self._rng.sample(calls, min(len(calls), VARIANTS)):
+        for call in self._rng.sample(calls, min(len(calls), count)):
             yield self._model.step(step.before, call)
 
     def _candidate_steps(self, focus: Focus, trace: list[AccessStep]) -> Iterator[AccessStep]:

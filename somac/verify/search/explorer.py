@@ -96,8 +96,7 @@ class ProgramExplorer:
         self._source_words = words_of(program) if interchangeable(program, self.hints.ids) else None
         """The words of the source, or None if symmetry reduction would be unsound."""
         self._skipped_handlers: list[str] = []
-        self._writers: list[tuple[str, str]] = []
-        """The handlers that clients can call, and that write a slot or a state."""
+        self._public: set[tuple[str, str]] = set()
         self._guided: dict[str, GuidedSearch] = {}
         self._prior = PriorResults()
         self._output = sys.stdout, sys.stderr
@@ -169,14 +168,7 @@ class ProgramExplorer:
         findings = tuple(reporter.all(results, self.props.all))
         if results.one_node.is_frontier_empty:
             findings += tuple(reporter.stuck(*entity) for entity in self.stuck())
-        idle = (name for name in self._writers if name not in self.world.committed)
-        return ExplorationResult(
-            findings,
-            tuple(self.notes()),
-            self.world.meter.timed_out,
-            tuple(map(".".join, self._writers)),
-            tuple(map(".".join, idle)),
-        )
+        return ExplorationResult(findings, tuple(self.notes()), self.world.meter.timed_out)
 
     def search(self, budget: SearchBudget, prior: PriorResults | None = None) -> CombinedResults:
         """Run the search rounds and combine their results.
@@ -191,11 +183,11 @@ class ProgramExplorer:
             budget = replace(budget, seconds=budget.seconds * (SHORT + LARGE * self._growth(props)))
         normal_budget = _normal(budget)
         done = list(self._early)
-        if (search := self._guided.get(ONE_NODE)) is not None:
+        undecided = _applicable(_undecided(props, done), ONE_NODE, prior)
+        if undecided and (search := self._guided.get(ONE_NODE)) is not None:
             search.learn_of_proofs(self._unproved, dict(prior.leads))
             # A round without time announces the violations that have waited for the prover.
             round_, no_time = SearchRound(GUIDED, 0), replace(budget, seconds=0)
-            undecided = _applicable(_undecided(props, done), ONE_NODE, prior)
             done.append((round_, self._run_round(round_, no_time, undecided)))
         done += self._rounds(
             normal_budget if budget.is_deep else budget, _undecided(props, done), prior
@@ -217,9 +209,16 @@ class ProgramExplorer:
                 for prop in props
                 if (functions := self._slices[prop.name].python)
             },
+            writers={prop.name: self._writers_of(prop) for prop in props},
             lost_updates=self._lost_updates(normal_budget),
             timed_out=self.world.meter.timed_out,
         )
+
+    def _writers_of(self, prop: StateProperty) -> dict[str, bool]:
+        """Return whether each handler has committed by which clients can influence a property."""
+        committed = {*world.committed for world, _ in self._worlds.values()}
+        names = sorted(self._slices[prop.name].handlers & self._public)
+        return {".".join(name): name in committed for name in names}
 
     def _searchable(self, prior: PriorResults) -> list[StateProperty]:
         """Return the properties that are well-formed and not proved."""
@@ -384,9 +383,7 @@ class ProgramExplorer:
         values = ValueGenerator(self.hints, edges, count)
         actions = FaultInjector(self.world, self.program, values, faulty=False)
         self._skipped_handlers = actions.skipped_handlers
-        footprints = self._slicer.footprints
-        names = (entry.name for entry in actions.entry_points)
-        self._writers = [name for name in names if name in footprints and footprints[name].writes]
+        self._public = {entry.name for entry in actions.entry_points}
         wanted = self.props.all if props is None else props
         words = self._source_words if use_symmetry else None
         with self._isolated(self.world, wanted):

@@ -76,8 +76,6 @@ def with_findings(
     judge = _Judge(program, manifest, proofs, selection.excused)
     if searched.timed_out and TIMED_OUT not in report.advice:
         report = replace(report, advice=(*report.advice, TIMED_OUT))
-    if is_complete and any(finding.extent for finding in searched.findings):
-        report = replace(report, writers=searched.writers, idle_writers=searched.idle_writers)
     selected = (item for item in searched.findings if _is_selected(item, selection))
     findings = [judge.decide(item) for item in selected if is_complete or item.stuck]
     findings = [replace(x, is_requested=x.prop in selection.requested) for x in findings]

@@ -111,7 +111,7 @@ class SeenStates:
     def violated(self):
         return ()
 
-    rejecting = continue_for_unproved = violated
+    rejecting = violated
 
     def states(self):
         explorer = ProgramExplorer(self._program, Manifest())

@@ -94,5 +94,39 @@ def test_a_list_has_all_the_keys_of_a_group_of_rows(item, song):
     assert len(rank.args[0]) == 5
 
 
+TALKS = """
+cell type Stage { variants { Proposed, Accepted } }
+cell type Talk { stage: Stage = Proposed, votes: Int = 0 }
+cell type Session { room: Int, starts: DateTime, ends: DateTime }
+cell Talks {
+    memory {
+        talks: Map<Int, Talk> [persistent]
+        rooms: Map<Int, Bool> [persistent]
+        sessions: Map<Int, Session> [persistent]
+    }
+    rule "r" [scan] for (i, a) in sessions, (j, b) in sessions where i != j && a.room == b.room {
+        a.ends <= b.starts || b.ends <= a.starts
+    }
+    on _talk(id: Int) -> Talk { talks[id] ?? fail(404, "no talk") }
+    on propose() [POST "/talks"] { talks.set(next_id(), {}) }
+    on add_room() [POST "/rooms"] { rooms.set(next_id(), true) }
+    on vote(id: Int) [POST "/votes"] { talks.set(id, { ..._talk(id), votes: _talk(id).votes + 1 }) }
+    on accept(id: Int) [POST "/decisions"] {
+        require _talk(id).votes >= 2 else 409 "too few votes"
+        talks.set(id, { ..._talk(id), stage: Accepted })
+    }
+    on schedule(id: Int, room: Int, starts: DateTime) [POST "/sessions"] {
+        require _talk(id).stage == Accepted && rooms.has(room) else 409 "not yet"
+        let others = sessions.values |> filter(s => s.room == room)
+        require !(others |> any(s => s.starts <= starts && starts < s.ends)) else 409 "taken"
+        sessions.set(id, { room, starts, ends: starts + 5min })
+    }
+}"""
+
+
+def test_two_rows_each_pass_a_chain_of_guards_and_then_overlap():
+    assert [call.handler for call in calls(TALKS)].count("accept") == 2
+
+
 def test_no_client_knows_a_uuid_before_it_is_generated():
     assert not calls(TOKEN, 0.3)

@@ -129,7 +129,8 @@ def test_a_checked_rule_states_its_bounds_and_why_it_has_no_proof(small_search, 
     pretend(monkeypatch, obstacle=obstacle)
     remarks = rule_in_json(small_search, till())
     assert re.fullmatch(
-        r"no violation in samples of .* steps, with ids .*sampled values", remarks["message"]
+        r"no violation in samples of .* steps, with ids .*sampled values; committed .*",
+        remarks["message"],
     )
     assert remarks["hint"] == "no proof, because of `give`"  # No node has confirmed that state.
     assert small_search(till(), "verify", settings="require_proof = true")[0] == 1
@@ -163,7 +164,9 @@ def test_duplicate_findings_share_a_number():
 
 def test_a_checked_rule_takes_one_line_unless_it_is_requested(small_search):
     page = small_search(till(HIDDEN), "verify")[1]
-    assert re.search(r"^  ~ no debt, searched \d+ steps deep \(checked\)\n  →", page, re.M)
+    assert re.search(
+        r"^  ~ no debt, searched \w+ steps deep, committed .* \(checked\)\n  →", page, re.M
+    )
     assert "hint:" not in page
     assert "hint: no proof, because" in small_search(till(HIDDEN), "verify", "--rule", "debt")[1]
 

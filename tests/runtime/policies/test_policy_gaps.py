@@ -49,8 +49,8 @@ GRANTS, SHOWS = "grant themselves the right to read", "data from a hidden row of
 FAULTS = {
     "webhook": (HOOK % ("", SETTLE), "fail", "changes that are now lost"),
     "join": (IT % ("", JOIN), "fail", GRANTS),
-    "bypass": (IT % ("", "peek(id).title"), "warning", f"{SHOWS} `[bypass_policies]` on `peek`"),
-    "copy": (IT % ("", "board.set(name, by_id(id).title)") + BOARD, "warning", f"{SHOWS} `board`"),
+    "bypass": (IT % ("", "peek(id).title"), "fail", f"{SHOWS} `[bypass_policies]` on `peek`"),
+    "copy": (IT % ("", "board.set(name, by_id(id).title)") + BOARD, "fail", f"{SHOWS} `board`"),
     "webhook's job": (
         HOOK % ("", "later end(id)") + f"on end(id: Int) {{ {SETTLE} }}",
         "fail",
@@ -68,21 +68,21 @@ FAULTS = {
         "warning",
         GRANTS,
     ),
-    "sum": (IT % (BYPASS, 'docs.values |> sum_by("cents")'), "warning", SHOWS),
-    "error": (IT % ("", 'fail(409, "it is {peek(id).title}")'), "warning", SHOWS),
+    "sum": (IT % (BYPASS, 'docs.values |> sum_by("cents")'), "fail", SHOWS),
+    "error": (IT % ("", 'fail(409, "it is {peek(id).title}")'), "fail", SHOWS),
     "timer": (
         "every 1h { for d in docs.values { board.set(d.team, d.title) } }" + BOARD,
-        "warning",
+        "fail",
         SHOWS,
     ),
     "key": (
         IT % ("", 'board.set(by_id(id).title, "")') + BOARD.replace("values", "keys"),
-        "warning",
+        "fail",
         SHOWS,
     ),
     "two writes": (
         'on it(doc: Doc) [POST "/it", user] { add(doc) board.set("last", doc.title) }' + BOARD,
-        "warning",
+        "fail",
         SHOWS,
     ),
 }

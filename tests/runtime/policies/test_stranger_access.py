@@ -8,6 +8,7 @@ from somac.verify.model_checker.results.json_report import summary
 from somac.verify.model_checker.results.report import VerifyReport
 from somac.verify.scheduler.policy_verification import _with_own_nodes
 from somac.verify.search import SearchBudget
+from somac.verify.search.counterexamples.replay_node import ReplayNode
 from tests.runtime.policies.policy_findings import loaded
 from tests.support.policy_verdicts import policy_verdicts
 
@@ -79,15 +80,27 @@ FAULTS = {
 
 
 @pytest.mark.parametrize(("handler", "test", "operation"), FAULTS.values(), ids=FAULTS)
-def test_an_access_behind_the_sign_up_fails_strictly(program_with, handler, test, operation):
+def test_a_leak_behind_the_sign_up_fails_and_a_foreign_write_fails_strictly(
+    program_with, handler, test, operation
+):
     verdicts = verdicts_of(program_with(handler, test))
     [access] = verdicts.shown
     assert (access.route.name, access.slot.name, access.operation) == ("it", "notes", operation)
     assert access.calls[0].startswith('# start with the data of the test "t"')
     assert "--user secret" not in str(access.calls)
     finding, proof = verdicts.results[0]
-    assert (finding.verdict, finding.fails_strict, proof.proved) == ("enforced", True, True)
+    expected = ("violated", "fail") if operation == "read" else ("enforced", "warning")
+    assert (finding.verdict, finding.status) == expected
+    assert finding.fails_strict
+    assert proof.proved
     assert "soma access --write" in dict(finding.remarks)["fix"]
+
+
+def test_a_leak_that_a_node_does_not_show_is_only_a_warning(program_with, monkeypatch):
+    monkeypatch.setattr(ReplayNode, "response", property(lambda _: None, lambda *_: None), False)
+    finding, _ = verdicts_of(program_with(route(TITLE))).results[0]
+    assert (finding.verdict, finding.status) == ("enforced", "warning")
+    assert "the response does not have that data" in finding.sentence
 
 
 RESET = 'accounts.set(name, { ...(accounts[name] ?? fail(404, "no")), reset: sha256(uuid()) })'

@@ -72,6 +72,8 @@ class Finding(Frozen):
     is_requested: bool = False  # whether `--rule` names it, so that the summary explains it
     proved: str = ""
     bypassed_by: tuple[str, ...] = ()
+    writers: tuple[str, ...] = ()  # the public handlers that can influence a searched rule
+    idle_writers: tuple[str, ...] = ()  # those of them that the search has never got to commit
 
     @property
     def fails_strict(self) -> bool:

@@ -12,7 +12,7 @@ from typing import Any
 from ....frontend.diagnostics import Diagnostic, Severity
 from ....frontend.source import Span
 from ..machines.trace_steps import TraceStep
-from .findings import PROVED, Finding
+from .findings import CHECKED, PROVED, UNCHECKED, Finding
 from .report import (
     CheckResult,
     PropertyVerdict,
@@ -163,8 +163,16 @@ def _finding(found: Finding) -> Data:
         **_nonempty(calls=list(found.calls), steps=list(found.steps)),
         **dict(found.remarks),
         **_policy_fields(found),
+        **_search_fields(found),
         **_location(found.location),
     }
+
+
+def _search_fields(finding: Finding) -> Data:
+    if not (finding.writers and finding.verdict in (CHECKED, UNCHECKED)):
+        return {}
+    committed = len(finding.writers) - len(finding.idle_writers)
+    return {"committed_handlers": committed, "never_committed": list(finding.idle_writers)}
 
 
 def _policy_fields(finding: Finding) -> Data:

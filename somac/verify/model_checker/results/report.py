@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import field, replace
 from typing import Any, Literal
 
@@ -12,9 +13,11 @@ from ....frontend.source import Span
 from ....plan.verdicts import Verdict
 from ..machines.trace_steps import TraceStep
 from .findings import (
+    CHECKED,
     INCONCLUSIVE,
     PROVED,
     SHORT_SEARCHES,
+    UNCHECKED,
     VIOLATED,
     Finding,
     Status,
@@ -207,7 +210,7 @@ class VerifyReport(Frozen):
     @property
     def scope_notes(self) -> list[str]:
         """The notes on what this run has not done, or a later one would not notice."""
-        notes = []
+        notes = list(self._idle_writers_note())
         if self.unmarked:
             names = ", ".join(f'"{name}"' for name in self.unmarked)
             notes.append(f"add `[proved]`, so that `verify` fails if a proof is lost: {names}")
@@ -217,6 +220,16 @@ class VerifyReport(Frozen):
             counts = ", ".join(_counted(kind, count) for kind, count in self.left_out)
             notes.append(f"left out by the selection: {counts}")
         return notes
+
+    def _idle_writers_note(self) -> Iterator[str]:
+        """Yield the note on the handlers that may break an open rule, but have never committed."""
+        searched = [finding for finding in self.findings if finding.verdict in (CHECKED, UNCHECKED)]
+        writers = {*finding.writers for finding in searched}
+        if idle := sorted({*finding.idle_writers for finding in searched}):
+            yield (
+                f"the search committed {len(writers) - len(idle)} of {len(writers)} writing"
+                f" handlers; write a test that reaches {', '.join(idle)}"
+            )
 
     @property
     def is_empty(self) -> bool:

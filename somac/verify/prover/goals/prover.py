@@ -241,8 +241,6 @@ class Prover:
         if self._effort == Effort.FULL and self._explains:  # A policy needs no counter.
             yield from self._with_stored_counters(search)
         if self._effort >= Effort.FEW_LEMMAS and self._pursued():
-            if search:
-                search.continue_for_unproved()
             yield from self._round(self._search, self._pursued())
             yield from self._with_each_other()
 

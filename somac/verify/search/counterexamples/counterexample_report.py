@@ -97,7 +97,15 @@ class FindingFormatter:
         if functions := results.unmodeled.get(name):
             bounds += f"; the results of {_python(functions)} were stubbed"
         extent = _extent(results.bounds)
-        return TracedFinding("pass", f"no violation {bounds}", name, location, extent=extent)
+        writers = results.writers.get(name, {})
+        idle = tuple(handler for handler, has_committed in writers.items() if not has_committed)
+        if writers:
+            noun = "writing handlers" if len(writers) > 1 else "writing handler"
+            committed = f"committed {len(writers) - len(idle)} of {len(writers)} {noun}"
+            bounds += f"; {committed}"
+            extent += f", {committed}"
+        finding = TracedFinding("pass", f"no violation {bounds}", name, location, extent=extent)
+        return replace(finding, writers=tuple(writers), idle_writers=idle)
 
     def _lost_update_finding(self, update: LostUpdate) -> TracedFinding:
         """Report an overwritten update. It breaks no rule, so `--strict` accepts it."""

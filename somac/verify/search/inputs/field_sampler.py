@@ -49,6 +49,8 @@ PRIVILEGED = 0.3
 """The probability that the caller has one of the `roles`."""
 OF_TEST = 0.8
 """The probability that the caller is a user of the tests, if the data names one."""
+ACCOUNTS_MAX = 4
+"""The number of stored keys that are tried in place of a user who cannot sign in."""
 STORED_LIST = 0.3
 """The probability that a List has the values of a stored column."""
 GROUPED = 0.6
@@ -131,7 +133,14 @@ class FieldSampler:
         known = [user for user in self._world.test_users if any(user in names for names in stored)]
         if known and self._rng.random() < OF_TEST:
             return self._rng.choice(known)
-        return str(self._value((entry, parameter, "user_id"), _CALLER) or self._ids[0])
+        user = str(self._value((entry, parameter, "user_id"), _CALLER) or self._ids[0])
+        if not (entry.needs_user and self._world.logins.has_session_roles):
+            return user
+        # The `[session_roles]` handler may admit only those who have an account.
+        keys = self._world.keys(self._state or frozenset())
+        self._world.load_state(self._state or frozenset())
+        candidates = (user, *self._rng.sample(keys, min(len(keys), ACCOUNTS_MAX)))
+        return next(filter(self._world.sessions.admits, candidates), user)
 
     def forget(self) -> None:
         """Discard the latest arguments, so that `learn` does not credit them with a success."""

@@ -11,6 +11,8 @@ a step for each write would let them build states that no test has had.
 A trace also has the calls that the program has rejected, which are often close to a limit.
 """
 
+from __future__ import annotations
+
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress

@@ -15,12 +15,14 @@ from somart.core.txn.outcomes.caught_failures import unless_failed
 from somart.core.txn.transaction import CURRENT, drive
 from somart.core.validation.request_type import request_value
 
+from ....frontend import nodes as n
 from ....frontend.program import Program
 from ....resolve.code.bodies import Body
 from ....resolve.code.name_resolution import FoundSlot
 from .actions import VIA, EntryPoint
 from .callers import may_call
 from .program_state import Action, ActionResult, ModelWorld, State, is_bookkeeping
+from .slicing import slot_of_table
 from .timer_actions import TimeActions
 from .trace_step import HTTP, TraceEvent
 
@@ -91,6 +93,8 @@ class AccessModel:
         """The cached results of `denied`, each with the work that it has cost."""
         assert world.app.policies is not None
         world.app.policies.observer = self._denials.append
+        # A policy must hold against whoever signs up, which the search may be unable to do.
+        world.sessions.has_newcomers = True
 
     def user(self, name: str) -> Identity:
         """Return a user without roles, who has the claims that policies expect."""
@@ -114,25 +118,20 @@ class AccessModel:
         if call.event.is_test_data:
             after = self.world.test_states[call.event.description]
             return AccessStep(call, state, after, None, None, frozenset(), ())
-        if call.entry and call.caller.user is not None:
-            call = call._replace(caller=self._existing(state, call.entry, call.caller))
-            if not may_call(call.entry.info, call.caller):
+        if (entry := call.entry) and call.caller.user is not None:
+            call = call._replace(caller=self._existing(state, entry, call.caller))
+            if not may_call(entry.info, call.caller):
                 error = rejected(403, "the caller lacks a role")
                 return AccessStep(call, state, state, error, None, frozenset(), ())
         return self._run(state, call, as_system=False)
 
     def _existing(self, state: State, entry: EntryPoint, wanted: Identity) -> Identity:
-        """Return the caller that can exist and is most like `wanted`.
-
-        A user whom no row names stands for a new account, which the search may be unable to open.
-        """
+        """Return the caller that can exist and is most like `wanted`."""
         world = self.world
         caller = world.logins.closest(entry.info, wanted)
         if world.logins.has_session_roles:
             world.load_state(state)
-            current = world.sessions.caller(caller)
-            is_new = current.user is None and caller.user not in world.keys(state)
-            caller = caller._replace(roles=()) if is_new else current
+            caller = world.sessions.caller(caller)
         is_same = caller.user == wanted.user and {*caller.roles} == {*wanted.roles}
         return wanted if is_same else caller
 
@@ -203,6 +202,10 @@ class AccessModel:
         """Return the tables that hold the rows of a slot."""
         stored = self._slot(slot)
         return {stored.table, stored.log}
+
+    def tables_of(self, slot: n.Slot) -> set[object]:
+        """Return the tables of all slots with the name of one."""
+        return {table for table in self.world.tables if slot_of_table(table.name) == slot.name}
 
     def _slot(self, slot: FoundSlot) -> Any:
         """Return the running program's object for a declared slot."""

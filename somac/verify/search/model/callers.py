@@ -84,9 +84,7 @@ def logins_of(program: Program, manifest: Manifest) -> Logins:
     if manifest.auth.keys or manifest.oidc or manifest.login:
         return Logins()
     effects = effects_of(program)
-    served = [body for body in effects.graph.bodies if body.cell.kind != "test"]
-    calls = [use for use in effects.in_bodies(served) if use.name in _LOGINS and use.slot is None]
-    sessions = [(use.body, _login_by(use)) for use in calls if use.args]
+    sessions = [(use.body, _login_by(use)) for use in _login_calls(program)]
     identifying = (handler_body(*handler) for handler in identity_handlers(program, AUTHENTICATE))
     tokens = [(body, _login_through(program, body)) for body in identifying]
     has_session_roles = bool(identity_handlers(program, SESSION_ROLES))
@@ -102,6 +100,19 @@ def logins_of(program: Program, manifest: Manifest) -> Logins:
     slots = (use.slot for use in effects.in_bodies(code, Effect.READ_SLOT) if use.slot)
     ways = list(dict.fromkeys(login for _, login in (*sessions, *tokens))) or [Login()]
     return Logins(ways, has_session_roles, bool(tokens), frozenset(slot.name for _, slot in slots))
+
+
+def identifying_bodies(program: Program) -> list[Body]:
+    """Return the code that decides which callers exist."""
+    handlers = identity_handlers(program, AUTHENTICATE, SESSION_ROLES)
+    return [*(handler_body(*x) for x in handlers), *(use.body for use in _login_calls(program))]
+
+
+def _login_calls(program: Program) -> list[Operation]:
+    effects = effects_of(program)
+    served = (body for body in effects.graph.bodies if body.cell.kind != "test")
+    uses = effects.in_bodies(served)
+    return [use for use in uses if use.name in _LOGINS and use.args and use.slot is None]
 
 
 def _login_by(call: Operation) -> Login:

@@ -1,5 +1,7 @@
 """Compiles a program once for all its searches and for the replays of their counterexamples."""
 
+from __future__ import annotations
+
 from dataclasses import replace
 from types import ModuleType
 from typing import NamedTuple

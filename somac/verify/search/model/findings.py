@@ -16,13 +16,9 @@ class TracedFinding(Finding):
 class ExplorationResult(Frozen):
     """The result of an exploration.
 
-    `notes` say what was skipped. `timed_out` is as in `WorkMeter`. `writers` are the handlers that
-    clients can call to write, and `idle_writers` those of them that no call of the search has got
-    to commit.
+    `notes` say what was skipped. `timed_out` is as in `WorkMeter`.
     """
 
     findings: tuple[TracedFinding, ...] = ()
     notes: tuple[str, ...] = ()
     timed_out: bool = False
-    writers: tuple[str, ...] = ()
-    idle_writers: tuple[str, ...] = ()

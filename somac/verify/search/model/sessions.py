@@ -1,7 +1,5 @@
 """Asks a program's `[session_roles]` handler who a caller is, as a node does at each request."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from functools import cached_property
 from typing import Any
@@ -24,6 +22,8 @@ class Sessions:
 
     def __init__(self, world: ModelWorld) -> None:
         self._world = world
+        self.has_newcomers = False
+        """Whether a user whom no row names stands for a new account without roles."""
         self._results: dict[Hashable, tuple[Roles | None, dict[int, Any]]] = {}
         """The roles in a state, with the conditions that have decided them."""
 
@@ -41,10 +41,16 @@ class Sessions:
         # The guard solver learns from these which row would give a role.
         world.guard_log.guards = guards.copy()
         if roles is None:
-            return login._replace(roles=()) if world.logins.has_tokens else Identity()
+            is_newcomer = self.has_newcomers and login.user not in world.keys(world.state)
+            exists = is_newcomer or world.logins.has_tokens
+            return login._replace(roles=()) if exists else Identity()
         is_operator = OPERATOR_ROLE in login.roles and OPERATOR_ROLE not in roles
         roles = (*roles, OPERATOR_ROLE) if is_operator else roles
         return login if {*roles} == {*login.roles} else login._replace(roles=roles)
+
+    def admits(self, user: str) -> bool:
+        """Return whether a user without roles is signed in, in the loaded state."""
+        return self.caller(Identity(user, [], self._world.claims_of(user))).user is not None
 
     def _roles(self, login: Identity) -> Roles | None:
         """Run the handler. Return None if it rejects the caller, or fails."""

@@ -10,14 +10,17 @@ from somart.core.base.lazy_dataclass import Frozen
 
 from ....frontend import nodes as n
 from ....frontend.catalogue.builtins import Effect
+from ....frontend.declarations.identity_handlers import SESSION_ROLES, identity_handlers
 from ....frontend.declarations.row_rules import change_of
 from ....frontend.program import Program, sections, slots_of
 from ....resolve.access.policies import policies_at
 from ....resolve.access.rights import is_exempt
-from ....resolve.code.bodies import Body
+from ....resolve.annotations.routes import is_published
+from ....resolve.code.bodies import Body, handler_body
 from ....resolve.code.callgraph import call_graph
 from ....resolve.code.effects import Operation, effects_of
 from ....resolve.code.jobs import job_targets
+from .callers import identifying_bodies
 from .python_results import python_results
 
 STATES = "#states"
@@ -87,6 +90,7 @@ class Slicer:
         self._python = {
             id(body.root): python_results(self._graph.program, body) for body in self._graph.bodies
         }
+        self._session_roles = [handler_body(*x) for x in identity_handlers(program, SESSION_ROLES)]
         bodies = [body for body in self._graph.bodies if body.cell.kind == "cell"]
         self._rules = [body for body in bodies if body.kind == "rule"]
         self._starts = [(body, self._footprint(body)) for body in bodies if body.is_entry]
@@ -124,6 +128,7 @@ class Slicer:
         """Return the handlers of a slice, and those that decide whether their writes commit.
 
         A commit checks the enforced rules and foreign keys, and a deletion cascades along those.
+        The logins decide which callers exist.
         """
         rules = (*sections(cell, n.DataRule) for cell in self._graph.program.all_cells)
         checks = [self.of_rule(other).reads for other in rules if other.enforced]
@@ -133,7 +138,9 @@ class Slicer:
             used = slots.union(*(footprint.reads | footprint.writes for _, footprint in writers))
             wider = slots.union(*(reads for reads in checks if not reads.isdisjoint(used)))
             if wider == slots:
-                return {(body.cell.name, body.name) for body, _ in writers}
+                logins = self._graph.reaching(identifying_bodies(self._graph.program))
+                bodies = (*(body for body, _ in writers), *logins)
+                return {(body.cell.name, body.name) for body in bodies}
             slots = wider
 
     def leading_to(self, body: Body, *slots: str) -> set[tuple[str, str]]:
@@ -166,7 +173,7 @@ class Slicer:
             slots = wider
 
     def _footprint(self, start: Body) -> Footprint:
-        """Return the footprint of a body with its callees, its jobs and the policies that apply."""
+        """Return the footprint of a body with its callees, its jobs and what checks its caller."""
         graph = self._graph
         bodies = graph.reachable(
             [start], lambda body: graph.callees(body) + self._jobs[id(body.root)]
@@ -176,6 +183,8 @@ class Slicer:
         if not is_exempt(start):
             for operation in operations:
                 policy_bodies += [policy.body for policy in policies_at(graph.program, operation)]
+        if start.handler and is_published(start.handler):
+            policy_bodies += self._session_roles
         operations += self._effects.in_bodies(graph.reachable(policy_bodies))
         python = frozenset(*self._python[id(body.root)] for body in bodies)
         return Footprint(slots_read(operations), _slots(operations, Effect.WRITE_DATA), python)

@@ -6,6 +6,7 @@ from random import Random
 
 from somart.core.context.call_context import SYSTEM, Identity
 
+from ....resolve.access.absence_checks import AbsenceCheck
 from ..inputs.call_edits import inputs_of, with_inputs
 from ..inputs.field_sampler import FieldSampler
 from ..model import trace_runner
@@ -15,6 +16,7 @@ from ..model.caller_knowledge import is_generated
 from ..model.input_values import IDS
 from ..model.trace_step import TraceEvent
 from .guard_search import GuardSearch
+from .hidden_rows import HiddenRowSearch
 from .visits import Visit
 
 SIGNUPS = 6
@@ -24,12 +26,22 @@ SIGNUPS = 6
 class AccessPaths:
     """Runs a `GuardSearch`, and repeats what it finds on the model that detects faults."""
 
-    def __init__(self, node: trace_runner.NodeModel, model: AccessModel, rng: Random) -> None:
+    def __init__(
+        self,
+        node: trace_runner.NodeModel,
+        model: AccessModel,
+        checks: Sequence[AbsenceCheck],
+        rng: Random,
+    ) -> None:
         self._node = node
         self._world = node.world
         self._model = model
         self._sampler = FieldSampler(node.actions, rng, node.world.tested_roles)
-        self.search = GuardSearch(node, self._sampler, rng, self._record)
+        self.search = GuardSearch(node, self._sampler, rng, self._record, grows=False)
+        names = {(check.entry.cell.name, check.entry.name) for check in checks}
+        checking = [entry for entry in node.actions.entry_points if entry.name in names]
+        tables = {*model.tables_of(check.read.slot) for check in checks}
+        self._hidden_rows = HiddenRowSearch(self.search, checking, tables)
         self._new: list[Visit] = []
         self._known_steps: dict[Hashable, AccessStep] = {}
         """The calls of earlier traces, by their state. Most traces begin alike."""
@@ -38,16 +50,19 @@ class AccessPaths:
 
     def advance(self) -> Iterator[list[AccessStep]]:
         """Work on one call, and yield a trace to each path that commits for the first time."""
-        self.search.advance(self._node.actions.entry_points)
+        if not self._hidden_rows.advance():
+            self.search.advance(self._node.actions.entry_points)
+        self._new += self._hidden_rows.commits
+        self._hidden_rows.commits.clear()
         while self._new:
             trace = self._steps(self._new.pop().trace())
             entry = trace[-1].call.entry
-            if entry and not (entry.info.private or entry.needs_user) and self._accounts(trace[-1]):
+            if entry and not (entry.info.private or entry.needs_user) and self.accounts(trace[-1]):
                 self._signups[entry] = None
             yield trace
 
     def follow(self, events: Sequence[TraceEvent]) -> list[AccessStep]:
-        """Return the steps of a test's trace, from whose calls the guard search then continues."""
+        """Return the steps of a trace, from whose calls the guard search then continues."""
         visit = Visit(self._node.start)
         for event in events:
             if step := self._node.repeat(visit.state, event):
@@ -79,7 +94,7 @@ class AccessPaths:
         """Yield `trace` with its last call made by a new account, which also names itself in it."""
         *earlier, last = trace
         for signup in filter(None, (self._sign_up(entry, last) for entry in self._signups)):
-            user = self._accounts(signup)[0]
+            user = self.accounts(signup)[0]
             call = last.call._replace(caller=self._model.user(user))
             sent = (value for value in inputs_of(signup.call.event).values() if type(value) is str)
             names = dict.fromkeys((user, *sent))
@@ -100,11 +115,11 @@ class AccessPaths:
             args = self._sampler.arguments(entry, before.before, IDS[:2])
             call = self._call(entry.make_action(self._world, args).event)
             step = self._model.step(before.before, call._replace(caller=Identity()))
-            if self._accounts(step):
+            if self.accounts(step):
                 return step
         return None
 
-    def _accounts(self, step: AccessStep) -> list[str]:
+    def accounts(self, step: AccessStep) -> list[str]:
         """Return the generated keys that a step has added, which may be the ids of users."""
         known = self._world.keys(step.before)
         return [

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from somart.core.values import Variant
 
-from ..inputs.call_edits import CALLER, NUMBERS, inputs_of, with_inputs
+from ..inputs.call_edits import CALLER, NUMBERS, Position, inputs_of, with_inputs
 from ..model.guard_log import LOOKUP, Guard
 from ..model.program_state import ModelWorld, State, TableRow, key_parts
 from ..model.trace_step import TraceEvent
@@ -84,7 +84,7 @@ def _key(row: TableRow) -> list[str]:
 
 def _for_row(change: _Change, key: list[str]) -> TraceEvent:
     """Return the call of a change, with another key in the first inputs that have named its row."""
-    edits = {}
+    edits: dict[Position, object] = {}
     for old, new in zip(change.key, key, strict=False):
         for position, value in inputs_of(change.call).items():
             if str(value) == old and position not in (CALLER, *edits):

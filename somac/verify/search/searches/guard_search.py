@@ -55,17 +55,24 @@ class _Path:
 class GuardSearch:
     """The paths through the handlers of one node.
 
-    `record` must pass each visit to `note` before it runs anything else.
+    `record` must pass each visit to `note` before it runs anything else. A search that only wants
+    new paths, and no larger states, sets `grows` to False.
     """
 
     def __init__(
-        self, model: NodeModel, sampler: FieldSampler, rng: Random, record: Recorder
+        self,
+        model: NodeModel,
+        sampler: FieldSampler,
+        rng: Random,
+        record: Recorder,
+        grows: bool = True,
     ) -> None:
+        self._grows = grows
         self._model = model
         self._world = model.world
         self._rng = rng
-        self._solver = GuardSolver(model, sampler, rng, record)
-        self._growth = TraceGrowth(model.world, self._solver)
+        self.solver = GuardSolver(model, sampler, rng, record)
+        self._growth = TraceGrowth(model.world, self.solver)
         self._paths: dict[Hashable, _Path] = {}
         self._outcomes: set[Hashable] = set()
         """The outcomes of conditions in the calls that have committed."""
@@ -89,6 +96,11 @@ class GuardSearch:
         )
         return SHARES[min(rank, self._rank, len(SHARES) - 1)]
 
+    @property
+    def paths(self) -> dict[Hashable, tuple[EntryPoint, Attempt]]:
+        """The handler and the shortest call of each path so far, oldest first."""
+        return {key: (path.entry, path.attempt) for key, path in self._paths.items()}
+
     def note(self, visit: Visit) -> bool:
         """Remember the path of the step that has just led to `visit`. Return whether it is new."""
         call = visit.event
@@ -106,21 +118,21 @@ class GuardSearch:
         if path is None:
             is_new = not outcomes or not outcomes <= self._outcomes
             self._outcomes |= outcomes
-            attempt = Attempt(start, call, self._solver.guards(), visit)
+            attempt = Attempt(start, call, self.solver.guards(), visit)
             self._paths[key] = _Path(entry, attempt, 0 if is_new else 1)
             # Remember who writes what, so that the solver can create and change rows.
-            self._solver.fields.note(call, start.state, visit.state)
+            self.solver.fields.note(call, start.state, visit.state)
             for number in sorted(visit.state ^ start.state):
                 table = self._world.facts[number].table
-                self._solver.writers.setdefault(table, {}).setdefault(entry, call)
+                self.solver.writers.setdefault(table, {}).setdefault(entry, call)
         elif start.depth < path.attempt.start.depth:
-            path.attempt = Attempt(start, call, self._solver.guards(), visit)
+            path.attempt = Attempt(start, call, self.solver.guards(), visit)
         return path is None
 
     def advance(self, entries: Sequence[EntryPoint]) -> None:
         """Work on one call of one of `entries`, or choose the next path if the last one is done."""
         self._entries = entries
-        self._solver.steps = 0
+        self.solver.steps = 0
         self._world.meter.work += TURN_COST
         if next(self._tasks, _EXHAUSTED) is _EXHAUSTED:
             self._tasks = self._follow_up()
@@ -137,7 +149,7 @@ class GuardSearch:
             self._rank = self._rounds
             self._rounds += 1
             yield from (
-                self._solver.solve(self._root, self._solver.sample(entry, self._root))
+                self.solver.solve(self._root, self.solver.sample(entry, self._root))
                 for entry in self._entries
             )
             return
@@ -153,23 +165,25 @@ class GuardSearch:
             yield self._flip(path.attempt, site)
         repairs = GuardRepairs(self._world, self._rng, start.state, visit.trace())
         for trace in self._with_other_callers(visit):
-            attempt = self._solver.replay(start, trace)
+            attempt = self.solver.replay(start, trace)
             # `climb` would change the caller back.
-            yield None if attempt is None else self._solver.enable(attempt)
+            yield None if attempt is None else self.solver.enable(attempt)
         for trace in repairs.toggled():
-            attempt = self._solver.replay(start, trace)
-            yield None if attempt is None else self._solver.climb(attempt)
+            attempt = self.solver.replay(start, trace)
+            yield None if attempt is None else self.solver.climb(attempt)
         committed = {other.entry for other in self._paths.values()}
         entries = self._rng.sample(self._entries, len(self._entries))
         # The handlers that have never committed come first.
         for entry in sorted(entries, key=committed.__contains__):
-            yield self._solver.solve(
-                visit, self._solver.sample(entry, visit, visit.state - start.state)
+            yield self.solver.solve(
+                visit, self.solver.sample(entry, visit, visit.state - start.state)
             )
-            if entry not in committed and entry in self._solver.furthest:
-                yield self._solver.climb(self._solver.furthest[entry])
-        yield from self._growth.twins(visit)
-        yield from self._growth.after_repetitions(visit)
+            if entry not in committed and entry in self.solver.furthest:
+                yield self.solver.climb(self.solver.furthest[entry])
+        if self._grows:
+            yield from self._growth.with_longer_lists(visit)
+            yield from self._growth.twins(visit)
+            yield from self._growth.after_repetitions(visit)
 
     def _shorten(self, path: _Path) -> None:
         """Drop the steps that a path does not need. `note` adopts each shorter trace to it."""
@@ -180,7 +194,7 @@ class GuardSearch:
             call = path.attempt.call
             if index < start.depth:  # The trace may have become shorter meanwhile.
                 trace = start.trace()
-                self._solver.replay(start, (*trace[:index], *trace[index + 1 :], call))
+                self.solver.replay(start, (*trace[:index], *trace[index + 1 :], call))
 
     def _flip(self, attempt: Attempt, site: int) -> Visit | None:
         """Make a call commit with the other outcome of the comparison at `site`, or return None."""
@@ -189,10 +203,10 @@ class GuardSearch:
         repairs = GuardRepairs(self._world, self._rng, start.state, (*start.trace(), attempt.call))
         self._flips[site] += 1
         for trace in islice(repairs.of(guard), EDITS_MAX):
-            other = self._solver.replay(start, trace)
+            other = self.solver.replay(start, trace)
             if other and other.guards.get(site, guard).outcome != guard.outcome:
                 if other.reached or other.suspects[0] is not other.guards[site]:
-                    return self._solver.climb(other)
+                    return self.solver.climb(other)
                 self._flips[site] += FLIPS_MAX  # It is a guard, whose other outcome rejects.
                 break
         return None
@@ -201,7 +215,7 @@ class GuardSearch:
         """Yield a trace with all the calls of its last caller made by others, such as a role."""
         trace = visit.trace()
         last = trace[-1]
-        users = self._solver.other_users(visit, last) if trace[1:] else []
+        users = self.solver.other_users(visit, last) if trace[1:] else []
         for user in users[:OTHER_CALLERS]:
             yield tuple(
                 replace(event, user=user) if event.user == last.user else event for event in trace

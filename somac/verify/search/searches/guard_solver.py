@@ -156,6 +156,14 @@ class GuardSolver:
                 )
                 yield from (self.replay(start, trace) for trace in islice(repairs.of(guard), 2))
 
+    def with_own_row(self, attempt: Attempt, lookup: Guard) -> Iterator[Attempt | None]:
+        """Repeat a call after each known writer has been called with the key of its `lookup`."""
+        for helper in list(self.writers[table_of(lookup)].values()):
+            self.steps = 0
+            aimed = self._aimed(replace(helper, user=""), parts_of(lookup))
+            if visit := self.solve(attempt.start, replace(aimed, user=helper.user), NESTING - 1):
+                yield self._attempt(visit, attempt.call)
+
     def _with_field(self, attempt: Attempt, guard: Guard, nesting: int) -> Iterator[Attempt | None]:
         """Repeat a call after a handler has changed the stored field that `guard` compares."""
         if nesting and guard.kind == COMPARISON:

@@ -209,7 +209,11 @@ class GuidedSearch:
         # Without any property, the search goes on to look for failing calls.
         while (model.props or not names) and self._attempts < max_attempts:
             stale = self._attempts - self._last_progress > max(stale_limit, self._last_progress)
-            if stale or self._world.meter.seconds() > end or not budget.monitor.may_continue_walk():
+            if (
+                stale
+                or self._world.meter.seconds() >= end
+                or not budget.monitor.may_continue_walk()
+            ):
                 break
             if self._attempts >= self._epoch_end:
                 self._begin_epoch()
@@ -262,12 +266,14 @@ class GuidedSearch:
     def _first_tasks(self) -> Iterator[object]:
         """Follow the seeds, and call each handler in the initial state."""
         for entry in self._model.actions.entry_points:
-            yield self._sweep(self._root, entry)
+            self._sweep(self._root, entry)
+            yield entry
         meter = self._world.meter
         end = meter.seconds() + SEEDS_SECONDS * (1 if self._budget.is_short else LONGER)
         for trace in self._new_seeds:
             self._seeds.append(trace)
-            yield self._follow(trace)
+            self._follow(trace)
+            yield trace
             if meter.seconds() > end:
                 break
 

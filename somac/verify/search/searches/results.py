@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import field, replace
 
 from somart.core.base.lazy_dataclass import Frozen
 
@@ -50,7 +50,8 @@ class CombinedResults(Frozen):
 
     `one_node` and `two_nodes` are the widest exhaustive searches. `violations` maps a property's
     name to its most serious counterexample. `unmodeled` maps it to the Python functions that can
-    influence the property, and whose results the search had to invent.
+    influence the property, and whose results the search had to invent. `writers` maps it to the
+    writing handlers that can influence it, each with whether it has committed.
     """
 
     one_node: SearchResult
@@ -61,6 +62,7 @@ class CombinedResults(Frozen):
     unmodeled: Mapping[str, tuple[str, ...]]
     lost_updates: tuple[LostUpdate, ...]
     timed_out: bool = False
+    writers: Mapping[str, Mapping[str, bool]] = field(default_factory=dict)
 
 
 def combine_results(
