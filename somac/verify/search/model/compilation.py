@@ -52,7 +52,9 @@ def compiled_program(program: Program, manifest: Manifest) -> CompiledProgram:
         bounded = graph.reachable(filter(is_declared_bounded, graph.bodies))
         pipelines_of(runnable).listing &= {id(body.root) for body in bounded}
     guard_log = GuardLog()
-    modules = modules_of(generate(runnable, manifest, runtime="somart", purpose=Purpose.IN_MEMORY))
+    modules = modules_of(
+        generate(runnable, manifest, runtime="somart", purpose=Purpose.WITHOUT_DATABASE)
+    )
     # No search tries to pass the conditions of a test, or those that only draw a page.
     bodies = call_graph(program).bodies
     plain = {x.cell.name for x in bodies if x.cell.kind == "test" or only_draws(program, x)}
