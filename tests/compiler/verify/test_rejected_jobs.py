@@ -7,8 +7,11 @@ from somac.manifest import Manifest
 from somac.verify.model_checker.results.report import VerifyReport
 from somac.verify.scheduler.options import RunOptions
 from somac.verify.scheduler.order import with_verdicts
+from somac.verify.search import explorer
+from somac.verify.search.model.change_monitor import ChangeMonitor
 from somac.verify.search.model.program_state import ModelWorld
 from somac.verify.search.replay import broken_after
+from somart.core.rules.incremental import Violation
 
 PROGRAM = """cell Seats {
     memory { taken: Map<String, Int> }
@@ -90,15 +93,18 @@ def test_a_rejection_that_is_passed_on_is_a_violation(kind, rule, findings_on):
 def test_a_node_does_not_confirm_a_rejection_that_the_search_has_miscounted(
     findings_on, monkeypatch
 ):
-    run = ModelWorld.run
+    worlds, check = [], ChangeMonitor._check_enforced
+    monkeypatch.setattr(ModelWorld, "never_reuse_job_keys", lambda world: worlds.append(world))
+    monkeypatch.setattr(explorer, "keeps_job_keys", lambda _: True)
 
-    def counting_caught_failures(world, *args, **named):
-        result = run(world, *args, **named)
-        if world.transaction and world.transaction.caught:
-            world._latest_rejections.add("one seat")
-        return result
+    async def counting_every_failed_check(*args):
+        try:
+            await check(*args)
+        except Violation as violation:
+            worlds[-1]._note_unhandled(violation)
+            raise
 
-    monkeypatch.setattr(ModelWorld, "run", counting_caught_failures)
+    monkeypatch.setattr(ChangeMonitor, "_check_enforced", counting_every_failed_check)
     finding = findings_on(with_attempt("job", f"let outcome = {ATTEMPT}  outcome.error == ()"))
     assert finding["one seat"].status == "warning"
     assert "its calls do not show it on a node" in finding["one seat"].sentence

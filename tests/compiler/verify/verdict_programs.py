@@ -170,11 +170,13 @@ def _transfers(rng, sample):
 
 def _tickets(rng, sample):
     sample.slots.append("sold: Map<String, Int> [persistent]")
-    sample.slots.append(f"cache: Map<String, Int> [{mostly(rng, 'persistent', 'ephemeral')}]")
+    storage = mostly(rng, "persistent", "ephemeral")
+    sample.slots.append(f"cache: Map<String, Int> [{storage}]")
     sample.rule("one ticket", "sold.len <= 1", lambda data: len(data["sold"]) <= 1)
-    sample.rule(
-        "cache", '(cache["n"] ?? 0) == sold.len', lambda x: sum(x["cache"]) == len(x["sold"])
-    )
+    # No commit can check a rule that relates ephemeral to persistent data.
+    mark = "[unchecked] " if storage == "ephemeral" else ""
+    condition = f'{mark}(cache["n"] ?? 0) == sold.len'
+    sample.rule("cache", condition, lambda data: sum(data["cache"]) == len(data["sold"]))
     sample.code.append('on init() { cache.set("n", sold.len) }')
     body = 'require cache["n"] == 0 else "sold"\n sold.set(name, 1)\n cache.set("n", sold.len)'
     sample.route("ticket", "name: String", body, [("a",), ("b",), ("c",)])
