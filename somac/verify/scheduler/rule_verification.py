@@ -29,7 +29,7 @@ from .options import RunOptions, run_resources
 from .own_sources import with_own_sources
 from .progress import Progress, Stage
 from .proof_plan import ProofPlan, proof_plan
-lazy from ..search.explorer import compiled_program
+lazy from ..search.model.compilation import compiled_program
 lazy from ..search.model.properties import compared_statuses
 lazy from .rule_search import RuleSearch, prior_results
 
@@ -86,7 +86,6 @@ class RuleVerification(ExitStack):
         self._program, self._manifest, self._budget = program, manifest, budget
         self._options, self._progress = options, progress
         self._prover: ProgramProofs | None = None
-        self._has_continued = False
         self._earlier_failures: Mapping[str, Proof] = {}
         self._earlier_search: ExplorationResult | None = None
         self.results: dict[str, Proof] = {}
@@ -178,12 +177,6 @@ class RuleVerification(ExitStack):
     def states(self) -> Sequence[SeenState]:
         return self._search.submit(RuleSearch.states)()
 
-    def continue_for_unproved(self) -> None:
-        if not self._has_continued:
-            self._has_continued = True
-            proved = [name for name, proof in self.results.items() if proof.proved]
-            self._search.submit(RuleSearch.further_rounds, [] if self._budget.is_deep else proved)
-
     def proofs(self) -> dict[str, Proof]:
         """Prove the open properties, without waiting for the end of their search."""
         if self._prover is None:
@@ -201,7 +194,6 @@ class RuleVerification(ExitStack):
             return lambda: (earlier, shown)
         if trusts_proofs and (result := _without_search(self._program, proofs)):
             return lambda: (result, proofs)
-        self.continue_for_unproved()
         known = prior_results(proofs)
         if self._budget.is_deep:  # It trusts no proof.
             distrusted = *known.proved, *known.proved_alone

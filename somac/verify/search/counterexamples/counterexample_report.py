@@ -97,7 +97,15 @@ class FindingFormatter:
         if functions := results.unmodeled.get(name):
             bounds += f"; the results of {_python(functions)} were stubbed"
         extent = _extent(results.bounds)
-        return TracedFinding("pass", f"no violation {bounds}", name, location, extent=extent)
+        writers = results.writers.get(name, {})
+        idle = tuple(handler for handler, has_committed in writers.items() if not has_committed)
+        if writers:
+            noun = "writing handlers" if len(writers) > 1 else "writing handler"
+            committed = f"committed {len(writers) - len(idle)} of {len(writers)} {noun}"
+            bounds += f"; {committed}"
+            extent += f", {committed}"
+        finding = TracedFinding("pass", f"no violation {bounds}", name, location, extent=extent)
+        return replace(finding, writers=tuple(writers), idle_writers=idle)
 
     def _lost_update_finding(self, update: LostUpdate) -> TracedFinding:
         """Report an overwritten update. It breaks no rule, so `--strict` accepts it."""
@@ -111,7 +119,7 @@ class FindingFormatter:
     def _trace_finding(self, prop: StateProperty, violation: Violation) -> TracedFinding:
         """Return the finding for a counterexample, or for a trace that reaches a goal.
 
-        A violation is only a warning if it is unconfirmed, or needs a fault or a stubbed result.
+        A violation is only a warning if it is unconfirmed, or needs a fault or an assumption.
         """
         steps = violation.steps
         calls = tuple(self.lines(steps))
@@ -140,7 +148,9 @@ class FindingFormatter:
             sentence += ": [ephemeral] data is lost on restart"
         if assumed := violation.assumes:
             sentence += f", with stubbed results of {_python(assumed)}"
-        status: Status = "warning" if violation.needs_fault or assumed else "fail"
+        if user := violation.assumed_user:
+            sentence += f", if a login can give user {with_names(user)} these roles and claims"
+        status: Status = "fail" if violation.is_decisive else "warning"
         return TracedFinding(status, sentence, prop.name, prop.location, calls=calls, trace=steps)
 
     def stuck(self, machine: str, state: str, steps: tuple[TraceEvent, ...]) -> TracedFinding:

@@ -8,7 +8,7 @@ If every call of `pay` that committed had an `account` among the keys of `accoun
 mostly draw it from those keys. A *column* is one field of one table.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from random import Random
 from typing import Any
@@ -47,6 +47,10 @@ DRAWS = 4
 """The number of values that are tried to find one with those traits."""
 PRIVILEGED = 0.3
 """The probability that the caller has one of the `roles`."""
+OF_TEST = 0.8
+"""The probability that the caller is a user of the tests, if the data names one."""
+ACCOUNTS_MAX = 4
+"""The number of stored keys that are tried in place of a user who cannot sign in."""
 STORED_LIST = 0.3
 """The probability that a List has the values of a stored column."""
 GROUPED = 0.6
@@ -95,16 +99,23 @@ class FieldSampler:
         self._ids: Sequence[str] = ()
 
     def arguments(
-        self, entry: EntryPoint, state: State, ids: Sequence[str], focus: State | None = None
+        self,
+        entry: EntryPoint,
+        state: State,
+        ids: Sequence[str],
+        focus: State | None = None,
+        example: Mapping[str, object] = {},
     ) -> tuple[object, ...]:
-        """Return valid arguments for a call in `state`, preferably from the rows in `focus`."""
+        """Return valid arguments for a call in `state`, preferably from the rows in `focus`.
+
+        Most of them are like those in `example`, which has them by the names of their parameters.
+        """
         self._load(state)
         cells = (*self._cells[number] for number in sorted(focus or ()))
         self._focus = {(type(value), column): [value] for column, value in cells}
         self._ids = ids
         self._chosen = []
         args = []
-        example: dict[str, object] = {}
         if not focus and self._rng.random() < REPEATED:
             example = self._last.get(entry, example)
         for name, value_type in zip(entry.info.params, entry.param_types, strict=True):
@@ -118,7 +129,18 @@ class FieldSampler:
         """Return the name of a caller. A user who is named after a role has that role."""
         if self._roles and self._rng.random() < PRIVILEGED:
             return self._rng.choice(self._roles)
-        return str(self._value((entry, parameter, "user_id"), _CALLER) or self._ids[0])
+        stored = self._columns[str].values()
+        known = [user for user in self._world.test_users if any(user in names for names in stored)]
+        if known and self._rng.random() < OF_TEST:
+            return self._rng.choice(known)
+        user = str(self._value((entry, parameter, "user_id"), _CALLER) or self._ids[0])
+        if not (entry.needs_user and self._world.logins.has_session_roles):
+            return user
+        # The `[session_roles]` handler may admit only those who have an account.
+        keys = self._world.keys(self._state or frozenset())
+        self._world.load_state(self._state or frozenset())
+        candidates = (user, *self._rng.sample(keys, min(len(keys), ACCOUNTS_MAX)))
+        return next(filter(self._world.sessions.admits, candidates), user)
 
     def forget(self) -> None:
         """Discard the latest arguments, so that `learn` does not credit them with a success."""

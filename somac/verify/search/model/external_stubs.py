@@ -41,10 +41,14 @@ STATUSES = (500, 404)
 
 
 class RecordedTest(NamedTuple):
-    """The settings that a test has assigned, and the requests that its calls have sent."""
+    """The settings that a test has assigned, and what its calls have sent.
+
+    `calls` are those of the handlers that a test can stub, each with its arguments by name.
+    """
 
     settings: dict[str, Value]
     requests: list[dict[str, Value]]
+    calls: list[tuple[str, dict[str, Value]]]
 
 
 class StubEnvironment(ClockOverride):
@@ -83,6 +87,14 @@ class StubEnvironment(ClockOverride):
         self._script = script
         self.draws = []
         self.generated = []
+
+    @contextmanager
+    def aside(self) -> Iterator[None]:
+        """Give the draws in the block their first outcomes, and keep them out of the step."""
+        step = self._script, self.draws, self.generated
+        self.begin()
+        yield
+        self._script, self.draws, self.generated = step
 
     def identifier(self, make: Callable[[], str | None]) -> str | None:
         """Return the result of `uuid` or `call_key`."""

@@ -2,13 +2,14 @@
 
 import json
 import re
-from collections.abc import Callable, Sequence
-from dataclasses import field
+from collections.abc import Callable, Hashable, Sequence
+from dataclasses import field, replace
 from hashlib import sha256
 from typing import Any, Literal, NamedTuple
 
 from somart.core.base.lazy_dataclass import Frozen
 from somart.core.values.byte_strings import base64_of
+lazy from somart.core.context.call_context import Identity
 
 RESTART = "the program is restarted"
 TEST_DATA = "start with the data of"
@@ -104,6 +105,11 @@ class TraceEvent(Frozen):
     activity: str = field(default="", compare=False, repr=False)
     has_failed_partly: bool = field(default=False, compare=False, repr=False)
 
+    def by(self, caller: Identity) -> TraceEvent:
+        """Return this call as a caller makes it."""
+        claims = caller.claims if caller.user else None
+        return replace(self, user=caller.user or "", roles=tuple(caller.roles), claims=claims)
+
     @property
     def sent(self) -> tuple[object, ...]:
         """The arguments as a client sends them, with the wire names of variants."""
@@ -133,6 +139,11 @@ class TraceEvent(Frozen):
     def remarks(self) -> tuple[str, ...]:
         """Phrases that say what the environment must do in this step, such as its responses."""
         return tuple(filter(None, (draw.remark for draw in self.draws)))
+
+    @property
+    def call_key(self) -> Hashable:
+        """A value that is equal for the calls that do the same in any state."""
+        return self.cell, self.handler, repr(self.args), self.user, self.stopped, self.script
 
     @property
     def script(self) -> Script:
