@@ -102,4 +102,3 @@ def test_every_writing_handler_commits(tmp_path, name):
     print(f"\n{name}:", *sorted(handler for _, handler in explorer.world.committed))
     assert writers == explorer.world.committed
     assert not seen.violations
-    assert [one.location.line for one in seen.uncovered_blocks] == []

@@ -85,7 +85,7 @@ def test_search_bounds_are_reported(tmp_path: Path) -> None:
     assert "proved" not in line
     assert line.startswith("pass it counts up: no violation in all ")
     assert "steps reach" in line
-    assert line.endswith("with ids a and b, sampled values")
+    assert line.endswith("with ids a and b, sampled values; committed 1 of 1 writing handler")
 
 
 def test_a_rule_that_cannot_be_evaluated_does_not_hold(tmp_path: Path) -> None:
