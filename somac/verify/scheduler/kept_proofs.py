@@ -4,8 +4,6 @@ A proof is stored with all the facts on which it rests. The code at that time ha
 only the entry points that were edited since have to be checked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
