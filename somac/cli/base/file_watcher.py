@@ -25,7 +25,7 @@ class FileWatcher:
         """Watch the inputs of a load. A change that was saved during the load counts too."""
         self._paths = list(map(Path, loaded.inputs))
         projects = [path.parent for path in self._paths if path.name == MANIFEST]
-        self._paths += (Path(folder, env_file) for folder in (*projects, ""))
+        self._paths += (folder / env_file for folder in (*projects, Path()))
         if loaded.program is not None:
             self._paths += watched_files(loaded.program)
         self._times = self._read()

@@ -59,7 +59,7 @@ class _Record(NamedTuple):
     `failures` has the failed attempt of each rule without a proof, and `slices` the entry points
     that its search depends on. `cut_off` has the entry points with a proof about policies that the
     budget has ended. If the search for leaks has found none that the `access` file lacks, it has
-    left the slots in `unreached` empty.
+    left the slots in `unreached` empty. Its callers came from the `logins`.
     """
 
     digests: Sequence[Any]
@@ -73,6 +73,7 @@ class _Record(NamedTuple):
     cut_off: Sequence[str]
     unreached: Sequence[str] | None
     access: str | None
+    logins: Sequence[str]
 
 
 class Edit(NamedTuple):
@@ -123,6 +124,9 @@ class RunRecord:
         handlers = self._slicer.influencing(next((x for x in rules if x.name == name), None))
         return sorted(f"{cell}.{handler}" for cell, handler in handlers)
 
+    def _logins(self) -> list[str]:
+        return sorted(map(".".join, self._slicer.logins()))
+
     def store(
         self,
         rules: RuleVerification | None,
@@ -159,6 +163,7 @@ class RunRecord:
             [name for name in groups if any(x.is_cut_off for x in groups[name])],
             policies.unreached if policies else None,
             self._access_digest,
+            self._logins(),
         )
         self._cache.store(self._key, list(record))
 
@@ -179,7 +184,8 @@ class RunRecord:
     def _after_edit(self, record: _Record, earlier: CodeDigests, unpack: Unpacker) -> Edit | None:
         edited = self._digests.edited_since(earlier)
         is_same_search = self._has_same_inputs(earlier) and record.access == self._access_digest
-        if is_same_search and record.unreached is not None:
+        has_same_callers = edited.isdisjoint((*record.logins, *self._logins()))
+        if is_same_search and has_same_callers and record.unreached is not None:
             self.quiet_leak_search = record.unreached, edited
         results: RunResults = unpack(record.results)
         model = EditedModel(self._program, self._manifest, results.invariant, edited)

@@ -298,7 +298,7 @@ class _Search:
             steps = list(self._calls_by_users(entry, trace, last.after - last.before))
             for step in (*steps, *self._with_stored_values(Focus([entry], [entry]), steps)):
                 self._detect_faults([*trace, step])
-            for call in (step.call for step in steps if step.call.caller is self._stranger):
+            for call in (x.call for x in steps if x.call.caller.user == self._stranger.user):
                 self._try_with_newest_keys(trace, call)
 
     def _try_with_newest_keys(self, trace: list[AccessStep], call: Call) -> None:

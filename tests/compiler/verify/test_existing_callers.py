@@ -144,3 +144,37 @@ def test_a_fault_of_a_policy_needs_callers_that_can_exist(roles, verdict):
     program = load_program(PROGRAM % "\n".join((code, login(either))))
     [(result, _)] = policy_verdicts(program, manifest_of(""), SearchBudget(0.1)).results
     assert result.verdict == verdict
+
+
+NOTES = """cell type Note { owner: String, text: String }
+cell Notes {
+    memory { notes: Map<Int, Note> }
+    policy "private" for note in notes { note.owner == caller.user }
+    on add(req: Request, text: String) [POST "/notes", user] {
+        notes.set(next_id(), { owner: req.user, text })
+    }
+    on peek(req: Request, id: Int) [GET "/notes/{id}", %s, bypass_policies] {
+        %s
+        notes[id]?.text
+    }
+    %s
+}"""
+MEMBER_LOGINS = [
+    login('sign_in(name, ["member"])'),
+    PLAIN_LOGIN + ' on roles_of(caller: Caller) -> List<String> [session_roles] { ["member"] }',
+]
+
+
+@pytest.mark.parametrize("logins", MEMBER_LOGINS, ids=["sign_in", "session_roles"])
+@pytest.mark.parametrize(
+    ("access", "guard", "verdict"),
+    [
+        ("user", "", "violated"),
+        ('role("member")', "", "enforced"),
+        ("user", 'require contains(req.roles, "member") else 403 "no"', "enforced"),
+    ],
+)
+def test_a_role_of_all_users_excuses_a_leak_only_if_it_is_needed(logins, access, guard, verdict):
+    program = load_program(NOTES % (access, guard, logins))
+    [(result, _)] = policy_verdicts(program, manifest_of(""), SearchBudget(0.1)).results
+    assert result.verdict == verdict

@@ -2,6 +2,7 @@
 
 import json
 import shlex
+from pathlib import Path
 
 import pytest
 
@@ -146,6 +147,14 @@ def test_the_translation_leaves_out_what_the_budget_does_not_cover(monkeypatch):
     assert "does not cover `use`" in dict(findings["r"].remarks)["hint"]
 
 
+def test_a_failure_names_the_budget_if_that_has_left_out_the_writer_of_a_lemma(monkeypatch):
+    long = "  ".join(f"limits.set(id, (limits[id] ?? 0) + {n})" for n in range(60))
+    source = ledger().replace("limits.set(id, floor(sqrt(x)))", long)
+    assert verdicts_on(source)["r"] == "proved"
+    monkeypatch.setattr(options, "RUN_RESOURCES", 400_000)
+    assert "--thorough" in dict(findings_on(source)["r"].remarks)["continue"]
+
+
 @pytest.fixture
 def verified(tmp_path, monkeypatch, capsys):
     """Return a function that runs `soma verify` on a source, and returns the proved rules."""
@@ -173,6 +182,36 @@ def test_a_proof_of_any_run_is_shown_until_an_edit_affects_it(verified, words):
     assert "r" in verified(with_handler("let q = quotas[id] ?? fail(404, 1)  quotas.set(id, q)"))
     assert "r" not in verified(with_handler(UNPROVABLE))
     assert "r" in verified(with_handler("id + 2"))
+
+
+TWINS = """cell Twins {
+    memory { a: Map<String, Int>  b: Map<String, Int> }
+    rule "a" MARK for n in a { n >= 0 }
+    rule "b" MARK for n in b { n >= 0 }
+    on put(k: String, n: Int [ge(0)]) { a.set(k, n)  b.set(k, n) }
+    on to_a(k: String) { a.set(k, b[k] ?? 0) }
+    on to_b(k: String) { b.set(k, a[k] ?? 0) }
+}"""
+
+
+@pytest.mark.parametrize(
+    ("mark", "toml"), [("[proved]", ""), ("", "[verify]\nrequire_proof = true")]
+)
+def test_the_proofs_of_separate_runs_do_not_excuse_each_other(verified, tmp_path, mark, toml):
+    (tmp_path / "soma.toml").write_text(f'[package]\nname = "app"\n{toml}', "utf-8")
+    source = TWINS.replace("MARK", mark)
+    assert [verified(source, "--rule", name) for name in "ab"] == [{"a"}, {"b"}]
+    assert verified(source.replace(" [ge(0)]", "")) == set()
+
+
+def test_no_proof_outlives_the_last_handler_that_stores_a_row(verified):
+    source = """cell Prices {
+        memory { prices: Map<String, Int> [persistent] }
+        rule "r" for n in prices { n >= 0 }
+        on change(k: String, n: Int [ge(0)]) { prices.set(k, n) }
+    }"""
+    assert verified(source) == {"r"}
+    assert verified(source.replace("set(k, n)", "delete(k)")) == set()
 
 
 NOTES = """cell Notes {
@@ -208,3 +247,22 @@ def test_the_search_for_leaks_is_repeated_only_for_the_handlers_that_it_runs(ver
         verified(version)
         counts.append(len(searches))
     assert counts == [1, 1, 2]
+
+
+@pytest.mark.parametrize("login", ['sign_in(name, ["author"])', "name"])
+@pytest.mark.usefixtures("verified")
+def test_the_search_for_leaks_is_repeated_for_other_callers(login):
+    source = """cell type Note { owner: String, text: String }
+    cell Notes [user] {
+        memory { notes: Map<Int, Note> }
+        policy "private" for note in notes { note.owner == caller.user }
+        on login(name: String) [POST "/login", public] { sign_in(name) }
+        on add(req: Request, text: String) [POST "/notes", role("author")] {
+            notes.set(next_id(), { owner: req.user, text })
+        }
+        on peek(id: Int) [GET "/peek/{id}", bypass_policies] { notes[id]?.text }
+    }"""
+    Path("app.cell").write_text(source, "utf-8")
+    assert run_command(["verify", "app.cell"]) == 0
+    Path("app.cell").write_text(source.replace("sign_in(name)", login), "utf-8")
+    assert run_command(["verify", "app.cell"]) == 1

@@ -9,12 +9,14 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from ....frontend import nodes as n
+from ....frontend.catalogue.builtins import Effect
 from ....frontend.source import Span
 from ....manifest import Manifest
 from ....resolve.access.policies import policies_of
 from ....resolve.access.rights import rights_of
 from ....resolve.annotations.routes import routed_handlers
 from ....resolve.code.bodies import Body
+from ....resolve.code.effects import effects_of
 from ....resolve.code.page_parts import adds_no_check
 from ....resolve.code.python_modules import executed_inputs
 from ....resolve.data_flow.fresh_keys import inserting_handlers
@@ -116,6 +118,7 @@ class _Digester:
         rules = [body for body in code if body.kind == "rule"]
         backfills = backfills_of(program).slots.values()
         jobs = {entry_name(job.callee): job.callee.handler for job in context.jobs if job.callee}
+        writes = effects_of(program).in_bodies(self._reachable(entries), Effect.WRITE_SLOT)
         return digest_of(
             manifest.source and manifest.source.text,
             self._structure([cell for cell in program.cells if cell.kind != "test"]),
@@ -124,6 +127,8 @@ class _Digester:
             [table.digest for table in context.tables if table.cell.kind != "test"],
             self._structure({name: job and job.params for name, job in jobs.items()}),
             [(slot.name, slot.is_written) for used in backfills for slot in used],
+            # A slot in which no handler stores a row may gain any row.
+            sorted({x.slot[1].name for x in writes if x.slot and x.name != "delete"}),
             # A rule is vacuous if no handler stores the literal that it tests.
             sorted({*self._literals(rules)} & {*self._literals(entries)}),
         )

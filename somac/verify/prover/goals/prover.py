@@ -216,13 +216,15 @@ class Prover:
         return self._open[prop] if outcome.obstacle else outcome
 
     def _assumed_by(self, goal: Property) -> list[Property]:
-        """Return the plain rules on whose check at commit a required proof may rely.
+        """Return the plain rules on whose check at commit a `[proved]` rule may rely.
 
-        Two required proofs could otherwise excuse each other for a handler that breaks both.
+        No rule both relies on a check and lends its own, or two proofs could excuse each other for
+        a handler that breaks both. The annotation decides that, because proofs outlive their run.
         """
-        if goal not in self._required or goal.enforced:
+        if not goal.demands_proof or goal not in self._required or goal.enforced:
             return []
-        others = (x for x in (*self._open, *self._spare) if x not in self._required)
+        rules = (x for x in (*self._open, *self._spare) if x not in self._required)
+        others = (x for x in rules if not x.demands_proof)
         return [other for other in others if other.has_check and not other.enforced]
 
     def _with_wider_cones(self) -> Outcomes:

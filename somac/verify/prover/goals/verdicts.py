@@ -99,12 +99,20 @@ class Verdicts:
     def _results(self, level: _Level, outcomes: Outcomes) -> Iterator[Proof]:
         for decided, outcome in outcomes:
             if outcome.obstacle is not None:
-                yield Proof(decided.kind, decided.name, outcome.obstacle)
+                yield Proof(decided.kind, decided.name, self._cause(decided, outcome.obstacle))
             elif level.name in (None, "strong"):
                 confluent = None if level.name is None else self._is_confluent(decided, outcome)
                 yield self._proof(decided, outcome, level.prover, confluent)
             else:
                 level.weak.setdefault(self._mergeable(decided), []).append(decided)
+
+    def _cause(self, prop: Property, obstacle: Obstacle) -> Obstacle:
+        """Blame the budget as well, if it has left out a writer that a lemma would be about."""
+        model = self._model
+        is_left_out = model.untranslated_writer(model.cones.near(prop.tables)) is not None
+        if not (is_left_out and obstacle.kind == "induction"):
+            return obstacle
+        return replace(obstacle, is_cut_short=True, is_over_budget=True)
 
     def _under_concurrent_writes(self, level: _Level) -> Iterator[Proof]:
         """Yield the results for the properties of a weak level that hold on one node."""

@@ -41,7 +41,7 @@ class Property:
     No transaction commits a violation of one that `has_check`, and it `is_checked` if programs may
     rely on that, because it is `enforced`. Proofs use `violation`, which holds for some `KEY` if
     `holds` does not for all. A rule about changes has the table that it watches in `change`, and a
-    foreign key `is_reference`.
+    foreign key `is_reference`. A rule that is marked `[proved]` `demands_proof`.
     """
 
     kind: PropertyKind
@@ -58,6 +58,7 @@ class Property:
     tables: frozenset[str] = frozenset()  # that `violation` reads
     uses_id: bool = False
     has_check: bool = False
+    demands_proof: bool = False
     holds: Term = TRUE
     gap: Gap | None = None
     run: Execution = field(init=False)
@@ -109,6 +110,7 @@ def properties_of(context: Context, manifest: Manifest) -> list[Property]:
 def _of_rule(context: Context, body: Body, rule: n.DataRule) -> Property:
     prop = Property("rule", rule.name, partial(_rule, body), rule.span, rule.enforced)
     prop.is_reference = REFERENCES in rule.annotations or rule.of_tenant
+    prop.demands_proof = "proved" in rule.annotations
     prop.bodies = (body,)
     if not rule.of_changes:
         prop.covers_all_ids = _is_checked(context, body, rule)

@@ -249,6 +249,8 @@ def _extent(bounds: SearchBounds) -> str:
     """Say how far a search went, briefly enough for the line with the property's name."""
     if bounds.exhausted and not bounds.sampled:
         return f"searched in {count(bounds.states, 'state')}"
+    if not bounds.longest:
+        return "searched only the first state"
     return f"searched {count(bounds.longest, 'step')} deep"
 
 

@@ -6,7 +6,7 @@
     foreign write  a caller changes another user's data under a bypass
 
 A hidden row in a scoped query, such as a quota per user, needs `[per_user]`. The other faults are
-judged for a *stranger*: a user without roles whom no other user has named. See design/verifier.md.
+judged for a *stranger*: a user who needs no role, and whom nobody names. See design/verifier.md.
 """
 
 import re
@@ -116,7 +116,10 @@ class FaultDetector:
         if not _is_unprivileged(trace):
             return
         reported = set()
-        for fault in list(self._accesses(trace)):
+        faults = list(self._accesses(trace))
+        if faults and any(map(self._model.needs_roles, _own_steps(trace))):
+            return
+        for fault in faults:
             if fault.key not in reported and not self._needs_secret(trace, fault):
                 reported.add(fault.key)
                 yield fault
@@ -408,10 +411,11 @@ def _is_side_effect(write: _Write, permitted: Sequence[_Write]) -> bool:
 
 
 def _is_unprivileged(trace: Sequence[AccessStep]) -> bool:
-    """Return whether the last caller has needed neither a role nor a webhook's secret."""
+    """Return whether the last caller has neither a webhook's secret nor a special role."""
     last = trace[-1].call
     access = last.entry.info.access if last.entry else None
-    has_role = any(step.call.caller.roles for step in _own_steps(trace))
+    calls = (step.call for step in _own_steps(trace))
+    has_role = any(call.caller.roles and not call.has_login_roles for call in calls)
     return not (has_role or (access and access.signed))
 
 

@@ -31,12 +31,16 @@ DENIED_MAX = 10_000
 
 
 class Call(NamedTuple):
-    """A step for `caller`: a call of `entry`, or else a job, a timer, a wait or a test's data."""
+    """A step for `caller`: a call of `entry`, or else a job, a timer, a wait or a test's data.
+
+    It `has_login_roles` if it was meant for a user without roles, to whom the program gives some.
+    """
 
     event: TraceEvent
     caller: Identity
     entry: EntryPoint | None = None
     job: str = ""
+    has_login_roles: bool = False
 
     @property
     def handler(self) -> str:
@@ -119,7 +123,9 @@ class AccessModel:
             after = self.world.test_states[call.event.description]
             return AccessStep(call, state, after, None, None, frozenset(), ())
         if (entry := call.entry) and call.caller.user is not None:
-            call = call._replace(caller=self._existing(state, entry, call.caller))
+            caller = self._existing(state, entry, call.caller)
+            is_plain = call.has_login_roles or not call.caller.roles
+            call = call._replace(caller=caller, has_login_roles=is_plain and bool(caller.roles))
             if not may_call(entry.info, call.caller):
                 error = rejected(403, "the caller lacks a role")
                 return AccessStep(call, state, state, error, None, frozenset(), ())
@@ -134,6 +140,16 @@ class AccessModel:
             caller = world.sessions.caller(caller)
         is_same = caller.user == wanted.user and {*caller.roles} == {*wanted.roles}
         return wanted if is_same else caller
+
+    def needs_roles(self, step: AccessStep) -> bool:
+        """Return whether a step would have ended otherwise if its caller had no role."""
+        call = step.call._replace(caller=step.call.caller._replace(roles=()))
+        if not (step.call.caller.roles and call.entry):
+            return False
+        if not may_call(call.entry.info, call.caller):
+            return True
+        plain = self._run(step.before, call, as_system=False)
+        return (plain.after, plain.response) != (step.after, step.response)
 
     def variation(
         self, step: AccessStep, as_system: bool = False, without: Collection[int] = ()

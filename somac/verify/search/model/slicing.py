@@ -138,10 +138,13 @@ class Slicer:
             used = slots.union(*(footprint.reads | footprint.writes for _, footprint in writers))
             wider = slots.union(*(reads for reads in checks if not reads.isdisjoint(used)))
             if wider == slots:
-                logins = self._graph.reaching(identifying_bodies(self._graph.program))
-                bodies = (*(body for body, _ in writers), *logins)
-                return {(body.cell.name, body.name) for body in bodies}
+                return {(body.cell.name, body.name) for body, _ in writers} | self.logins()
             slots = wider
+
+    def logins(self) -> set[tuple[str, str]]:
+        """Return the handlers that decide which callers exist."""
+        bodies = self._graph.reaching(identifying_bodies(self._graph.program))
+        return {(body.cell.name, body.name) for body in bodies}
 
     def leading_to(self, body: Body, *slots: str) -> set[tuple[str, str]]:
         """Return a handler, those that enqueue it, and those that prepare its data or `slots`."""
