@@ -491,7 +491,9 @@ class ProgramExplorer:
         entitled = (
             step.user
             for step in violation.steps
-            if (step.roles and has_fixed_roles) or (step.claims and claim_names(self.program))
+            if (step.roles and has_fixed_roles)
+            or not self._logins.configured_roles.isdisjoint(step.roles)
+            or (step.claims and claim_names(self.program))
         )
         return next(entitled, "")
 

@@ -54,6 +54,14 @@ def test_a_user_gets_a_role_once_the_data_gives_it():
     ]
 
 
+def test_a_setting_can_give_any_user_a_role():
+    roles_of = SESSION_ROLES.replace("managers.has(", "contains(BOSSES, ")
+    setting = "setting BOSSES: List<String> = []\n"
+    assert finding(NO_APPROVALS, APPROVE, PLAIN_LOGIN, roles_of, types=setting).status == "fail"
+    either = roles_of.replace("if ", "if managers.has(caller.user) && ")
+    assert finding(ONLY_MANAGERS, APPROVE, PLAIN_LOGIN, either, types=setting).status != "fail"
+
+
 def test_a_session_has_all_the_roles_that_its_handler_gives():
     note = """on note(req: Request) [POST "/notes", user] {
         if managers.has(req.user) && !contains(req.roles, "manager") { approvals.set("x", true) }

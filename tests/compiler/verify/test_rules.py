@@ -72,7 +72,7 @@ SWITCH = """cell Switch {
 @pytest.mark.slow
 def test_an_exhausted_state_space_is_reported(tmp_path: Path) -> None:
     [line] = told(tmp_path, SWITCH % ("never both", "lit.get(_id) != () || !lit.has(_id)"))
-    assert line.endswith("any number of steps reaches, with ids a, b, c and d, sampled values")
+    assert "any number of steps reaches, with ids a, b, c and d, sampled values;" in line
 
 
 def test_search_bounds_are_reported(tmp_path: Path) -> None:

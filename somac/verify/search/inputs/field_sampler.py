@@ -130,7 +130,9 @@ class FieldSampler:
         if self._roles and self._rng.random() < PRIVILEGED:
             return self._rng.choice(self._roles)
         stored = self._columns[str].values()
-        known = [user for user in self._world.test_users if any(user in names for names in stored)]
+        known = list(self._world.test_users)
+        if not self._world.logins.goes_by_name:
+            known = [user for user in known if any(user in names for names in stored)]
         if known and self._rng.random() < OF_TEST:
             return self._rng.choice(known)
         user = str(self._value((entry, parameter, "user_id"), _CALLER) or self._ids[0])

@@ -20,6 +20,7 @@ from ....frontend.declarations.identity_handlers import (
     SESSION_ROLES,
     identity_handlers,
 )
+from ....frontend.declarations.settings import setting_read
 from ....frontend.program import Program, per_program
 from ....manifest import Manifest
 from ....resolve import resolve
@@ -43,25 +44,32 @@ class Logins(NamedTuple):
 
     If it `has_session_roles`, that handler replaces the roles of a login. It also rejects users,
     unless the program `has_tokens` for an `[authenticate]` handler. `slots` may decide who gets
-    which roles and claims at a login.
+    which roles and claims at a login. A setting may give any user the `configured_roles`. The
+    `[session_roles]` handler `goes_by_name` if it reads no slot.
     """
 
     ways: Sequence[Login] = (Login(),)
     has_session_roles: bool = False
     has_tokens: bool = False
     slots: frozenset[str] = frozenset()
+    configured_roles: frozenset[str] = frozenset()
+    goes_by_name: bool = False
 
     @property
     def give_claims(self) -> bool:
         """Whether any login states claims."""
         return any(login.has_claims for login in self.ways)
 
+    @property
+    def operator_roles(self) -> frozenset[str]:
+        """The roles that whoever runs the nodes can give to anybody."""
+        return self.configured_roles | {OPERATOR_ROLE}
+
     def closest(self, info: HandlerInfo, wanted: Identity) -> Identity:
         """Return the result of the login that is most like `wanted`, and may best call `info`."""
         if wanted.user is None:
             return wanted
-        # Whoever runs the nodes can give themselves this role.
-        operator = [role for role in wanted.roles if role == OPERATOR_ROLE]
+        operator = [role for role in wanted.roles if role in self.operator_roles]
         callers = []
         for login in self.ways:
             roles = wanted.roles if login.roles is None else {*login.roles, *operator}
@@ -96,10 +104,31 @@ def logins_of(program: Program, manifest: Manifest) -> Logins:
         if (login.roles != () and not has_session_roles)
         or (login.has_claims and claim_names(program))
     ]
+    giving = [handler_body(*x) for x in identity_handlers(program, SESSION_ROLES)]
+    configured = _configured_roles(program, giving) if has_session_roles else frozenset()
+    granting += giving if configured else ()
     code = effects.graph.reachable(effects.graph.reaching(granting))
     slots = (use.slot for use in effects.in_bodies(code, Effect.READ_SLOT) if use.slot)
     ways = list(dict.fromkeys(login for _, login in (*sessions, *tokens))) or [Login()]
-    return Logins(ways, has_session_roles, bool(tokens), frozenset(slot.name for _, slot in slots))
+    names = frozenset(slot.name for _, slot in slots)
+    reads = effects.in_bodies(effects.graph.reachable(giving), Effect.READ_SLOT)
+    goes_by_name = has_session_roles and not reads
+    return Logins(ways, has_session_roles, bool(tokens), names, configured, goes_by_name)
+
+
+def _configured_roles(program: Program, handlers: Sequence[Body]) -> frozenset[str]:
+    """Return the roles that `[session_roles]` names if it reads a setting, such as the admins.
+
+    The search does not guess the value of that setting for which a user gets them.
+    """
+    effects = effects_of(program)
+    nodes = [*effects.resolution.nodes(body) for body in effects.graph.reachable(handlers)]
+    if not any(map(setting_read, nodes)):
+        return frozenset()
+    lists = (node for node in nodes if isinstance(node, n.ListLit))
+    pushed = (*node.args[1:] for node in nodes if isinstance(node, n.Call))
+    strings = map(literal_string, (*(*node.items for node in lists), *pushed))
+    return frozenset(filter(None, strings)) - {OPERATOR_ROLE}
 
 
 def identifying_bodies(program: Program) -> list[Body]:

@@ -4,7 +4,7 @@ from collections.abc import Hashable
 from functools import cached_property
 from typing import Any
 
-from somart.core.context.call_context import OPERATOR_ROLE, SYSTEM, Identity, call_scope
+from somart.core.context.call_context import SYSTEM, Identity, call_scope
 from somart.core.txn.transaction import drive
 from somart.core.validation.claims import wire_claims
 lazy from somart.core.http.access.session_roles import Roles, SessionRoles
@@ -44,8 +44,8 @@ class Sessions:
             is_newcomer = self.has_newcomers and login.user not in world.keys(world.state)
             exists = is_newcomer or world.logins.has_tokens
             return login._replace(roles=()) if exists else Identity()
-        is_operator = OPERATOR_ROLE in login.roles and OPERATOR_ROLE not in roles
-        roles = (*roles, OPERATOR_ROLE) if is_operator else roles
+        given = world.logins.operator_roles.difference(roles)
+        roles = (*roles, *(role for role in login.roles if role in given))
         return login if {*roles} == {*login.roles} else login._replace(roles=roles)
 
     def admits(self, user: str) -> bool:
