@@ -25,8 +25,9 @@ from somac.verify.prover.smt import workers
 from somac.verify.prover.smt.solver import Solver
 from somac.verify.scheduler.options import RunOptions
 from somac.verify.scheduler.order import with_verdicts
-from somac.verify.search import SearchBudget, explorer
+from somac.verify.search import SearchBudget
 from somac.verify.search.access_search import find_faults
+from somac.verify.search.model import compilation
 from somac.verify.search.searches.guided_search import GuidedSearch
 from somart.core.protocols.capabilities import delivers
 from somart.operator_commands.status_line import StatusLine
@@ -195,7 +196,7 @@ def test_the_cheap_facts_are_filtered_once_for_rules_policies_and_liveness(monke
 
 def test_a_program_is_translated_and_compiled_once_and_proved_rules_are_searched_once(monkeypatch):
     translations = calls_of(monkeypatch, program_model, "translate_steps")
-    compilations = calls_of(monkeypatch, explorer, "modules_of")
+    compilations = calls_of(monkeypatch, compilation, "modules_of")
     searches = calls_of(monkeypatch, GuidedSearch, "run")
     source = SHOP.replace(
         '{ transition(id, "done") }', '{ if id != "a" { transition(id, "done") } }'
