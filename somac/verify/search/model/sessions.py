@@ -1,15 +1,19 @@
 """Asks a program's `[session_roles]` handler who a caller is, as a node does at each request."""
 
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from functools import cached_property
-from typing import Any
+from typing import Any, Protocol
 
 from somart.core.context.call_context import SYSTEM, Identity, call_scope
+from somart.core.executor.app import App
 from somart.core.txn.transaction import drive
 from somart.core.validation.claims import wire_claims
 lazy from somart.core.http.access.session_roles import Roles, SessionRoles
 
-lazy from .program_state import ModelWorld
+from .callers import Logins
+from .external_stubs import StubEnvironment
+from .guard_log import GuardLog
+from .progress import WorkMeter
 
 RESULTS_MAX = 10_000
 """Maximum number of results that are kept."""
@@ -17,10 +21,25 @@ LOOKUP_COST = 50
 """The nominal microseconds that it takes to admit or reject a caller."""
 
 
+class World(Protocol):
+    """What sessions need of the `ModelWorld` that owns them."""
+
+    app: App
+    state: frozenset[int]
+    logins: Logins
+    meter: WorkMeter
+    guard_log: GuardLog
+    stubs: StubEnvironment
+
+    def claims_of(self, user: str) -> dict[str, Any]: ...
+    def keys(self, state: frozenset[int]) -> list[str]: ...
+    def run(self, action: Callable[[], None], /) -> object: ...
+
+
 class Sessions:
     """The callers that the logins of a program become in the states of `world`."""
 
-    def __init__(self, world: ModelWorld) -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self.has_newcomers = False
         """Whether a user whom no row names stands for a new account without roles."""
