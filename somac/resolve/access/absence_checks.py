@@ -554,9 +554,9 @@ class _Finder:
             read in frame.variables[x].absent for x in outer & frame.variables.keys()
         )
         is_test = isinstance(condition, n.If) or not isinstance(condition, n.Match | n.Stmt)
-        jumps = any(isinstance(one, (n.Return, n.Propagate, n.Assign)) for one in nodes)
+        escapes = any(isinstance(node, n.Return | n.Propagate | n.Assign) for node in nodes)
         only_reads = combined(self._effects.within(frame.body, nodes)) in Effect.REPEATABLE
-        return frame.lets if is_local and is_test and only_reads and not jumps else None
+        return frame.lets if is_local and is_test and only_reads and not escapes else None
 
 
 def _text(node: n.Node, name: str, args: list[Flow]) -> str:

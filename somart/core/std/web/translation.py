@@ -37,7 +37,7 @@ def translate(english: Value, *rest: Value) -> Value:
 def _typed_message(message: str, locale: Value) -> str | None:
     """Translate a message of the program, with its amounts and times in the locale's notation.
 
-    `ui` passes only a language for a text that may have local numbers already.
+    If a text may already contain localized numbers, `ui` passes a language instead of a locale.
     """
     if type(locale) is not dict or language_in(locale) is None:
         return None
@@ -56,9 +56,10 @@ def _typed_values(
     numbers = [name for name, (declared, _) in formats.items() if not declared.startswith("Date")]
     splits = (template.values_in(message, from_end) for from_end in (False, True))
     has_words = any(map(str.isalpha, "".join(template.parts)))
-    for values in filter(None, splits if has_words else ()):
-        if all(_NEUTRAL_NUMBER.fullmatch(values[name]) for name in numbers):
-            return values
+    if has_words:
+        for values in splits:
+            if values and all(_NEUTRAL_NUMBER.fullmatch(values[name]) for name in numbers):
+                return values
     return template.values_in(message) if template.is_sentence else None
 
 
