@@ -62,6 +62,15 @@ def test_a_setting_can_give_any_user_a_role():
     assert finding(ONLY_MANAGERS, APPROVE, PLAIN_LOGIN, either, types=setting).status != "fail"
 
 
+def test_a_role_that_follows_from_a_name_goes_to_the_user_of_a_test():
+    roles_of = SESSION_ROLES.replace("managers.has(caller.user)", "ends_with(caller.user, DOMAIN)")
+    outside = """const DOMAIN = "@corp.example"
+        test "logs in" { as_user("ann@corp.example")  login("ann@corp.example") }
+    """
+    result = finding(NO_APPROVALS, APPROVE, PLAIN_LOGIN, roles_of, types=outside)
+    assert (result.status, result.trace[-1].user) == ("fail", "ann@corp.example")
+
+
 def test_a_session_has_all_the_roles_that_its_handler_gives():
     note = """on note(req: Request) [POST "/notes", user] {
         if managers.has(req.user) && !contains(req.roles, "manager") { approvals.set("x", true) }

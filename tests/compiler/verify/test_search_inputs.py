@@ -92,3 +92,20 @@ def test_the_search_tries_a_role_that_only_a_policy_requires():
     result = finding(bank(handlers))
     assert result.status == "fail"
     assert "--role teller" in str(result)
+
+
+@pytest.mark.parametrize(
+    ("condition", "status"),
+    [
+        ('form.fields.to.text == "vault" && transfer.to != "vault"', "pass"),
+        ('form.fields.to.text != "vault" && transfer.to == "vault"', "pass"),
+        ('transfer.to == "vault" && transfer.amount == 4711', "fail"),
+    ],
+)
+def test_the_texts_of_a_form_agree_with_its_value(condition, status):
+    pay = f"""on pay(form: Form<Transfer>) [POST "/pay"] {{
+        let transfer = form.value ?? fail(422, "invalid")
+        require {condition} else 422 "no"
+        cash.set("k", -1)
+    }}"""
+    assert explore(bank(pay), Manifest(), SearchBudget(0.2, 0)).findings[0].status == status

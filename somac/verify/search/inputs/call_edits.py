@@ -9,6 +9,7 @@ from dataclasses import replace
 from decimal import Decimal
 from typing import Any
 
+from somart.core.model.stored_types import SUBMISSION
 from somart.core.values import Variant
 
 from ..model.trace_step import TraceEvent
@@ -28,7 +29,9 @@ def inputs_of(call: TraceEvent) -> dict[Position, Any]:
 
 def _inputs(position: Position, value: object) -> Iterator[tuple[Position, object]]:
     """Yield each scalar in `value`, which is at `position`, with its own position."""
-    if isinstance(value, dict | list):
+    if isinstance(value, dict) and SUBMISSION in value:  # All else in a form follows its value.
+        yield from _inputs((*position, "value"), value["value"])
+    elif isinstance(value, dict | list):
         children = value.items() if isinstance(value, dict) else enumerate(value)
         for name_or_index, inner in children:
             yield from _inputs((*position, name_or_index), inner)

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
@@ -122,7 +123,9 @@ class AccessModel:
         if call.event.is_test_data:
             after = self.world.test_states[call.event.description]
             return AccessStep(call, state, after, None, None, frozenset(), ())
-        if (entry := call.entry) and call.caller.user is not None:
+        if entry := call.entry:
+            call = call._replace(event=replace(call.event, args=entry.as_sent(call.event.args)))
+        if entry and call.caller.user is not None:
             caller = self._existing(state, entry, call.caller)
             is_plain = call.has_login_roles or not call.caller.roles
             call = call._replace(caller=caller, has_login_roles=is_plain and bool(caller.roles))

@@ -18,6 +18,9 @@ from somart.core.validation.handler_signature import start_hook
 from somart.core.validation.mismatch import TypeMismatch
 from somart.core.validation.request_type import request_value
 lazy from somart.core.txn.cell import Cell
+lazy from somart.core.validation.form_submission import submitted_form
+lazy from somart.core.validation.form_values import filled_form, form_record
+lazy from somart.core.validation.forms import Form
 
 from ....frontend import nodes as n
 from ....frontend.program import Program, handlers_of, per_program, slots_of
@@ -37,6 +40,14 @@ POLICY_COST = 12
 """The nominal microseconds that each slot with policies adds to a call."""
 _CALLER = "the caller"
 _WORDS = re.compile(r"\w+")
+
+
+def _as_sent(declared: Type, argument: Any) -> object:
+    """Fill a form again from its value. An edit of one part would let its texts contradict that."""
+    if (record := form_record(declared)) is None or argument is None:
+        return argument
+    value = argument["value"]
+    return submitted_form(record, Form()) if value is None else filled_form(record, value)
 
 
 class EntryPoint:
@@ -93,11 +104,17 @@ class EntryPoint:
             (
                 request_from(world, info, user)
                 if name in info.requests
-                else param_type.accept(next(others))
+                else _as_sent(param_type, param_type.accept(next(others)))
             )
             for name, param_type in zip(info.params, self.param_types, strict=True)
         ]
         return self.make_action(world, tuple(args))
+
+    def as_sent(self, given: Sequence[object]) -> tuple[object, ...]:
+        """Return a client's valid arguments with forms that a request can produce."""
+        types = dict(zip(self.info.params, self.param_types, strict=True))
+        pairs = zip(self.info.given.params, given, strict=True)
+        return tuple(_as_sent(types[name], arg) for name, arg in pairs)
 
     def ids_among(self, given: Sequence[object]) -> list[object]:
         """Return those of a client's arguments that are passed as ids."""
