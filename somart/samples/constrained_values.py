@@ -5,6 +5,7 @@ from decimal import Decimal
 from random import Random
 
 from ..core.model.stored_types import TypeName
+from ..core.values.media_types import accepted_example
 from ..core.validation.pattern_examples import random_match
 from ..core.values import Value
 
@@ -20,6 +21,8 @@ def constrained_scalar(rng: Random, declared: TypeName) -> Value:
         if places is not None:
             number = Decimal(f"{number:.{places}f}")
         return {"Decimal": number, "Float": float(number)}.get(declared.name, int(number))
+    if "time_zone" in given:
+        return rng.choice(("UTC", "Europe/Berlin", "Asia/Kolkata"))
     least = int(given.get("min_length", 0))
     word = "".join(rng.choices("abc", k=least + rng.randrange(3)))
     if "pattern" in given and rng.random() < 0.9:
@@ -27,3 +30,9 @@ def constrained_scalar(rng: Random, declared: TypeName) -> Value:
     if "email" in given and "@" not in word:
         word += rng.choice(("@example.com", "@a.test"))
     return word.encode() if declared.name == "Bytes" else word
+
+
+def constrained_file(declared: TypeName) -> dict[str, str]:
+    """Return the name and the type that a File needs for its `accept`, if it has one."""
+    kinds = dict(declared.constraints).get("accept")
+    return accepted_example(json.loads(kinds)) if kinds else {}

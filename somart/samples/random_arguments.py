@@ -19,7 +19,7 @@ from ..core.validation.mismatch import TypeMismatch
 from ..core.validation.request_type import HTTP, request_value
 from ..core.values import Value, Variant, text
 from ..core.values.scalars import FORMATS, SCALARS
-from .constrained_values import constrained_scalar
+from .constrained_values import constrained_file, constrained_scalar
 
 WORDS = ("ada", "bob", "cyd", "dov", "eva")
 _NESTING = 3
@@ -87,7 +87,7 @@ class ArgumentGenerator:
             if declared.name in ("List", "Map"):
                 value = self._collection(rng, declared, window, depth)
             elif self._types.options(declared.name).is_file:
-                value = {**value, "content": b""}
+                value = {**value, "content": b"", **constrained_file(declared)}
             else:
                 value = constrained_scalar(rng, declared)
         return value

@@ -1,5 +1,6 @@
 """Checks of the constraints on types, such as `[max_length(80)]`, and of wire names."""
 
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 
@@ -34,13 +35,16 @@ lazy from ...resolve.stored.runtime_types import runtime_type
 
 _SIZED = ("String", "Bytes", "List", "Map")
 _NUMBERS = tuple(name for name, scalar in SPELLINGS.items() if scalar.is_number)
+_FILE_KIND = r"(?:\.[\w.]+|\w+/(?:\*|[\w.+-]+))"
+_FILE_KINDS = rf"{_FILE_KIND}(?:, ?{_FILE_KIND})*"
 _CONSTRAINTS: dict[str, tuple[tuple[str, ...], tuple[type[n.Node], ...]]] = {
     **dict.fromkeys(("min_length", "max_length"), (_SIZED, (n.Int,))),
     **dict.fromkeys(("ge", "gt", "le", "lt"), (_NUMBERS, (n.Int, n.Float, n.Duration))),
     "places": (("Decimal",), (n.Int,)),
     "pattern": (("String",), (n.Str,)),
     "max_size": ((FILE,), (n.Str,)),
-    "email": (("String",), ()),
+    "accept": ((FILE,), (n.Str,)),
+    **dict.fromkeys(("email", "time_zone"), (("String",), ())),
 }
 """For each constraint: the types that it applies to, and the kinds of its argument."""
 
@@ -122,8 +126,8 @@ def _problem(program: Program, constraint: n.Property, ref: n.TypeRef) -> tuple[
             fix = annotation_fix(name, Target.VALUE)
         return f"unknown constraint '{name}'", fix
     types, kinds = _CONSTRAINTS[name]
-    if name == "max_size":
-        return _size_problem(program, constraint, ref)
+    if types == (FILE,):
+        return _file_problem(program, constraint, ref)
     if ref.name not in types:
         return f"`{name}` does not apply to {ref.name}", f"use it on {', '.join(types)}"
     value = constraint.args[0] if constraint.args else None
@@ -144,16 +148,19 @@ def _problem(program: Program, constraint: n.Property, ref: n.TypeRef) -> tuple[
     return None
 
 
-def _size_problem(
+def _file_problem(
     program: Program, constraint: n.Property, ref: n.TypeRef
 ) -> tuple[str, str] | None:
+    name, example = constraint.name, annotations_of(Target.VALUE)[constraint.name].example
     if ref.args or not is_file(program, ref):
-        fix = 'use it on the built-in File, as in `List<File [max_size("5MB")]>`'
-        return f"`max_size` does not apply to {ref.name}", fix
-    match constraint.args:
-        case (n.Str(size),) if bytes_of(size):
+        fix = f"use it on the built-in File, as in `List<File [{example}]>`"
+        return f"`{name}` does not apply to {ref.name}", fix
+    match name, constraint.args:
+        case "max_size", (n.Str(size),) if bytes_of(size):
             return None
-    return "invalid argument of `max_size`", 'write it like `max_size("5MB")`'
+        case "accept", (n.Str(kinds),) if re.fullmatch(_FILE_KINDS, kinds):
+            return None
+    return f"invalid argument of `{name}`", f"write it like `{example}`"
 
 
 def _excludes(low: n.Property, high: n.Property) -> bool:

@@ -48,9 +48,7 @@ def _description(lowering: Lowering, value: n.Expr) -> str:
     source = _declared_source(lowering, value)
     kind = _item_type(lowering, source)
     if kind.kind != "Decimal":
-        is_told = kind.format in ("Date", "DateTime") or kind.kind == "Record"
-        return f"{string(kind.name if is_told else '')}, None"
-    declared = runtime_type(kind.ref) if kind.ref and kind.ref.constraints else ""
+        return f"{string(_told(kind))}, None"
     match _currency(lowering, source):
         case n.Str(code):
             currency = string(code)
@@ -60,11 +58,27 @@ def _description(lowering: Lowering, value: n.Expr) -> str:
             )
         case None:
             currency = "None"
-    return f"{string(declared)}, {currency}"
+    return f"{string(_told(kind))}, {currency}"
+
+
+def _told(kind: Type) -> str:
+    """Return a type if it decides how its values are shown, and otherwise ""."""
+    if kind.kind == "Map":
+        key = kind.key.name if kind.key else ""
+        return f"Map<{key or 'String'}, {_told(_innermost(kind.element)) or 'Any'}>"
+    if kind.kind == "Shape":
+        return "_"
+    if kind.kind == "Decimal":
+        return runtime_type(kind.ref) if kind.ref and kind.ref.constraints else ""
+    return kind.name if kind.is_time or kind.kind == "Record" else ""
 
 
 def _item_type(lowering: Lowering, value: n.Expr) -> Type:
-    kind = lowering.types.of(value).present
+    return _innermost(lowering.types.of(value))
+
+
+def _innermost(kind: Type) -> Type:
+    kind = kind.present
     while kind.kind == "List":
         kind = kind.element.present
     return kind

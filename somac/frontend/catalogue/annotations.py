@@ -206,11 +206,15 @@ validation#constraints
     lt(100)                 VALUE          below this number
     pattern("^[a-z]+$")     VALUE          matches this regular expression
     max_size("5MB")         VALUE          the maximum size of a File
+    accept("image/*")       VALUE          the media types or extensions of a File
     places(2)               VALUE          the maximum number of decimal places
     email                   VALUE          an email address
+    time_zone               VALUE          the name of a time zone
 
 validation#labels-and-controls
     label("SKU")            FIELD PARAMETER   its name on a page
+    help("Without tax")     FIELD PARAMETER   a form shows this text at its control
+    group("Contact")        FIELD PARAMETER   a form puts it under this heading
     multiline               FIELD PARAMETER   a form takes it in a text area
 
 languages#amounts

@@ -365,6 +365,8 @@ display(value: Any, locale: Map) -> Any
     -     ----- --- late localizes passes-files polls-on-items
 display_cell(value: Any, locale: Map) -> Any
     -     ----- --- late localizes passes-files polls-on-items
+draw_chart(kind: String, labels: List, rows: List, shown: List, locale: Map) -> Any
+    -     ----- --- late localizes escapes prints polls-on-items
 localize_field(field: Map, locale: Map) -> Map
     -     ----- --- late localizes picks
 translate(text: String, locale: PlainString | Map | ()) -> String

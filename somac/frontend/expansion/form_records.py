@@ -108,6 +108,9 @@ class FormRecords:
             currency=_for_drawing(_optional("String", span)),
             currency_sign=_for_drawing(_optional("String", span)),
             zone=_for_drawing(_optional("String", span)),
+            help=_for_drawing(_optional("String", span)),
+            group=_for_drawing(_optional("String", span)),
+            accept=_for_drawing(_optional("String", span)),
         )
         members += (
             _defaulted("files", _list(self._file(span), span), n.ListLit((), span=span)),
@@ -135,6 +138,7 @@ class FormRecords:
         """Return the name of the record that describes a stored file to a page."""
         types = {"name": "String", "control": "String", "removed": "Bool"}
         members = _members(span, **{name: _type(kind, span) for name, kind in types.items()})
+        members += _members(span, image=_for_drawing(_optional("String", span)))
         return self._declared(f"{FORM}File", members, span)
 
     def _controls(self, record: n.TypeRef, span: Span) -> str | None:

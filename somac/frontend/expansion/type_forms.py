@@ -12,7 +12,7 @@ from ..base import limits
 from ..diagnostics import Diagnostic, Severity
 from ..program import Program
 from ..syntax.shorthands import type_value
-from .wire_notes import LABEL
+from .wire_notes import TEXTS
 
 RESPONSE = "Response"
 _MAY_BE_NEEDED = re.compile(rf"\bon\s+\w+\s*[</]|\b{RESPONSE}\b")
@@ -34,8 +34,8 @@ def with_plain_types(program: Program) -> tuple[Program, list[Diagnostic]]:
 
 def refined(meaning: n.TypeRef, use: n.TypeRef) -> n.TypeRef:
     """Return the type that a name stands for, with the `?` and the constraints of its `use`."""
-    has_own_label = any(note.name == LABEL for note in use.constraints)
-    inherited = (x for x in meaning.constraints if not (has_own_label and x.name == LABEL))
+    replaced = {note.name for note in use.constraints if note.name in TEXTS}
+    inherited = (x for x in meaning.constraints if x.name not in replaced)
     constraints = (*inherited, *use.constraints)
     return replace(meaning, optional=meaning.optional or use.optional, constraints=constraints)
 

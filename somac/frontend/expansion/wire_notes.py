@@ -18,6 +18,9 @@ from ..program import Program
 WIRE, OMIT_NULL, CAMEL_CASE, IGNORE_UNKNOWN = "wire", "omit_null", "camel_case", "ignore_unknown"
 TAG, OTHER = "tag", "other"
 NOT_SECRET, LABEL, MULTILINE = "not_secret", "label", "multiline"
+HELP, GROUP = "help", "group"
+TEXTS = (LABEL, HELP, GROUP)
+"""The notes whose argument a page shows."""
 CURRENCY = "currency"
 """Its argument is a code such as `EUR`, or a dot and the name of the field that has the code."""
 SOURCES = (QUERY, HEADER, COOKIE, BODY)
@@ -44,7 +47,7 @@ def label_of(param: n.Param) -> str:
 
 def transport_notes(declared: n.TypeRef) -> list[tuple[str, str]]:
     """Return the notes that say where a parameter is sent, and under which name."""
-    return [note for note in declared.notes if note[0] not in (LABEL, MULTILINE, CURRENCY)]
+    return [note for note in declared.notes if note[0] not in (*TEXTS, MULTILINE, CURRENCY)]
 
 
 def option_of(cell: n.Cell, word: str) -> str | None:
@@ -73,7 +76,8 @@ def with_notes(program: Program) -> tuple[Program, list[Diagnostic]]:
         if not written:
             return declared
         for at, note in enumerate(written):
-            if problem := _problem(declared, note, written[:at]):
+            problem = _problem(declared, note, written[:at])
+            if problem := problem or _lacks_control(program, declared, note):
                 message, fix = problem
                 errors.append(Diagnostic("E462", Severity.ERROR, message, note.span, fix=fix))
         return replace(
@@ -130,17 +134,28 @@ def _problem(
     if word == CURRENCY and not re.fullmatch(r"[A-Z]{3}|\.\w+", _argument(note)):
         fix = f'write `{word}("EUR")`, or `{word}(field)` for a field that has the code'
         return f"`{word}` takes a code of three capital letters, or a field", fix
-    if (note.args or word in (WIRE, LABEL)) and not _argument(note):
+    if (note.args or word in (WIRE, *TEXTS)) and not _argument(note):
         return f"`{word}` takes a name as a string", f'write `{word}("name")`'
     if word == MULTILINE and declared.name != "String":
         return f"`{word}` does not apply to {declared.name}", "use it on a String"
     for other in earlier:
         are_wire_names = (
-            other.args and note.args and {LABEL, CURRENCY}.isdisjoint((other.name, word))
+            other.args and note.args and {*TEXTS, CURRENCY}.isdisjoint((other.name, word))
         )
         if other.name == word or {other.name, word} <= set(SOURCES) or are_wire_names:
             return f"`{word}` contradicts the `{other.name}` before it", "remove one of the two"
     return None
+
+
+def _lacks_control(
+    program: Program, declared: n.TypeRef, note: n.Property
+) -> tuple[str, str] | None:
+    """Reject a note about a control on a record, which a form draws as a group of its own."""
+    item = declared.args[0] if declared.name == "List" and declared.args else declared
+    if note.name not in (HELP, GROUP) or item.name == FILE or item.name not in program.records:
+        return None
+    message = f"`{note.name}` does not apply to a record, which has no control of its own"
+    return message, f"put it on a field of {item.name}"
 
 
 def with_file_type(program: Program) -> Program:

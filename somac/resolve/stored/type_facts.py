@@ -12,7 +12,7 @@ lazy from somart.core.validation.codecs import Codecs
 from ...frontend import nodes as n
 from ...frontend.expansion.builtin_types import formatted_types
 from ...frontend.expansion.decimals import has_decimals
-from ...frontend.expansion.wire_notes import CURRENCY, LABEL, MULTILINE, note_of
+from ...frontend.expansion.wire_notes import CURRENCY, GROUP, HELP, LABEL, MULTILINE, note_of
 from ...frontend.program import Program, per_program
 from ...frontend.syntax.printer import type_text
 from ..annotations.wire_options import wire_options
@@ -86,6 +86,8 @@ def type_facts(program: Program) -> dict[str, Any]:
             for name, options in wire_options(program).items()
         },
         "labels": dict(_labels(program)),
+        "helps": {name: text for name, x in _fields(program) if (text := note_of(x, HELP))},
+        "groups": {name: text for name, x in _fields(program) if (text := note_of(x, GROUP))},
         "multiline": [name for name, x in _fields(program) if note_of(x, MULTILINE) is not None],
         "currencies": {name: code for name, code in currencies if code.isalpha()},
         "currency_fields": {name: code[1:] for name, code in currencies if code.startswith(".")},

@@ -217,9 +217,9 @@ class StoredTypes(Frozen):
     edition: keys and values were stored unconverted, and an untyped slot parsed Strings of JSON.
     The `unchecked_sums` of such a schema were only documentation.
 
-    `labels`, `multiline`, `currencies` and `currency_fields` describe members on a page, by
-    `Type.member`, and the `catalogues` translate them, by language tag. `typed_messages` have the
-    types of their placeholders. No schema stores these.
+    `labels`, `helps`, `groups`, `multiline`, `currencies` and `currency_fields` describe members
+    on a page, by `Type.member`, and the `catalogues` translate them, by language tag.
+    `typed_messages` have the types of their placeholders. No schema stores these.
     """
 
     records: Mapping[str, StoredRecord] = field(default_factory=dict)
@@ -230,6 +230,8 @@ class StoredTypes(Frozen):
     unchecked_sums: tuple[str, ...] = ()
     wire: Mapping[str, WireOptions] | None = None
     labels: Mapping[str, str] = field(default_factory=dict, compare=False)
+    helps: Mapping[str, str] = field(default_factory=dict, compare=False)
+    groups: Mapping[str, str] = field(default_factory=dict, compare=False)
     multiline: tuple[str, ...] = field(default=(), compare=False)
     currencies: Mapping[str, str] = field(default_factory=dict, compare=False)
     currency_fields: Mapping[str, str] = field(default_factory=dict, compare=False)

@@ -13,6 +13,10 @@ _MILLISECOND = timedelta(milliseconds=1)
 _SECOND = timedelta(seconds=1)
 _OFFSET = lazy_pattern(r"([+-])([01][0-9]|2[0-3]):([0-5][0-9])")
 _NAME = lazy_pattern(r"[A-Z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*")
+_REGIONS = (
+    *("Africa", "America", "Antarctica", "Arctic", "Asia"),
+    *("Atlantic", "Australia", "Europe", "Indian", "Pacific"),
+)
 
 
 class UnknownZone(ValueError):
@@ -42,6 +46,20 @@ def zone_of(name: str) -> tzinfo:
 def _zone_names() -> list[str]:
     """Return the IANA names. Listing them reads the whole database from disk."""
     return sorted(available_timezones())
+
+
+def is_zone(name: str) -> bool:
+    """Return whether `zone_of` accepts a name."""
+    return name in ("UTC", "Z") or _OFFSET.fullmatch(name) is not None or _is_listed(name)
+
+
+def _is_listed(name: str) -> bool:
+    return name in _zone_names() and _NAME.fullmatch(name) is not None
+
+
+def places_with_zones() -> list[str]:
+    """Return the names that a person chooses from, without abbreviations and old aliases."""
+    return ["UTC", *(name for name in _zone_names() if name.partition("/")[0] in _REGIONS)]
 
 
 def _suggestion(name: str) -> str:

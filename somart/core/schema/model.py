@@ -35,6 +35,8 @@ _NOT_STORED = {
     "converted_records",
     "rekeyed_runs",
     "labels",
+    "helps",
+    "groups",
     "multiline",
     "currencies",
     "currency_fields",

@@ -128,6 +128,8 @@ class ProgramSpec:
             strict=True,
             wire=facts.wire_options,
             labels=facts.labels,
+            helps=facts.helps,
+            groups=facts.groups,
             multiline=facts.multiline,
             currencies=facts.currencies,
             currency_fields=facts.currency_fields,

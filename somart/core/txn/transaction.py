@@ -257,6 +257,7 @@ class Transaction(Overlay[TableHandle]):
     * `caught`: the failures of its `try`s, by the id of their Maps (see `caught_failures.py`).
     * `bound_form`: the last result of `bind_form`. It is set only if there is one.
     * `error_values`: the errors that builtins have returned as Maps (see `error_values.py`).
+    * `shown_files`: the files that its page has drawn, by digest (see `shown_files.py`).
     * `failed_requests`: the `FailedRequests` of a job, once it has any.
     * `entity`: the entity whose state it last accessed.
     * `is_fetched`: one statement has fetched all that it may read (see `fetched_tables.py`).
@@ -305,6 +306,7 @@ class Transaction(Overlay[TableHandle]):
         "row_limit",
         "rows_read",
         "session",
+        "shown_files",
         "snapshot",
         "suspended",
         "token",
@@ -347,6 +349,7 @@ class Transaction(Overlay[TableHandle]):
         self.is_fetched = self.has_exact_result = False
         self.caught: dict[int, CaughtFailure] | None = None
         self.error_values: tuple[object, ...] = ()
+        self.shown_files: dict[str, Any] | None = None
         self.failed_requests: Any = None
         self.policy_notes: dict[object, dict[Any, Any]] | None = None
 
@@ -585,7 +588,7 @@ class Transaction(Overlay[TableHandle]):
         self.loops.clear()
         self.cursors = self.session = self.policy_notes = self.caught = self.cascaded = None
         self.error_values = ()
-        self.failed_requests = None
+        self.failed_requests = self.shown_files = None
         self.abort()
 
 

@@ -11,9 +11,11 @@ from typing import Any, NamedTuple
 
 from ..base.byte_sizes import bytes_of
 from ..model.stored_types import Constraint
+from ..model.time_zones import is_zone
 from ..values import Value
 from ..values.file_references import content_of, size_of
 from ..values.markup import plain
+from ..values.media_types import is_accepted
 from .declared_types import OUT, RESULT, WITHIN, Direction, Schema, Type
 from .mismatch import Problem, Reason, TypeMismatch, preview_value
 from .work_budget import spend
@@ -115,8 +117,10 @@ class ConstrainedType(Type):
 
 
 def _reason(name: str, argument: str) -> Reason:
-    if name == "email":
+    if name in ("email", "time_zone"):
         return Reason(name, {})
+    if name == "accept":
+        return Reason(name, {"types": json.loads(argument)})
     if name == "max_size":
         return Reason(name, {"limit": size_limit(argument)})
     return Reason(name, {"pattern" if name == "pattern" else "limit": json.loads(argument)})
@@ -125,7 +129,12 @@ def _reason(name: str, argument: str) -> Reason:
 def _rule(type_name: str, name: str, argument: str) -> _Rule:
     if name == "email":
         return _Rule(is_email, "an e-mail address", {"format": "email"})
+    if name == "time_zone":
+        return _Rule(is_zone, "a time zone such as Europe/Berlin", {"examples": ["Europe/Berlin"]})
     given = json.loads(argument)
+    if name == "accept":
+        wanted = f"File of the type {given}"
+        return _Rule(lambda x: is_accepted(given, x["name"], x["content_type"]), wanted, {})
     if name == "pattern":
         return _Rule(pattern_test(given), f"String that matches {given}", {"pattern": given})
     if name == "max_size":

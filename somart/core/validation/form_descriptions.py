@@ -1,7 +1,9 @@
 """The members of a `FormField` that follow from its declaration, such as `label` and `kind`."""
 
+import json
 from decimal import Decimal
 
+from ..model.time_zones import places_with_zones
 from ..values import Value
 from .browser_controls import constrained, item_type
 from .declared_types import BoolType, RecordType, Type, is_binary, is_string
@@ -29,14 +31,18 @@ def description(record: RecordType, control: Control) -> dict[str, Value]:
 def _described(record: RecordType, control: Control) -> dict[str, Value]:
     item = item_type(control.type)
     rules = _constraints(item)
+    path = f"{record.full_name}.{control.field}"
     return {
         "limit": max_length(item),
         "minimum": rules.get("ge") or rules.get("gt") or rules.get("min_length"),
         "maximum": rules.get("le") or rules.get("lt"),
         "step": _step(item),
-        "currency": record.types.currencies.get(f"{record.full_name}.{control.field}"),
+        "currency": record.types.currencies.get(path),
         "currency_sign": None,
         "label": field_label(record, control.field),
+        "help": record.types.helps.get(path),
+        "group": record.types.groups.get(path),
+        "accept": json.loads(rules["accept"]) if "accept" in rules else None,
         "kind": _kind(record, control),
         "secret": control.is_write_only and control.type.plain,
         "required": _is_required(record, control),
@@ -83,6 +89,8 @@ def _kind(record: RecordType, control: Control) -> str:
         return "textarea" if is_multiline else "password"
     if isinstance(item.base, SumType | BoolType):
         return "checkbox" if unsent_control(control.type) is False else "select"
+    if "time_zone" in rules and not control.is_list:
+        return "select"
     if "email" in rules:
         return "email"
     is_long = int(rules.get("max_length", 0)) >= _LONG_TEXT and "pattern" not in rules
@@ -106,6 +114,8 @@ def _choices(record: RecordType, control: Control) -> list[dict[str, str]]:
     base = item_type(control.type).base
     if isinstance(base, SumType):
         labels = {x.name: record.types.label(base.name, x.name) for x in base.variants.values()}
-    else:
+    elif isinstance(base, BoolType):
         labels = {"true": "Yes", "false": "No"}
+    else:
+        labels = {name: name.replace("_", " ") for name in places_with_zones()}
     return [{"value": value, "label": label} for value, label in labels.items()]

@@ -66,6 +66,7 @@ _BY_CONSTRAINT = {
     "le": "Enter {} or less.",
     "lt": "Enter less than {}.",
     "email": "Enter a valid e-mail address.",
+    "time_zone": "Choose one of the options.",
 }
 _PLACES = {
     "0": _BY_TYPE["Int"],
@@ -129,6 +130,8 @@ def unmet_constraint(kind: Type, value: Value) -> FormError | None:
             continue
         if name == "max_size":
             return _size_error(argument)
+        if name == "accept":
+            return FormError(name, f"Choose a file of the type {json.loads(argument)}.")
         if name == "places":
             return _places_error(argument)
         if name == "pattern":

@@ -9,8 +9,10 @@ from datetime import datetime
 
 from ..model.stored_types import HIDDEN, SUBMISSION
 from ..txn.outcomes.form_outcomes import is_control
+from ..txn.outcomes.shown_files import image_type, offer_file
 from ..values import Value, text
 from ..values.dates import parse_datetime
+from ..values.file_references import is_file_value
 from .browser_controls import NEUTRAL_CONVENTIONS, Conventions, is_number, is_readable, item_type
 from .declared_types import RESULT, WITHIN, BoolType, RecordType, Type, is_file, is_string
 from .form_controls import Control, control_name, controls_of, nested_record
@@ -140,8 +142,12 @@ def _stored_files(control: Control, stored: Value, removed: Container[str]) -> I
     for at, file in enumerate(items_of(control, stored)):
         if is_file(control.type) and type(file) is dict:
             own = control.row(at, version) if control.is_list else control
-            name = text(file.get("name", ""))
-            yield {"name": name, "control": own.versioned_name, "removed": own.name in removed}
+            yield {
+                "name": text(file.get("name", "")),
+                "control": own.versioned_name,
+                "removed": own.name in removed,
+                "image": offer_file(file) if is_file_value(file) and image_type(file) else None,
+            }
 
 
 def as_declared(kind: Type, stored: Value) -> Value:

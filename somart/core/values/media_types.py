@@ -57,3 +57,24 @@ def is_json(content_type: str) -> bool:
     """Return whether a body is one JSON value, which JSON Lines are not."""
     media = essence(content_type)
     return media == "application/json" or media.endswith("+json")
+
+
+def is_accepted(kinds: str, name: str, content_type: str) -> bool:
+    """Return whether a file is of one of the `kinds`, which are written as `image/*, .pdf`.
+
+    Its extension counts too, since Windows declares a CSV file as a spreadsheet.
+    """
+    types = (essence(content_type), media_type_of(name))
+    has = {*types, *(f"{media.partition('/')[0]}/*" for media in types)}
+    return any(
+        name.lower().endswith(kind) if kind.startswith(".") else kind in has
+        for kind in map(str.strip, kinds.lower().split(","))
+    )
+
+
+def accepted_example(kinds: str) -> dict[str, str]:
+    """Return the name and the type of a file that `is_accepted`."""
+    first = kinds.partition(",")[0].strip()
+    if first.startswith("."):
+        return {"name": f"a{first}", "content_type": media_type_of(first)}
+    return {"name": "a", "content_type": first.replace("*", "example")}

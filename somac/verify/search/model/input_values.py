@@ -31,7 +31,7 @@ lazy from somart.core.validation.mismatch import TypeMismatch
 lazy from somart.core.validation.sum_types import SumType
 lazy from somart.core.values import Variant
 lazy from somart.core.values.json_codec import to_json
-lazy from somart.samples.entry import constrained_scalar
+lazy from somart.samples.entry import constrained_file, constrained_scalar
 
 from ....frontend import nodes as n
 from ....frontend.ast_walk import walk
@@ -573,13 +573,15 @@ def _random_scalars(declared: TypeName) -> list[object]:
 
 def _at_bounds(value_type: ConstrainedType, plain: list[object]) -> list[object]:
     """Return the two simplest of `plain` that are valid, then candidates at the constraints."""
+    declared = TypeName(value_type.name, constraints=tuple(value_type.constraints))
+    if needed := constrained_file(declared):
+        plain = [file | needed for file in plain if isinstance(file, dict)]
     simplest = list(itertools.islice(_each_accepted(value_type, plain), 2))
-    if "max_size" in dict(value_type.constraints):
+    if needed or "max_size" in dict(value_type.constraints):
         return simplest
     if value_type.name.startswith(("List", "Map")):
         least = min(int(dict(value_type.constraints).get("min_length", 0)), LENGTH_MAX)
         return [*simplest, *(value[:1] * least for value in plain if isinstance(value, list))]
-    declared = TypeName(value_type.name, constraints=tuple(value_type.constraints))
     if value_type.name in ("String", "Bytes"):
         others = _accepted(value_type, _random_scalars(declared)) if len(simplest) < 2 else []
         return [*simplest, *others][:2]

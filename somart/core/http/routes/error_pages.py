@@ -13,16 +13,20 @@ def unless_error_page(result: Value) -> Value:
     transaction = CURRENT.get()
     if not transaction.error_values:
         return result
-    if is_markup(result):
-        body = plain(result)
-    elif is_response(result) and text(response_property(result, "status")).startswith("2"):
-        body = plain(response_property(result, "body"))
-    else:
-        return result
+    body = successful_body(result)
     for error in transaction.error_values:
         if body is error or _prints(body, error):
             raise unhandled_error(error)
     return result
+
+
+def successful_body(result: Value) -> Value:
+    """Return the HTML of markup or the body of a successful response, and otherwise None."""
+    if is_markup(result):
+        return plain(result)
+    if is_response(result) and text(response_property(result, "status")).startswith("2"):
+        return plain(response_property(result, "body"))
+    return None
 
 
 def _prints(body: Value, error: Value) -> bool:

@@ -4,6 +4,8 @@
 (() => {
   const SEARCH_DELAY = 150;
   const LOCK_TIME = 10_000; // a download or a stopped request leaves the page in place
+  const NOTICE_TIME = 8_000;
+  const MOST_CHOICES = 20; // a further one only says that there are more
   const FIRST_NEW_ROW = 1_000_000; // a lower number may be that of a stored row
   const CONTROLS = "input:not([type=hidden]), select, textarea";
 
@@ -53,7 +55,7 @@
   }
 
   async function search(box, text) {
-    const { source, none, failed } = box.closest(".ui-lookup").dataset;
+    const { source, none, more, failed } = box.closest(".ui-lookup").dataset;
     const pending = new AbortController();
     closeList(box);
     searches.set(box, pending);
@@ -66,14 +68,15 @@
       const response = await fetch(address, { headers, signal: pending.signal });
       const choices = await response.json();
       if (pending.signal.aborted) return;
-      if (choices.length === 0) partOf(box, "[role=status]").textContent = none;
-      else openList(box, choices, text !== "");
+      const note = choices.length > MOST_CHOICES ? more : "";
+      partOf(box, "[role=status]").textContent = choices.length === 0 ? none : note;
+      if (choices.length > 0) openList(box, choices.slice(0, MOST_CHOICES), note, text !== "");
     } catch {
       if (!pending.signal.aborted) partOf(box, "[role=status]").textContent = failed;
     }
   }
 
-  function openList(box, choices, activatesFirst) {
+  function openList(box, choices, note, activatesFirst) {
     const id = `ui-list-${++listCount}`;
     const list = element("div", { id, role: "listbox", tabIndex: -1, ariaLabel: box.parentNode.textContent.trim() });
     for (const [at, choice] of choices.entries()) {
@@ -81,6 +84,7 @@
       option.dataset.value = choice.value;
       list.append(option);
     }
+    if (note) list.dataset.note = note;
     box.parentNode.after(list);
     box.ariaExpanded = "true";
     box.setAttribute("aria-controls", id);
@@ -110,6 +114,7 @@
     box.value = single ? option.textContent : "";
     box.setCustomValidity("");
     closeList(box);
+    showWholeChoice(box);
   }
 
   const BOX = ".ui-lookup [role=combobox]";
@@ -136,6 +141,20 @@
   });
   on("mousedown", ".ui-lookup [role=listbox]", (_list, event) => event.preventDefault()); // keeps the focus
   on("click", ".ui-lookup [role=option]", choose);
+
+  /** Repeat a chosen label below its control if that is too narrow for it. */
+  function showWholeChoice(control) {
+    const label = control.options ? control.selectedOptions[0]?.text ?? "" : control.value;
+    const pen = element("canvas").getContext("2d");
+    const { font, paddingLeft, paddingRight } = getComputedStyle(control);
+    pen.font = font;
+    const room = control.clientWidth - parseFloat(paddingLeft) - parseFloat(paddingRight);
+    const isCut = room > 0 && pen.measureText(label).width > room && !control.validity.customError;
+    control.closest("label").dataset.whole = isCut ? label : "";
+  }
+
+  const CHOICES = `.ui-field > label > select, ${BOX}`;
+  on("input", CHOICES, showWholeChoice);
 
   // --- rows --------------------------------------------------------------------------------------
 
@@ -165,6 +184,11 @@
     row.dataset.added = `${name}[${Math.max(FIRST_NEW_ROW, ...numbers)}]`;
     for (const input of all("[name]:not([name=_notation])", row)) input.name = nestedName(row.dataset.added, input.name);
     for (const { dataset } of all(".ui-lookup", row)) dataset.name = nestedName(row.dataset.added, dataset.name);
+    for (const help of all(".ui-help", row)) {
+      const copy = `help-${row.dataset.added}-${help.id}`;
+      for (const input of all(`[aria-describedby="${help.id}"]`, row)) input.setAttribute("aria-describedby", copy);
+      help.id = copy;
+    }
     for (const input of all("[required]", row)) input.required = false; // a blank row is left out
     template.before(row);
     row.querySelector(`${CONTROLS}, button`).focus();
@@ -398,6 +422,14 @@
     own(form).action = action;
   }
 
+  /** Back after a deletion leads to the page before its confirmation, whose row is gone. */
+  function leaveConfirmation(form) {
+    const cancel = own(form).querySelector(".ui-submit .ui-danger + a");
+    if (!cancel || cancel.origin !== location.origin) return;
+    own(form).action = actionOf(form);
+    history.replaceState(history.state, "", cancel.href);
+  }
+
   function unlock() {
     if (submitted) own(submitted).ariaBusy = null;
     submitted = null;
@@ -417,6 +449,7 @@
     if (isLogin(form)) remember("ui-drafts", []); // `reader` knows nothing of a program's own sessions
     if (loadedContent.has(form)) keepInHistory(form);
     const page = isRevisitable ? location.href : null;
+    leaveConfirmation(form);
     remember("ui-sent", loadedContent.has(form) ? { key: draftKey(form), action: placeOf(actionOf(form)), page } : null);
   });
 
@@ -449,14 +482,91 @@
     location.reload();
   });
 
-  // --- tables, and the focus ---------------------------------------------------------------------
+  // --- tables ------------------------------------------------------------------------------------
 
   function labelCells() {
-    for (const table of all(".ui-table")) {
-      const labels = all("th", table).map(heading => heading.textContent);
-      for (const cell of all("td:not(.ui-actions)", table)) cell.dataset.label = labels[cell.cellIndex];
-      table.classList.add("ui-cards");
+    for (const table of all(".ui-table > table")) {
+      const labels = [...table.tHead.rows[0].cells].map(heading => heading.textContent);
+      for (const cell of all(":scope > :not(thead) > tr > td:not(.ui-actions, .ui-select)", table)) {
+        cell.dataset.label = labels[cell.cellIndex];
+      }
+      for (const box of all("[name=_selected]", table)) box.ariaLabel += ` ${box.parentNode.nextElementSibling.textContent.slice(0, 80)}`;
     }
+  }
+
+  const overflows = box => box.scrollWidth > box.clientWidth + 1;
+
+  /** Tighten a table that is too wide. On a phone, its rows become cards. */
+  function fitTables() {
+    for (const box of all(".ui-table")) {
+      box.classList.remove("ui-tight", "ui-cards");
+      box.classList.toggle("ui-tight", overflows(box));
+      box.classList.toggle("ui-cards", overflows(box) || has(box, ".ui-actions, .ui-long, thead th:nth-child(4)"));
+    }
+    for (const box of all(".ui-table, .ui-nested")) {
+      if (overflows(box)) box.tabIndex = 0; // the keyboard must be able to scroll it
+      else box.removeAttribute("tabindex");
+    }
+  }
+
+  on("click", "tr:has(.ui-row-link)", (row, event) => {
+    const isForOther = event.target.closest("a, button, input, label, .ui-select, .ui-actions, .ui-long");
+    if (isForOther || !getSelection().isCollapsed) return;
+    const link = row.querySelector(".ui-row-link");
+    if (event.ctrlKey || event.metaKey) open(link.href);
+    else link.click();
+  });
+
+  // It stays open, or the button below it would move away between a press and its release.
+  on("focusin", ".ui-long", text => text.classList.add("ui-open"));
+
+  const boxesOf = form => all("[name=_selected][type=checkbox]").filter(box => box.form === form);
+
+  function showSelection(form) {
+    const boxes = boxesOf(form);
+    const count = boxes.filter(box => box.checked).length;
+    const everything = own(form).querySelector("[name=_all]");
+    if (everything && count < boxes.length) everything.checked = false;
+    own(form).querySelector("output").value = everything?.checked ? own(form).dataset.matches : count;
+    own(form).classList.toggle("ui-active", count > 0);
+    for (const button of all("button", form)) button.disabled = count === 0;
+    const head = boxes[0]?.closest("table").querySelector("thead input");
+    if (head) Object.assign(head, { checked: count === boxes.length, indeterminate: count > 0 && count < boxes.length });
+  }
+
+  on("change", ".ui-select input, .ui-selection [name=_all]", box => {
+    const form = box.form ?? box.closest("table").querySelector("[name=_selected]").form;
+    if (!form) return;
+    if (box.name !== "_selected") for (const other of boxesOf(form)) other.checked = box.checked;
+    showSelection(form);
+  });
+
+  /** Give a phone a button for the filters that are not in use, which would fill its screen. */
+  function foldFilters() {
+    for (const form of all(".ui-filters")) {
+      const isUnused = part => !all("[name]:not([name^=_])", part).some(input => input.type === "checkbox" ? input.checked : input.value);
+      const unused = all(":scope > :is(.ui-field, .ui-range):not(:has([type=search], .ui-error))", form).filter(isUnused);
+      if (unused.length < 2) continue;
+      for (const part of unused) part.classList.add("ui-folded");
+      own(form).append(element("button", { type: "button", className: "ui-unfold", textContent: own(form).dataset.more }));
+    }
+  }
+
+  on("click", ".ui-unfold", button => {
+    const parts = all(".ui-folded", button.form);
+    for (const part of parts) part.classList.remove("ui-folded");
+    button.remove();
+    parts[0].querySelector(CONTROLS)?.focus();
+  });
+
+  // --- the page, and the focus -------------------------------------------------------------------
+
+  /** Keep the search and the page of the list that has led here. */
+  function pointUp() {
+    const link = document.querySelector(".ui-up");
+    if (!link || !document.referrer) return;
+    const previous = new URL(document.referrer);
+    if (previous.origin === link.origin && previous.pathname === link.pathname) link.href = placeOf(previous).replace(/\?$/, "");
   }
 
   function hideOwnZones() {
@@ -481,12 +591,24 @@
     return document.getElementById(id) ?? neighbour ?? all(".ui-table tbody tr, .ui-empty").at(-1);
   }
 
+  /** Focus the first field of a page that is little more than its form. */
+  function focusFirstField() {
+    if (location.hash || document.activeElement !== document.body || has(document.body, ".ui-table, .ui-empty")) return;
+    const field = all(`.ui-form :is(${CONTROLS})`).find(control => control.offsetParent);
+    if (field?.getBoundingClientRect().bottom < innerHeight) field.focus();
+  }
+
   function placeFocus() {
     const target = document.querySelector(".ui-form :is(.ui-errors, [aria-invalid], .ui-error)") ?? anchoredRow();
-    if (!target) return;
+    if (!target) return focusFirstField();
     if (target.tabIndex < 0) target.tabIndex = -1;
     target.focus();
     target.closest(".ui-field")?.querySelector(".ui-error")?.scrollIntoView({ block: "nearest" });
+  }
+
+  function fitToWidth() {
+    fitTables();
+    all(CHOICES).forEach(showWholeChoice);
   }
 
   fillFromFragment();
@@ -494,6 +616,13 @@
   watchForms();
   labelCells();
   hideOwnZones();
+  foldFilters();
+  pointUp();
+  all(".ui-selection").forEach(showSelection);
+  fitToWidth();
+  addEventListener("resize", fitToWidth);
+  document.addEventListener("toggle", fitTables, true);
+  setTimeout(() => all("main > .ui-notice").forEach(notice => notice.classList.add("ui-seen")), NOTICE_TIME);
   addEventListener("hashchange", fillFromFragment);
   addEventListener("load", placeFocus); // a browser moves the focus when it scrolls to the anchor
 })();

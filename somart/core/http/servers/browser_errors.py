@@ -64,7 +64,8 @@ class BrowserErrors:
 
     def may_replace(self, exchange: Exchange) -> bool:
         """Return whether an error of this request may become a page."""
-        has_pages = self._login or exchange.handler.name in self._redraws
+        is_unknown = exchange.handler is NO_HANDLER and self._redraws
+        has_pages = self._login or is_unknown or exchange.handler.name in self._redraws
         return bool(has_pages) and is_from_browser(exchange.request)
 
     async def respond(
@@ -99,7 +100,7 @@ class BrowserErrors:
             submission = Submission.of(submitted_fields(exchange.request), info, self._codecs)
             login = request.root + self._login if needs_login else ""
             wording = Wording.of(request, self._codecs)
-            page = error_page(message, submission, wording, request.root, login)
+            page = error_page(message, submission, wording, request, login)
         headers = default.headers + page.headers
         return replace(default, body=page.body, content_type=page.content_type, headers=headers)
 
@@ -107,8 +108,8 @@ class BrowserErrors:
         """Return a page in place of the 404 for an address that no route has."""
         if default.status != 404 or exchange.handler is not NO_HANDLER:
             return default
-        wording, root = Wording.of(exchange.request, self._codecs), exchange.request.root
-        page = error_page("There is no such page.", Submission([], True), wording, root)
+        wording = Wording.of(exchange.request, self._codecs)
+        page = error_page("There is no such page.", Submission([], True), wording, exchange.request)
         headers = default.headers + page.headers
         return replace(default, body=page.body, content_type=page.content_type, headers=headers)
 

@@ -27,6 +27,7 @@ from ..access.session_confirmation import CallSessions
 from ..messages.message import READING, Caller, RequestRejected, Response
 from ..routes.dry_run import read_only, with_rollback
 from ..routes.file_response import FileResponse, select_bytes
+from ..routes.page_files import sending_file, wanted_file
 from ..routes.response_builder import reply
 from ..routes.result_encoding import encoding_result
 from ..routes.streamed_body import StreamedResponse, keep_for_download
@@ -228,7 +229,9 @@ def _may_forward(exchange: Exchange) -> bool:
 def _wrapped(exchange: Exchange, ready: BoundHandler) -> tuple[bool, Body]:
     """Return whether the body of a request's transaction is async, and that body."""
     info, body, is_async = ready.info, ready.method, ready.info.is_async
-    if exchange.request.method == "HEAD":
+    if digest := wanted_file(exchange.request):
+        is_async, body = True, with_rollback(sending_file(body, digest))
+    elif exchange.request.method == "HEAD":
         is_async, body = True, with_rollback(body)
     elif exchange.once is not None:
         is_async, body = True, exchange.once(body)

@@ -1,27 +1,41 @@
 """The builtins that write a value as a page shows it (design/web-pages.md).
 
 The compiler passes what a value cannot tell at run time: its `declared` type or that of its items,
-such as `Date` or `Decimal [places(2)]`, and its `currency`.
+such as `Date`, `Decimal [places(2)]` or `Map<String, Date>`, and its `currency`.
 """
 
 import math
 from datetime import date, datetime
 from decimal import Decimal
 from functools import cache
+from typing import NamedTuple
 
 from ...base.pacing import walked
 from ...errors import type_error
-from ...model.notation import NEUTRAL_NOTATION, Notation, notation_of
-from ...model.stored_types import parse_type
+from ...model.notation import NEUTRAL_NOTATION, notation_of
+from ...model.stored_types import TypeName, in_words, parse_type
 from ...ops import text
 from ...validation.codecs import current_codecs
 from ...values import Value, Variant
-from ...values.markup import escaped, is_markup, markup_of
+from ...values.file_references import is_file_value
+from ...values.markup import is_markup
 from ...values.number_notation import NumberNotation
 from ..containers.row_queries import join
 from .page_locale import language_in, translation, zone_in
 
 _BOUNDS = {"ge": "minimum", "gt": "minimum", "le": "maximum", "lt": "maximum"}
+_SIZES = (("GB", 10**9), ("MB", 10**6), ("kB", 10**3))
+_UNTYPED_RECORD = "_"
+"""The `declared` type of a Map whose keys are written in the program."""
+
+
+class Member(NamedTuple):
+    """A field of a record, or an entry of a Map."""
+
+    label: str
+    declared: str
+    currency: Value
+    value: Value
 
 
 def display(value: Value, locale: Value = None, words: Value = None, *_: Value) -> Value:
@@ -36,24 +50,6 @@ def typed_display(
     if type(locale) is dict:
         return shown(declared, currency, value, locale, names_zone=True)
     return shown(declared, currency, value, {"zone": locale, "words": words}, names_zone=False)
-
-
-def display_cell(value: Value, locale: Value, *_: Value) -> Value:
-    """Return a value of an unknown type as the content of a table's cell."""
-    return typed_display_cell("", None, value, locale)
-
-
-def typed_display_cell(declared: str, currency: Value, value: Value, locale: Value) -> Value:
-    """Evaluate `display_cell`."""
-    kind = type(value)
-    if kind is int or (kind is str and not declared):
-        return value
-    if kind is str and declared == "DateTime" and (local := _local_time(value, locale)):
-        return _time_element(local, notation_of(language_in(locale)))
-    content = shown(declared, currency, value, locale, names_zone=True)
-    if kind in (Decimal, float) and type(content) is str:
-        return markup_of(f"<bdi class='ui-number'>{escaped(content)}</bdi>")
-    return content
 
 
 def currency_in(row: Value, field: str) -> Value:
@@ -72,21 +68,75 @@ def shown(declared: str, currency: Value, value: Value, locale: Value, names_zon
         return _decimal(_padded(value, declared), currency, locale)
     if kind is list:
         items = (shown(declared, currency, x, locale, names_zone) for x in walked(value))
-        return join([item for item in items if item is not None], ", ")
+        has_records = any(type(x) is dict and not is_file_value(x) for x in value)
+        return join([item for item in items if item is not None], "; " if has_records else ", ")
     if kind is bool:
         return _label("Yes" if value else "No", locale)
     if kind is Variant and not is_markup(value):
         return _label(current_codecs().types.label(value.type_name, value.name), locale)
-    if kind is dict and current_codecs().types.options(declared).is_file:
-        return value["name"]
-    if kind is str and declared == "DateTime" and (local := _local_time(value, locale)):
+    if kind is dict:
+        return value["name"] if is_file_value(value) else _entries(declared, value, locale)
+    if kind is bytes:
+        return size_in_words(len(value), locale)
+    if kind is str and declared == "DateTime" and (local := local_time(value, locale)):
         written = notation_of(language_in(locale)).time(local)
-        return f"{written} {_zone_name(local)}" if names_zone else written
+        return f"{written} {zone_name(local)}" if names_zone else written
     if kind is str and declared == "Date":
         return _date(value, locale)
     if kind is float and math.isfinite(value) and (language := language_in(locale)):
         return notation_of(language).number(text(value))
     return value
+
+
+def _entries(declared: str, record: dict[str, Value], locale: Value) -> Value:
+    entries = []
+    for part in walked(members(declared, record, locale)):
+        content = shown(part.declared, part.currency, part.value, locale, names_zone=True)
+        if content is not None:
+            entries.append(join([part.label, content], ": "))
+    return join(entries, ", ")
+
+
+def members(declared: str, record: dict[str, Value], locale: Value) -> list[Member]:
+    """Return the declared fields of a record with their labels, or the entries of a Map."""
+    types, kind = current_codecs().types, parse_type(declared)
+    if kind.name in types.records:
+        parts = []
+        for field in types.records[kind.name].fields:
+            path = f"{kind.name}.{field.name}"
+            currency = types.currencies.get(path)
+            if code := types.currency_fields.get(path):
+                currency = currency_in(record, code)
+            label = _label(types.label(kind.name, field.name), locale)
+            parts.append(Member(label, _told(field.declared), currency, record.get(field.name)))
+        return parts
+    inner = _told(kind.item)
+    return [Member(_key_label(kind, key, locale), inner, None, x) for key, x in record.items()]
+
+
+def _key_label(kind: TypeName, key: str, locale: Value) -> str:
+    types = current_codecs().types
+    if kind.name == _UNTYPED_RECORD:
+        return _label(in_words(key) if key.isidentifier() else key, locale)
+    if types.is_enum(kind.key.name):
+        variant = types.sums[kind.key.name].by_string.get(key)
+        return _label(types.label(kind.key.name, variant.name), locale) if variant else key
+    return text(shown(kind.key.name, None, key, locale, names_zone=True))
+
+
+@cache
+def _told(kind: TypeName) -> str:
+    """Return a type as the compiler passes it: that of a List's items, without a `?`."""
+    while kind.name == "List":
+        kind = kind.item
+    return kind._replace(optional=False).text if kind.name in ("Decimal", "Map") else kind.name
+
+
+def size_in_words(size: int, locale: Value) -> str:
+    """Return a number of bytes in the unit that suits it, such as `1.2 MB`."""
+    unit, factor = next(((name, x) for name, x in _SIZES if size >= x), ("B", 1))
+    digits = f"{size / factor:.1f}".removesuffix(".0")
+    return f"{notation_of(language_in(locale)).number(digits)}\N{NO-BREAK SPACE}{unit}"
 
 
 def _label(label: str, locale: Value) -> str:
@@ -121,7 +171,7 @@ def _date(day: str, locale: Value) -> str:
         return day
 
 
-def _local_time(instant: str, locale: Value) -> datetime | None:
+def local_time(instant: str, locale: Value) -> datetime | None:
     zone = zone_in(locale)
     try:
         return datetime.fromisoformat(instant).astimezone(zone)
@@ -129,18 +179,10 @@ def _local_time(instant: str, locale: Value) -> datetime | None:
         return None
 
 
-def _zone_name(local: datetime) -> str:
+def zone_name(local: datetime) -> str:
     """Return an abbreviation such as `CET`, or `UTC+04` for a zone that has none."""
     name = local.tzname() or ""
     return f"UTC{name}" if name.startswith(("+", "-")) else name
-
-
-def _time_element(local: datetime, notation: Notation) -> Value:
-    """The script compares the offset with that of the browser, and hides the viewer's own zone."""
-    instant, written = local.isoformat(timespec="seconds"), escaped(notation.time(local))
-    return markup_of(
-        f"<time datetime='{instant}'>{written}<abbr> {_zone_name(local)}</abbr></time>"
-    )
 
 
 def localize_field(field: Value, locale: Value, *_: Value) -> Value:
