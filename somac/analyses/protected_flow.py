@@ -21,7 +21,7 @@ from ..resolve.code.jobs import JobCall, job_calls, job_targets
 from ..resolve.data_flow.each_sources import EachSources
 
 EVENTS = Effect.EMIT | Effect.PUBLISH
-_BY_KEY = ("get", "has", "set", "delete")
+_BY_KEY = ("get", "has", "set", "delete", "history")
 _STRUCTURES = (n.Field, n.Record, n.RecordBuilder, n.Merge, n.ListLit)
 
 Row = tuple[n.Slot, n.Node]

@@ -18,6 +18,7 @@ from .contracts.operator_role import check_operator_role
 from .contracts.policies import check_policies
 from .contracts.promise_checks import check_promises
 from .contracts.route_access import check_route_access
+from .contracts.row_histories import check_row_histories
 from .contracts.rule_checks import check_rules
 from .contracts.sent_secrets import check_sent_secrets
 from .contracts.settings import check_settings
@@ -184,6 +185,7 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
     check_promoted_helpers,
     check_import_order,
     check_invariants,
+    check_row_histories,
     check_rules,
     check_expiring_rows,
     check_merged_invariants,

@@ -252,6 +252,13 @@ class _Operations:
                 return value_of(t.list_of(t.Part(rows, Step.KEY)))
             case "values" | "list":
                 return value_of(t.list_of(t.item_of(rows)))
+            case "history":
+                version = t.Choice([t.item_of(rows), t.ABSENT])
+                # Its author is whoever could store the row, and is as protected as that.
+                about = t.Derived(use.name, [t.Part(rows, Step.KEY)])
+                fields: dict[str | int, Term] = {"old": version, "new": version}
+                fields |= {"at": about, "author": about, "by": about, "action": about}
+                return value_of(t.list_of(t.Entries(fields)))
             case "set" | "append":
                 return value_of(t.ABSENT)
             case "len" | "has" | "delete" | "backend":

@@ -7,11 +7,13 @@ from functools import reduce
 from math import ceil
 from typing import NamedTuple
 
+from somart.core.base.limits import HISTORY_CHANGES, VERSIONS_PER_ROW
+
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.base.limits import BOUND_TERMS
 from ..frontend.catalogue.builtins import Items, items_of
-from ..frontend.catalogue.slot_operations import OPERATIONS
+from ..frontend.catalogue.slot_operations import HISTORY, OPERATIONS
 from ..frontend.declarations.settings import setting_read
 from ..resolve.annotations.slot_annotations import written_annotations
 from ..resolve.code.name_resolution import FoundSlot
@@ -261,6 +263,12 @@ class Amounts:
                 return _operation(op, self.of(left), self.of(right))
             case n.If(_, n.Block((*_, n.ExprStmt(a))), n.Block((*_, n.ExprStmt(b)))):
                 return self.of(a) | self.of(b)
+            case n.Method(target, name, (_, *limit)) if name == HISTORY:
+                if not self._code.resolution.slot(self._body, target):
+                    return None
+                if not limit:
+                    return _list(Bound.of(HISTORY_CHANGES))
+                return _list(_smallest([self.of(limit[0]).most, Bound.of(VERSIONS_PER_ROW)]))
             case n.Field(target, name) | n.Method(target, name, ()):
                 if slot := self._code.resolution.slot(self._body, target):
                     return _of_slot(slot, name)

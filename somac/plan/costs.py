@@ -16,6 +16,7 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import children
 from ..frontend.base.limits import COSTED_CALLS
 from ..frontend.catalogue.builtins import HIGHER_ORDER, Effect
+from ..frontend.catalogue.slot_operations import HISTORY
 from ..frontend.program import Program, per_program, sections
 from ..resolve.access.policies import RowPolicy, policies_at, policies_of
 from ..resolve.access.rights import is_exempt, rights_of
@@ -419,15 +420,23 @@ class _CallCost:
             return _FREE
         if operation.name == "len":
             return self._costs.scan(policies[0].slot, operation.node)
+        if operation.name == HISTORY:
+            return self._costs.of_policies(policies, self._versions(operation))
         once = self._costs.of_policies(policies, ONE)
         once += self._costs.reads((policies[0].body.cell, policies[0].slot), ONE, ONE)
         # A write reads the old row, and then tests it and the new one.
         return once + once + once if operation.effects & Effect.WRITE_DATA else once
 
+    def _versions(self, history: Operation) -> Bound:
+        """Return how many rows a `history` reads: its changes, and the row in each of two forms."""
+        return self.amounts.of(history.node).size + Bound.of(3)
+
     def _slot_operation(self, operation: Operation, slot: FoundSlot) -> Cost:
         name, annotations = operation.name, slot_annotations(self._code.program, slot[1])
         if name in ("values", "keys", "list"):  # as a Map in a guard, or with stray arguments
             return self._costs.scan(slot[1], operation.node)
+        if name == HISTORY:
+            return self._costs.reads(slot, self._versions(operation), Bound.of(2))
         rows = {"get": 1, "has": 1, "delete": 1, "len": 2}.get(name, 0)
         if operation.effects & Effect.WRITE_SLOT:
             blocks = sections(slot[0], n.Memory)

@@ -10,7 +10,7 @@ from ..core.operations.support.row_history import pending_conversion, replaced_r
 from ..core.storage.fetching import gather
 from ..core.storage.interface import KeyRange
 from ..core.storage.value_codec import encode
-from ..core.txn.slots.slot_history import Position, SlotHistory, Version, prefix_of
+from ..core.txn.slots.slot_history import Position, SlotHistory, Version, has_old_value, prefix_of
 from ..core.txn.transaction import CURRENT
 from ..core.values import Value
 from ..core.values.slot_keys import escaped
@@ -81,13 +81,13 @@ def _deleted_row(
     after = KeyRange(record, f"{prefix}~", 1)
     earlier, later = gather(partial(transaction.scan, history.table, to) for to in (before, after))
     if later:
-        if "value" in later[0][1].value:  # only an operator's insertion has a record
+        if "value" in later[0][1].value:  # only an operator's insertion lacks one
             return None
     elif history.current_row(transaction, deletion):
         return None
     changes = [_change(app, view, history, record, deletion)]
     for name, entry in reversed(earlier):
-        is_update = "value" in entry.value and not entry.value.get("deleted")
+        is_update = has_old_value(entry.value) and not entry.value.get("deleted")
         if not is_update:
             break
         changes.append(_change(app, view, history, name, entry.value))

@@ -75,7 +75,7 @@ def operation_arity_error(
     slot: str, written: str, operation: SlotOperation, got: int, node: Node
 ) -> Diagnostic:
     """Return the error for a slot operation with too many arguments."""
-    takes = f"{describe_arity(operation.arguments)}, got {got}"
+    takes = f"{describe_arity(operation.most_arguments, operation.arguments)}, got {got}"
     return too_many_arguments(f"{slot}.{written}", operation.name, takes, node)
 
 

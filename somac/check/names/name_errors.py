@@ -357,7 +357,7 @@ class NameChecker:
         elif got < operation.arguments:
             fix = f"call `{slot.name}.{node.name}` with {operation.arguments} argument(s)"
             yield self._error("E203", operation.missing, node, fix)
-        elif got > operation.arguments:
+        elif got > operation.most_arguments:
             found_here = argument_counts.operation_arity_error(
                 slot.name, node.name, operation, got, node
             )

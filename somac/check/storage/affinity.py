@@ -22,7 +22,7 @@ _FILES = Effect.READ_FILE | Effect.WRITE_FILE
 _EXTERNAL = Effect.IRREVOCABLE | Effect.NETWORK | Effect.PYTHON | Effect.ENVIRONMENT | _FILES
 _UNMOVABLE = _EXTERNAL | Effect.COMMIT | Effect.STREAM
 _OF_CELL = Effect.STATE | Effect.NEXT_ID | Effect.READ_JOBS | Effect.WRITE_JOBS
-_KEYED = frozenset({"get", "has", "set", "delete"})
+_KEYED = frozenset({"get", "has", "set", "delete", "history"})
 
 
 def affinity_of(program: Program, body: Body) -> dict[str, str] | None:

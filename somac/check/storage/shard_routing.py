@@ -51,7 +51,7 @@ NONE, ONE, SEVERAL, ALL = "none", "one", "several", "all"
 FIRST = Term("database", "the first database")
 EVERY = Term("database", "all shards")
 ANY = Term("database", "any database")
-_KEYED = frozenset({"get", "has", "set", "delete"})
+_KEYED = frozenset({"get", "has", "set", "delete", "history"})
 
 Shards = Iterator[tuple[Term, str]]
 """The locations that one operation uses, each with a reason unless it is obvious."""

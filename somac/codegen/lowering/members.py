@@ -8,7 +8,7 @@ users.get(id)           →       self.users.get(id_)
 from collections.abc import Sequence
 
 from ...frontend import nodes as n
-from ...frontend.catalogue.slot_operations import OPERATIONS
+from ...frontend.catalogue.slot_operations import HISTORY, OPERATIONS
 from ...resolve.code.name_resolution import FoundSlot
 from ...resolve.data_flow.fresh_keys import inserting_handlers
 from ...resolve.stored.runtime_types import runtime_type
@@ -115,6 +115,7 @@ def _slot_operation(
     needed = operation.arguments
     if len(values) < needed:
         return lowering.after(values, lowering.type_error(operation.missing))
+    needed = min(len(values), operation.most_arguments)
     listed, program = [v.text for v in values[:needed]], lowering.routines.program
     may_replace = operation.name == "set" and inserting_handlers(program, args[0]) != ()
     checks_change = may_replace and _has_constraints(lowering, slot[1])
@@ -122,7 +123,7 @@ def _slot_operation(
         listed[-1] = _stored(lowering, slot[1], values[needed - 1])
     if operation.name == "set" and isinstance(args[0], n.Unit):
         listed[0] = string("null")  # a literal `()` is intended; `set` rejects a computed one
-    method = operation.name
+    method = "changes" if operation.name == HISTORY else operation.name
     if method == "set" and (handlers := inserting_handlers(program, args[0])) is not None:
         method, listed = "insert", [*listed, *map(string, handlers)]
     if checks_change:  # the row may keep the violations of the one that it replaces

@@ -7,7 +7,8 @@ from typing import NamedTuple
 class SlotOperation(NamedTuple):
     """An operation `slot.NAME(…)`.
 
-    `missing` is the error message for a call with fewer than `arguments` arguments.
+    `missing` is the error message for a call with fewer than `arguments` arguments. A call may
+    have `optional` more.
     """
 
     name: str
@@ -15,8 +16,14 @@ class SlotOperation(NamedTuple):
     writes: bool = False
     result: str | None = None
     missing: str = ""
+    optional: int = 0
+
+    @property
+    def most_arguments(self) -> int:
+        return self.arguments + self.optional
 
 
+HISTORY = "history"
 _OPERATIONS = (
     SlotOperation("len", result="Nat"),
     SlotOperation("keys", result="List"),
@@ -27,6 +34,7 @@ _OPERATIONS = (
     SlotOperation("has", 1, False, "Bool", "has() requires a key argument"),
     SlotOperation("append", 1, True, "Unit", "append() requires a value argument"),
     SlotOperation("set", 2, True, "Unit", "set() requires key and value arguments"),
+    SlotOperation(HISTORY, 1, False, "List", "history() requires a key argument", optional=1),
     SlotOperation("backend", result="String"),
 )
 OPERATIONS = {operation.name: operation for operation in _OPERATIONS}

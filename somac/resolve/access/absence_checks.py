@@ -32,7 +32,7 @@ _ITEM_TEXT = "item"
 _LONGEST_TEXT = 200  # texts can double with each `let`
 _INLINED_CALLS = 400  # per entry; beyond it, every read of a callee counts as a check
 _WHEN_MISSING: dict[str, Outcome] = {"get": None, "has": False, "delete": False, "len": 0}
-_WHEN_MISSING |= dict.fromkeys(("values", "keys", "list"), EMPTY)
+_WHEN_MISSING |= dict.fromkeys(("values", "keys", "list", "history"), EMPTY)
 ACTIONS = (Effect.CHANGES | Effect.SEND) & ~Effect.COMMIT
 
 

@@ -2,7 +2,7 @@
 
 from ...frontend import nodes as n
 from ...frontend.base.spelling import nearest
-from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS, OPERATIONS, SIZE_FIELDS
+from ...frontend.catalogue.slot_operations import HIDDEN_FIELDS, HISTORY, OPERATIONS, SIZE_FIELDS
 from ...frontend.declarations.foreign_keys import cascades_from
 from ...frontend.expansion.builtin_types import tuple_key
 from ...frontend.syntax.printer import type_text
@@ -310,7 +310,7 @@ def _slot_operation(
         return t.ANY
     stored = context.declarations.type(slot.type).element
     context.facts.types[id(node.target)] = t.map_of(stored)
-    keyed = operation.name in ("get", "has", "delete", "set")
+    keyed = operation.name in ("get", "has", "delete", "set", HISTORY)
     fits = not keyed or _check_key(context, slot, args[0], operation.name == "set")
     if operation.name in ("set", "append"):
         if fits:
@@ -321,6 +321,10 @@ def _slot_operation(
         return t.UNIT
     if operation.name == "get":
         return _entry(context, node.target, args[0], stored) if fits else t.ANY
+    if operation.name == HISTORY:
+        for limit in args[1:2]:
+            context.expect(limit, t.INT, f"limit of `{slot.name}.history`", converts=False)
+        return t.list_of(_change(context, stored))
     if operation.name == "delete":
         context.narrowing.delete(node.target, args[0])
         for one in (slot, *(key.slot for key in cascades_from(context.resolution.program, slot))):
@@ -333,6 +337,14 @@ def _slot_operation(
     if operation.name in ("values", "list"):
         return t.list_of(stored)._replace(declared=True)
     return _SLOT_RESULTS.get(operation.name, t.ANY)
+
+
+def _change(context: BodyContext, row: Type) -> Type:
+    """Return the type of the items of `slot.history(key)`."""
+    version = t.ANY if row.dynamic else row.optional()
+    at = context.declarations.formatted("DateTime").optional()
+    about = {"at": at, "author": t.STRING.optional(), "by": t.STRING, "action": t.STRING}
+    return t.shape({**about, "old": version, "new": version})
 
 
 def _check_tuple_key(context: BodyContext, wanted: n.TypeRef, key: n.Expr, label: str) -> bool:

@@ -132,6 +132,9 @@ class Operations:
         if use.name in ("values", "list"):
             return v.with_item(result, row.value)
         of_key = v.from_origin(any_key, Origin(row, KEY))
+        if use.name == "history":
+            about = {name: v.apply(name, of_key) for name in ("at", "author", "by", "action")}
+            return v.with_item(result, v.record({**about, "old": row.value, "new": row.value}))
         if use.name == "keys":
             return v.with_item(result, of_key)
         return (

@@ -336,6 +336,8 @@ fast again. A rare short pause is better than staying slow forever.
 
 VERSIONS_PER_ROW = 10_000
 """Previous values retained for a row of a [versioned] slot; the oldest are dropped first."""
+HISTORY_CHANGES = 100
+"""The changes that `slot.history(key)` returns without a limit."""
 VERSIONS_PER_LOG = 10_000
 """How many Soma 0.6 retained for a whole slot. A log of this length may have lost some."""
 VERSIONED_KEY_BYTES = 900

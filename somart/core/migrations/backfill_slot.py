@@ -157,7 +157,7 @@ class BackfillSlot:
             old = self.replaced[key]
             is_unchanged = self.is_same(old.value, new.value) if old and new else old is new
             if not is_unchanged:
-                self.slot.history.save(CURRENT.get(), key, old, is_deletion=new is None)
+                self.slot.history.save(CURRENT.get(), key, old, new)
 
     def check_invariants(self) -> None:
         """Check the `written` rows, unless a later migration gives them their declared form."""

@@ -26,6 +26,7 @@ from .old_form import old_form
 from .reader import MigratingReader
 from .row_types import RowTypes
 from .rule_check import affected_rules
+from .version_conversion import convert_history_reads
 
 Changes = dict[str, TableEntry | None]
 """A transaction's writes to one key, by slot name."""
@@ -58,6 +59,7 @@ class Migrations(LoopExtension):
         self.cells = list(peers.values())
         for cell in self.cells:
             bind_snapshots(cell)
+            convert_history_reads(cell)
         self.declared = {path: [*cell.migrations.values()] for path, cell in peers.items()}
         # Rows cannot be converted on read while a backfill has yet to see them in their old form.
         # So it finishes before the program serves, and so does all that it waits for.

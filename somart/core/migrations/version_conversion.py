@@ -1,15 +1,38 @@
 """Applies a migration to the previous values of `versioned` slots."""
 
 from contextlib import suppress
+from functools import partial
 
 from ..errors import FAILURES
 from ..storage.interface import TableHandle
 from ..storage.rows import Item, TableEntry
 from ..txn.slots.slot_history import Position, SlotHistory, Version, version_key
-from ..txn.transaction import Transaction, prefetch
+from ..txn.transaction import CURRENT, Transaction, prefetch
 from ..values import Value
 from ..values.slot_keys import escaped, unescaped
 from .cell_migrations import CellMigrations
+
+
+def convert_history_reads(cell: CellMigrations) -> None:
+    """Have `slot.history` convert the versions that a migration has yet to reach."""
+    for name, slot in cell.slots.items():
+        if slot.history is not None and cell.version:
+            slot.history.form = f"{cell.cell.soma_path} {cell.version}"
+            slot.history.upgrade = partial(_upgraded_on_read, cell, name, slot.history)
+
+
+def _upgraded_on_read(
+    cell: CellMigrations, slot: str, history: SlotHistory, key: str, version: Version
+) -> TableEntry | None:
+    if version.get("form") == history.form and history.migration_of(version) <= cell.version:
+        return TableEntry(version["value"])
+    fence, _ = cell.fence(CURRENT.get())
+    number = max(history.migration_of(version), fence.floor)
+    if number <= cell.version:  # otherwise a newer version of the program has converted it
+        with suppress(*FAILURES):
+            rows = cell.converter.upgrade(key, {slot: version["value"]}, number, cell.version)
+            return TableEntry(rows[slot])
+    return None
 
 
 class VersionConversion:

@@ -167,9 +167,24 @@ class SlotPolicy:
             rows = self.readable(caller, rows)
         if type(caller) is ScopedCaller:
             rows = self._of_page(caller, rows)
+        self._track(rows)
+        return rows
+
+    def visible_versions(self, versions: list[Item]) -> int:
+        # A job's kept right is to the row as it is, so this does not use `readable`.
+        caller = current_caller()
+        tests = [*self._tests(caller, READ)] if is_restricted(caller) else []
+        if (page_test := self._page_test(caller)) is not None:
+            tests.append(page_test)
+        for test in tests:
+            if not all(verdicts := test.verdicts(caller, versions)):
+                versions = versions[: verdicts.index(False)]
+        self._track(versions)
+        return len(versions)
+
+    def _track(self, rows: list[Item]) -> None:
         if self.tracks_rows():
             notes_of(CURRENT.get(), self).update({(key, id(row.value)): row for key, row in rows})
-        return rows
 
     def readable(self, caller: CallerIdentity, rows: list[Item]) -> list[Item]:
         """Return those of some translated rows that a caller may read."""

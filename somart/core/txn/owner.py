@@ -73,6 +73,8 @@ class KeyCheck(Protocol):
 
     def key(self, value: Value, slot: str, declared: str) -> Value: ...
 
+    def of_type(self, value: Value, slot: str, declared: str) -> Value: ...
+
     def row_check(self, slot: Any, declared: str) -> Callable[[Value, Value], Value]: ...
 
 
@@ -106,6 +108,9 @@ class RowGuard(Protocol):
 
     def visible(self, rows: list[Item]) -> list[Item]:
         """Return those of some translated rows that the program may get."""
+
+    def visible_versions(self, versions: list[Item]) -> int:
+        """Return how many translated versions of a row precede the first that is hidden."""
 
     def selected(self, table: TableHandle, has_values: bool, rows: list[Item]) -> Sequence[Item]:
         """Return the visible ones among some stored rows, translated."""

@@ -23,7 +23,7 @@ from ..values import Value
 from ..values.response_marker import as_data
 from ..values.string_format import excerpt
 from . import declared_types as t
-from .constraints import ConstrainedType
+from .constraints import ConstrainedType, unconstrained
 from .declared_types import WITHIN, RecordType, Type
 from .form_tests import install_form_test
 from .mismatch import TypeMismatch
@@ -180,6 +180,10 @@ class Codecs:
             return kind.convert(value, WITHIN)
         except TypeMismatch:
             return self.tolerated(value, slot, declared, None)
+
+    def of_type(self, value: Value, slot: str, declared: str) -> Value:
+        """Do what `checked` does, but without the constraints."""
+        return unconstrained(self.checked, value, slot, declared)
 
     def tolerated(self, value: Value, slot: str, declared: str, old: Tolerance | None) -> Value:
         """Do what `checked` does for a row that may have `old` violations."""

@@ -15,7 +15,7 @@ from .value_types import Value, Variant
 
 SECRET_NUMBER_FORM = r"(?:^|_)(?:pin|otp|cvc|cvv|passcode|password|secret|token)$"
 """Other numbers with a secret's name, such as `max_tokens`, are counts."""
-_SECRET_NUMBER = lazy_pattern(SECRET_NUMBER_FORM, re.IGNORECASE)
+SECRET_NUMBER = lazy_pattern(SECRET_NUMBER_FORM, re.IGNORECASE)
 _PINS = range(1_000, 10**18)
 """A shorter number in a message is more likely a status."""
 
@@ -39,7 +39,7 @@ def mask(
     if kind is Variant and not reference_of(value):
         return value.with_payload(mask(value.payload, "", (), is_secret))
     if is_secret and (
-        kind in (str, bytes, Variant) or (kind is int and _SECRET_NUMBER.search(name))
+        kind in (str, bytes, Variant) or (kind is int and SECRET_NUMBER.search(name))
     ):
         return MASK
     if kind is bytes:
@@ -77,6 +77,6 @@ def secrets_in(variables: Iterable[tuple[str, Value]], are_secret: bool = False)
             pending += [(name, is_secret, item) for item in parts[: limits.SECRET_SEARCH_VALUES]]
         elif is_secret and type(value) is str and len(value) >= limits.SHORTEST_SECRET:
             secrets.append(value)
-        elif type(value) is int and value in _PINS and _SECRET_NUMBER.search(name):
+        elif type(value) is int and value in _PINS and SECRET_NUMBER.search(name):
             secrets.append(str(value))
     return sorted(secrets, key=len, reverse=True)  # one may contain another

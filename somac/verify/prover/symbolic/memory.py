@@ -7,7 +7,7 @@ from somart.core.model.stored_types import parse_type
 from somart.core.model.workflow_spec import WorkflowSpec
 
 from ....frontend import nodes as n
-from ....frontend.catalogue.slot_operations import OPERATIONS
+from ....frontend.catalogue.slot_operations import HISTORY, OPERATIONS
 from ....frontend.declarations.foreign_keys import (
     KEY,
     SET_NULL,
@@ -33,7 +33,7 @@ from ..smt.terms import FALSE, TRUE, Term
 from .conversions import as_declared, is_static
 from .declared_types import argument, checked, within_bounds
 from .evaluator import Evaluator
-from .execution import Execution, Unmodelled, stored_row
+from .execution import Execution, Gap, Unmodelled, stored_row
 from .input_checks import is_uuid
 from .keys import is_valid, stored_key, visible_key
 from .operators import is_json, parsed
@@ -66,7 +66,7 @@ class Memory:
         """Evaluate `slot.name(args)`."""
         slot, operation = found[1], OPERATIONS.get(node.name)
         written = node.args if isinstance(node, n.Method) else ()
-        if operation is None or len(written) != operation.arguments:
+        if operation is None or not operation.arguments <= len(written) <= operation.most_arguments:
             raise Unmodelled(f"this use of `{slot.name}.{node.name}`", node)
         args = [self._code.value(arg) for arg in written]
         table, log = self._tables.of("slot", slot), self._tables.of("log", slot)
@@ -82,6 +82,10 @@ class Memory:
                 return self._get(slot, table, key)
             case "has":
                 return self._has(table, key)
+            case name if name == HISTORY:
+                if written[1:]:
+                    self._run.may_fail(TRUE, Gap("the limit of `history`", node.span))
+                return self._history(table, node)
             case "len":
                 return v.of_int(self._length(slot))
             case "keys":
@@ -168,6 +172,10 @@ class Memory:
     def _finds(self, table: Table, key: Term) -> Term:
         """Return the condition that a lookup finds a row."""
         return self._run.has(table, key)
+
+    def _history(self, table: Table, node: n.Node) -> Value:
+        """Return an arbitrary List, since the state has no earlier versions."""
+        return self._run.unknown((v.LIST,), Gap("the result of `history`", node.span))
 
     def _has(self, table: Table, key: Term) -> Value:
         return v.of_bool(self._finds(table, key))

@@ -118,6 +118,16 @@ class PolicyMemory(Memory):
         self.hidden = t.and_(exists, t.not_(is_visible))
         return is_visible
 
+    def _history(self, table: Table, node: n.Node) -> Value:
+        changes = super()._history(table, node)
+        if not self._policies(table, READ):
+            return changes
+        # An earlier version may be hidden although the row is not, and then a gap takes its place.
+        slot_id = id(self._tables.owners[table.name])
+        self.filtered.add(slot_id)
+        self.hidden = self._run.fresh("Bool")
+        return choice(self.revealed.get(slot_id, FALSE), super()._history(table, node), changes)
+
     def _rows(self, table: Table) -> Value:
         rows = super()._rows(table)
         if rows.size is t.ZERO or not self._policies(table, READ):

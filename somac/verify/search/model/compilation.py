@@ -14,6 +14,8 @@ from ....codegen.descriptions.row_bounds import is_declared_bounded
 from ....codegen.in_memory import modules_of
 from ....compiled_program import Purpose
 from ....frontend import nodes as n
+from ....frontend.catalogue.builtins import Effect
+from ....frontend.catalogue.slot_operations import HISTORY
 from ....frontend.program import Program
 from ....manifest import Manifest
 from ....plan.pipelines import pipelines_of
@@ -21,11 +23,13 @@ from ....properties.data_rules import as_handlers, has_properties
 from ....properties.per_manifest import per_manifest
 from ....resolve.access.policies import policies_of
 from ....resolve.code.callgraph import call_graph
+from ....resolve.code.effects import effects_of
 from ....resolve.code.page_parts import only_draws
 from ....resolve.code.scenario_helpers import with_most_scenario_helpers
 from ....resolve.stored.stored_names import without_former_names
 from .guard_log import GuardLog
 from .properties import with_compared_values
+from .row_histories import READ_SLOTS
 
 
 class CompiledProgram(NamedTuple):
@@ -64,5 +68,8 @@ def compiled_program(program: Program, manifest: Manifest) -> CompiledProgram:
         return python if is_plain else guard_log.instrumented(module, python)
 
     spec = modules.load(instrumented if is_checked or policies_of(program) else None)
-    without_history = replace(spec.manifest, history={"keep": 0})  # History is not state.
+    # History is not state, except that of the slots whose `history` the program reads.
+    reads = effects_of(program).in_bodies(bodies, Effect.READ_SLOT)
+    read = {use.slot[1].name for use in reads if use.slot and use.name == HISTORY}
+    without_history = replace(spec.manifest, history={"keep": 0, READ_SLOTS: read})
     return CompiledProgram(replace(spec, manifest=without_history), rules, guard_log)

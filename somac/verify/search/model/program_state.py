@@ -58,6 +58,7 @@ from .external_stubs import StubEnvironment
 from .guard_log import GuardLog
 from .progress import CALL_SECONDS_MAX, HandlerTimeout, Watchdog, WorkMeter
 from .rejections import rejecting_rule, watch_aborted_runs
+from .row_histories import keep_read_histories
 from .sessions import Sessions
 from .trace_step import Script, TraceEvent, nth_uuid
 from .work_log import Work
@@ -79,7 +80,7 @@ Body = Callable[..., Any]
 _NO_ID = ("", True)
 _BOOKKEEPING = (
     *(".#next_id", ".#outbox", ".#job_status", ".#since"),
-    *("#clock", "#taken", "#names", "#lines", "#paused", "#identity", "#runtime"),
+    *("#clock", "#taken", "#names", "#lines", "#paused", "#identity", "#runtime", "#changes"),
 )
 
 
@@ -158,6 +159,7 @@ class ModelWorld:
         engine = self._store = ExplorationStore(lambda: self.now, merged)
         self.app = (spec.app_class or App)(spec, engine)
         assert_row_bounds(self.app)
+        keep_read_histories(self.app)
         if spec.settings:
             self.app.settings = DrawnSettings(spec, self.stubs)
         self.taken = engine.scratch_table("#taken")

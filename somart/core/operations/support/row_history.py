@@ -10,7 +10,14 @@ from ...errors import REQUIRE_FAILED, SomaError
 from ...executor.audit.edit_log import Record, describe_change
 from ...executor.audit.slot_view import VALUE, Row, SlotView
 from ...storage.rows import Item, TableEntry
-from ...txn.slots.slot_history import LOG_START, Position, Version, newest, row_prefix
+from ...txn.slots.slot_history import (
+    LOG_START,
+    Position,
+    Version,
+    has_old_value,
+    newest,
+    row_prefix,
+)
 from ...txn.transaction import CURRENT
 from ...values import Value
 from ...values.slot_keys import unescaped
@@ -123,4 +130,4 @@ def pending_conversion(app: App, view: SlotView) -> int:
 
 def replaced_row(view: SlotView, version: Version) -> Row | None:
     """Return the row as it was before a change, or None if that has created it."""
-    return view.row(TableEntry(version["value"])) if "value" in version else None
+    return view.row(TableEntry(version["value"])) if has_old_value(version) else None

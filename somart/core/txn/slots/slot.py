@@ -8,6 +8,7 @@ from typing import Any
 lazy from dis import get_instructions
 
 from ... import ops
+from ...base import limits
 from ...errors import (
     FAILURES,
     REQUIRE_FAILED,
@@ -15,13 +16,14 @@ from ...errors import (
     as_soma_error,
     invariant_violated,
     require_failed,
+    type_error,
 )
 from ...model.index_spec import IndexSpec, parse_index
 from ...model.query import INT_KEY, KEY, Comparison, key_columns
 from ...model.slot_properties import rules_of
 from ...model.stored_types import parse_type
 from ...storage.fetching import gather
-from ...storage.interface import ALL, KeyRange, NotFetched, TableHandle
+from ...storage.interface import ALL, TRANSIENT, KeyRange, NotFetched, TableHandle
 from ...storage.rows import IncrementEntry, Item, Key, TableEntry, is_reserved_key
 from ...storage.value_codec import encode, storable
 from ...values import Value, text
@@ -41,6 +43,7 @@ from ..owner import Owner, ReferenceGuard, Removal, RowGuard, SlotSpec, TiedStat
 from ..prefetch.row_decoder import RowDecoder
 from ..transaction import CURRENT, Transaction, drive
 from .key_ranges import KeyBounds, string_bounds
+from .row_changes import RowChanges, has_masked
 from .slot_history import SlotHistory
 from .slot_index import SlotIndex
 from .slot_queries import SlotQueries
@@ -340,6 +343,31 @@ class Slot:
         """Return the slot as a Map, which is what a bare slot name means in a guard."""
         return {unescaped(key): entry.value for key, entry in self.view().scan(self._table)}
 
+    def changes(self, key: Value, limit: Value = limits.HISTORY_CHANGES) -> Values:
+        """Return `slot.history(key, limit)`. Raises SomaError for an invalid limit."""
+        try:
+            stored = self.row_key(key)
+        except SomaError as error:
+            if error.kind in TRANSIENT:
+                raise
+            return []  # no row can have such a key
+        row = None if key is None else self.view().get(self._table, stored)
+        if row is not None and self._parses:
+            row = TableEntry(self.get(key))
+        return self._row_changes.of(stored, row, limit, self.policy)
+
+    @cached_property
+    def _row_changes(self) -> RowChanges:
+        if self.history is None:
+            raise type_error(f"slot '{self.name}' keeps no history: declare it `versioned`")
+        return RowChanges(self.name, self.history, self._typed, self._spec.types, self._row_type)
+
+    def _typed(self, stored: Value) -> Value:
+        """Return an old version as `get` would. Raises SomaError if it has another type."""
+        is_parsed = self._parses and type(stored) is str and stored
+        value = self.read(looks_like_json(stored) if is_parsed else stored)
+        return self._app.codecs.of_type(value, self.name, self._row_type.text)
+
     def backend(self) -> str:
         """Return the name of the storage backend, `memory`, `sqlite` or `postgresql`."""
         return getattr(self._table, "backend", "sqlite" if self._table.durable else "memory")
@@ -507,15 +535,16 @@ class Slot:
         for key, entry in rows.items():
             if entry is not None:
                 self._reject_if_retained(entry, key)
-                self._save_version(transaction, key, entry, is_deletion=True)
+                self._save_version(transaction, key, entry, None)
         self._erase(self._table, rows, "deleted")
 
     def overwrite(self, key: str, value: Value) -> None:
         """Replace the row under a stored key whatever the policies say, as a part of `delete`."""
         transaction = CURRENT.get()
         if (old := transaction.get(self._table, key)) is not None:
-            self._save_version(transaction, key, old)
-            transaction.write(self._table, key, self._entry(self.stored_form(value)))
+            new = self._entry(self.stored_form(value))
+            self._save_version(transaction, key, old, new)
+            transaction.write(self._table, key, new)
 
     def stored_form(self, value: Value) -> Value:
         """Return a value as it is stored, which is the inverse of `read`."""
@@ -592,8 +621,9 @@ class Slot:
             raise require_failed(f"slot '{self.name}' is immutable: {what} refused, the key exists")
         elif self._evicts:
             transaction.touch(self._table, key)
-        self._save_version(transaction, key, old)
-        self._add(transaction, self._table, key, self._entry(value, make), old is None)
+        new = self._entry(value, make)
+        self._save_version(transaction, key, old, new)
+        self._add(transaction, self._table, key, new, old is None)
 
     @staticmethod
     def _add(
@@ -625,11 +655,14 @@ class Slot:
             )
 
     def _save_version(
-        self, transaction: Transaction, key: str, old: TableEntry | None, is_deletion: bool = False
+        self, transaction: Transaction, key: str, old: TableEntry | None, new: TableEntry | None
     ) -> None:
-        if self.history is not None:
-            states = self.states.stored_states(key) if self.states and is_deletion else None
-            self.history.save(transaction, key, old, is_deletion, states)
+        if self.history is None:
+            return
+        if new is not None and has_masked(transaction, self.history):
+            self._row_changes.reject_masks(self.read(new.value))
+        states = self.states.stored_states(key) if self.states and new is None else None
+        self.history.save(transaction, key, old, new, states)
 
     def _limit_sizes(self, key: str, value: Value) -> None:
         if not self.rules.has_size_limits:

@@ -1,23 +1,28 @@
 """The previous values of a `versioned` slot, keyed by their rows (design/serving.md).
 
-In history format 2, replacing the value 5 of row 7 at time 1000 adds this record:
+In history format 3, replacing the value 5 of row 7 at time 1000 adds this record:
 
     ("7", 1000, 1, "c0ffee00")  ->  {"key": "7", "value": 5, "replaced_at": 1000, "by": "ann", …}
 
-Format 1 has the same records in one log for the whole slot.
+It also has the digests of the `replaced` and the `stored` value. Format 2 lacks those, and the
+insertions of handlers. Format 1 has the records of format 2 in one log for the whole slot.
 """
 
+from collections.abc import Callable
+from hashlib import sha256
 from itertools import count
 from typing import NamedTuple
 from zlib import crc32
 
 from ...base import limits
 from ...base.key_digest import key_digest
-from ...context.call_context import BY_HAND
+from ...context.call_context import BY_HAND, SYSTEM, CallContext, tenant_of
 from ...model.slot_properties import CHANGES, VERSION_LOG, history_rules
 from ...storage.interface import KeyRange, Reader, TableHandle
 from ...storage.rows import Item, TableEntry
-from ...values import Value
+from ...storage.value_codec import encode
+from ...values import Value, Variant
+from ...values.file_references import reference_of
 from ...values.slot_keys import escaped, unescaped
 from ...values.string_order import sortable
 from ...values.tuple_keys import decode_key, encode_key
@@ -30,6 +35,9 @@ LOG_START = "__log_start"
 """The key of the time before which a full log of format 1 may have lost any row's versions."""
 _CHECKS_PER_LIMIT = 100
 """How often a row is counted while it gains `VERSIONS_PER_ROW` versions, on average."""
+_CREATION = {"created": True, "value": None, "unconverted": True}
+"""Marks a handler's insertion. Soma 0.9.0 takes any record without a value for an operator's."""
+_PLAIN = frozenset({str, int, float, bool})
 
 
 class Position(NamedTuple):
@@ -74,51 +82,94 @@ def newest(prefix: str, limit: int) -> KeyRange:
     return KeyRange(prefix, f"{prefix}~", limit, last=True)
 
 
+def has_old_value(version: Version) -> bool:
+    """Return whether a record is that of an update or a deletion."""
+    return "value" in version and "created" not in version
+
+
+def row_digest(stored: Value) -> str:
+    """Return a digest of a stored row. It is stored too, so it must not change."""
+    return key_digest(encode(_canonical(stored))[1], 6)
+
+
+def _canonical(value: Value) -> Value:
+    """Remove what may differ between a value as it is written, and as it is read again."""
+    kind = type(value)
+    if kind is dict:
+        fields = ((name, item) for name, item in sorted(value.items()) if item is not None)
+        return {name: item if type(item) in _PLAIN else _canonical(item) for name, item in fields}
+    if kind is list:
+        return [_canonical(item) for item in value]
+    if kind is bytes:
+        return sha256(value).hexdigest()
+    if kind is Variant:  # The commit replaces a streamed file by its Bytes.
+        file = reference_of(value)
+        return file.digest if file else [value.name, _canonical(value.payload)]
+    return value
+
+
+def _author(cause: CallContext) -> Version:
+    """Return the fields of a record that say who has written."""
+    if cause.handler == BY_HAND:
+        return {"by": cause.by, "handler": BY_HAND}
+    # For other calls, `cause.by` may be a client's address, which is not to be stored.
+    caller = cause.origin
+    author: Version = {"by": None if caller is None else caller.user, "handler": cause.handler}
+    is_system = caller is SYSTEM or (caller is not None and tenant_of(caller) is not None)
+    if author["by"] is None and not is_system:
+        author["anonymous"] = True
+    return author
+
+
 class SlotHistory:
     """The `table` with the versions of a slot's `rows`, and the `log` of earlier releases."""
 
     def __init__(self, rows: TableHandle, cell: Owner) -> None:
         self._cell = cell
         self._engine = cell.app.engine
-        self._sequence = count(1)
+        sequence = count(1)
+        self.next_sequence: Callable[[str], int] = lambda _row: next(sequence)
         self.rows = rows
         self.retention = rows.rules.history_retention
         self.log = self._engine.table(rows.name + VERSION_LOG, rows.rules, log=True)
         self.table = self._engine.table(rows.name + CHANGES, history_rules(rows.rules))
         self.grown: set[str] = set()
         """The prefixes of a sample of the changed rows, whose versions are to be counted."""
+        self.form = ""
+        """The cell's last migration, if any. Only digests of the same form can be compared."""
+        self.upgrade: Callable[[str, Version], TableEntry | None]
+        """Returns the old value under a stored key after all migrations, or None if they fail."""
+        self.upgrade = lambda _key, version: TableEntry(version["value"])
 
     def save(
         self,
         transaction: Transaction,
         key: str,
         old: TableEntry | None,
-        is_deletion: bool = False,
+        new: TableEntry | None,
         states: dict[str, str] | None = None,
     ) -> None:
         """Record a write to a stored key. It reads nothing, so it neither waits nor conflicts.
 
-        An insertion replaces no value, and is recorded only if it is not a handler's. A deletion
-        keeps the `states` that end with its row.
+        A deletion keeps the `states` that end with its row.
         """
         cause, row, now = transaction.cause, unescaped(key), self._engine.clock()
-        record: Version
+        record: Version = {"key": row, "replaced_at": now}
         if old is not None:
-            record = {"key": row, "value": old.value, "replaced_at": now}
-        elif cause is not None and cause.handler == BY_HAND:
-            record = {"key": row, "replaced_at": now}
-        else:
-            return
-        if is_deletion:
+            record |= {"value": old.value, "replaced": row_digest(old.value)}
+        elif cause is None or cause.handler != BY_HAND:
+            record |= _CREATION
+        if new is None:
             record["deleted"] = True
+        else:
+            record["stored"] = row_digest(new.value)
+        if self.form:
+            record["form"] = self.form
         if states is not None:
             record["states"] = states
         if cause is not None:
-            # For other calls, `cause.by` may be a client's address, which is not to be stored.
-            user = None if cause.origin is None else cause.origin.user
-            record["by"] = cause.by if cause.handler == BY_HAND else user
-            record["handler"] = cause.handler
-        position = Position(now, next(self._sequence), key_digest(self._cell.app.node, 4))
+            record |= _author(cause)
+        position = Position(now, self.next_sequence(row), key_digest(self._cell.app.node, 4))
         transaction.write(self.table, version_key(row, position), TableEntry(record))
         # A hash, because every hundredth write could always miss one of two alternating rows.
         sample = crc32(repr(position).encode()) % limits.VERSIONS_PER_ROW

@@ -1,0 +1,214 @@
+"""`slot.history(key)`: the changes of a row, as far as its reader may see them (design/serving.md).
+
+A record has only the value that its write has replaced. What the write stored is the value in the
+next record, or the row itself. So a history is read backwards from the row.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from datetime import UTC, datetime, timedelta
+from itertools import islice
+from typing import Literal, NamedTuple
+
+from ...base import limits
+from ...context.call_context import BY_HAND
+from ...errors import FAILURES, invalid_value, require_failed
+from ...model.stored_types import StoredTypes, TypeName
+from ...storage.rows import TableEntry
+from ...values import Value
+from ...values.dates import datetime_text
+from ...values.slot_keys import unescaped
+from ...values.string_format import excerpt
+from ..owner import RowGuard
+from ..transaction import CURRENT, Transaction, notes_of
+from .secret_fields import SecretFields
+from .slot_history import (
+    Position,
+    SlotHistory,
+    Version,
+    has_old_value,
+    newest,
+    row_digest,
+    row_prefix,
+)
+
+_EPOCH = datetime.fromtimestamp(0, UTC)
+
+
+class Change(NamedTuple):
+    """An item of a history. A gap stands for any number of changes, and says nothing of them."""
+
+    action: Literal["created", "changed", "deleted", "gap"]
+    version: Version | None = None
+    old: Value = None
+    new: Value = None
+
+
+_GAP = Change("gap")
+
+
+class _Record(NamedTuple):
+    """A stored `version`, with the row that it has replaced in today's type, if any."""
+
+    version: Version
+    old: TableEntry | None
+
+
+class _State(NamedTuple):
+    """A row at some time. Its `digest` is that of the migration `form`, or None if unknown."""
+
+    row: TableEntry | None
+    digest: str | None
+    form: str
+
+
+class RowChanges:
+    """The histories of one slot. `read` gives a stored row today's type, or raises SomaError."""
+
+    def __init__(
+        self,
+        name: str,
+        history: SlotHistory,
+        read: Callable[[Value], Value],
+        types: StoredTypes,
+        declared: TypeName,
+    ) -> None:
+        self._name = name
+        self._history = history
+        self._read = read
+        self._secrets = SecretFields(types, name, declared)
+
+    def of(
+        self, key: str, row: TableEntry | None, limit: Value, policy: RowGuard | None
+    ) -> list[Value]:
+        """Return the newest changes under a stored key, whose `row` the caller has just read."""
+        if type(limit) is not int or not 1 <= limit <= limits.VERSIONS_PER_ROW:
+            raise invalid_value(
+                f"the limit of {self._name}.history is an Int from 1 to {limits.VERSIONS_PER_ROW},"
+                f" got {excerpt(limit)}"
+            )
+        if row is None and policy is not None and policy.hides_rows():
+            return []
+        stored = CURRENT.get().get(self._history.rows, key)
+        now = _State(row, stored and row_digest(stored.value), self._history.form)
+        records = list(self._records(key, limit))
+        if policy is not None:
+            records = _until_hidden(records, key, policy)
+        if row is None and not records:
+            return []
+        changes = _without_repeated_gaps(self._changes(now, records))
+        return [self._as_value(change) for change in islice(changes, limit)]
+
+    def _records(self, key: str, limit: int) -> Iterator[_Record]:
+        """Yield a row's records, newest first, until one has expired or cannot be read."""
+        history = self._history
+        retained_from = history.retained_from()
+        items = CURRENT.get().scan(history.table, newest(row_prefix(unescaped(key)), limit))
+        for name, entry in reversed(items):
+            version = entry.value
+            if Position.of(name).at < retained_from:  # as is the record of a gap
+                return
+            if not has_old_value(version):
+                yield _Record(version, None)
+            elif (old := self._old_row(key, version)) is not None:
+                yield _Record(version, old)
+            else:
+                return
+
+    def _old_row(self, key: str, version: Version) -> TableEntry | None:
+        """Return the value that a write has replaced, or None if it cannot have today's type."""
+        if version.get("unconverted") or (old := self._history.upgrade(key, version)) is None:
+            return None
+        try:
+            return TableEntry(self._read(old.value))
+        except FAILURES:
+            return None
+
+    def _changes(self, state: _State, records: Sequence[_Record]) -> Iterator[Change]:
+        """Yield the changes that have led to a `state`. The last is a creation or a gap."""
+        for position, record in enumerate(records):
+            version, old = record
+            if version.get("deleted") and state.row is not None:
+                break  # the earlier records are those of another row
+            new = state.row and state.row.value
+            if not self._has_led_to(version, state):
+                yield _GAP
+            elif old is None:
+                yield Change("created", version, None, new)
+            else:
+                yield Change("changed" if state.row else "deleted", version, old.value, new)
+            if old is None and not _is_restoration(records[position : position + 2]):
+                return
+            state = _State(old, version.get("replaced"), version.get("form", ""))
+        yield _GAP
+
+    def _has_led_to(self, version: Version, state: _State) -> bool:
+        """Return whether no unrecorded write has come between a recorded one and a `state`."""
+        if state.row is None:
+            return bool(version.get("deleted"))
+        if "stored" not in version:  # Format 2 cannot tell whether its row has expired since.
+            rules = self._history.rows.rules
+            return not (rules.ttl or rules.evict)
+        is_comparable = state.digest is not None and version.get("form", "") == state.form
+        return not is_comparable or bool(version["stored"] == state.digest)
+
+    def _as_value(self, change: Change) -> Value:
+        at, author, by = None, None, "system"
+        if (version := change.version) is not None:
+            at = datetime_text(_EPOCH + timedelta(milliseconds=version["replaced_at"]))
+            if version.get("handler") == BY_HAND:  # The record has the operator's address.
+                by = "operator"
+            elif version.get("by") is not None or version.get("anonymous"):
+                author, by = version.get("by"), "user"
+        old, new = self._masked(change.old), self._masked(change.new)
+        return {
+            "at": at,
+            "author": author,
+            "by": by,
+            "action": change.action,
+            "old": old,
+            "new": new,
+        }
+
+    def _masked(self, row: Value) -> Value:
+        masked = self._secrets.masked(row)
+        if masked != row:
+            notes_of(CURRENT.get(), self._history)["has_masked"] = True
+        return masked
+
+    def reject_masks(self, row: Value) -> None:
+        """Raise SomaError if a row has a mask, which anybody could then use as the secret."""
+        if field := self._secrets.masked_field(row):
+            raise require_failed(
+                f"'{field}' is masked in {self._name}.history, so this write would lose it:"
+                " take that field from the current row"
+            )
+
+
+def has_masked(transaction: Transaction, history: SlotHistory) -> bool:
+    """Return whether a transaction has got masked secrets from a history."""
+    return history in (transaction.policy_notes or ())
+
+
+def _until_hidden(records: list[_Record], key: str, policy: RowGuard) -> list[_Record]:
+    """Return the records that are newer than the newest version that the caller may not read."""
+    positions = [position for position, record in enumerate(records) if record.old]
+    visible = policy.visible_versions([(key, record.old) for record in records if record.old])
+    return records[: positions[visible]] if visible < len(positions) else records
+
+
+def _is_restoration(records: Sequence[_Record]) -> bool:
+    """Return whether, in the first of two records, an operator has undone the second."""
+    if len(records) < 2:
+        return False
+    creation, earlier = (record.version for record in records)
+    if creation.get("handler") != BY_HAND or not earlier.get("deleted"):
+        return False
+    return bool(creation.get("stored") == row_digest(earlier["value"]))
+
+
+def _without_repeated_gaps(changes: Iterator[Change]) -> Iterator[Change]:
+    previous = None
+    for change in changes:
+        if not (change is _GAP and previous is _GAP):
+            yield change
+        previous = change
