@@ -126,7 +126,11 @@ class PolicyMemory(Memory):
         slot_id = id(self._tables.owners[table.name])
         self.filtered.add(slot_id)
         self.hidden = self._run.fresh("Bool")
-        return choice(self.revealed.get(slot_id, FALSE), super()._history(table, node), changes)
+        if slot_id not in self.revealed:
+            return changes
+        all_changes = super()._history(table, node)
+        self._run.assume(t.le(changes.size, all_changes.size))
+        return choice(self.revealed[slot_id], all_changes, changes)
 
     def _rows(self, table: Table) -> Value:
         rows = super()._rows(table)

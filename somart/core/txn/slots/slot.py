@@ -13,6 +13,7 @@ from ...errors import (
     FAILURES,
     REQUIRE_FAILED,
     TYPE,
+    SomaError,
     as_soma_error,
     invariant_violated,
     require_failed,
