@@ -118,6 +118,20 @@ class PolicyMemory(Memory):
         self.hidden = t.and_(exists, t.not_(is_visible))
         return is_visible
 
+    def _history(self, table: Table, node: n.Node) -> Value:
+        changes = super()._history(table, node)
+        if not self._policies(table, READ):
+            return changes
+        # An earlier version may be hidden although the row is not, and then a gap takes its place.
+        slot_id = id(self._tables.owners[table.name])
+        self.filtered.add(slot_id)
+        self.hidden = self._run.fresh("Bool")
+        if slot_id not in self.revealed:
+            return changes
+        all_changes = super()._history(table, node)
+        self._run.assume(t.le(changes.size, all_changes.size))
+        return choice(self.revealed[slot_id], all_changes, changes)
+
     def _rows(self, table: Table) -> Value:
         rows = super()._rows(table)
         if rows.size is t.ZERO or not self._policies(table, READ):
