@@ -80,7 +80,7 @@ class _Collector:
                     yield from self._texts(body, argument)
         elif not (call.args and self._resolution.builtin(body, call)):
             return
-        elif call.name in ("display", "display_cell"):
+        elif call.name in ("display", "display_cell", "export_cell"):
             yield from self._variant_labels(call.args[0])
         elif call.name == "translate":
             yield from self._translated(body, call.args[:2] if call.args[2:] else call.args[:1])
@@ -116,7 +116,10 @@ class _Collector:
             if kind.name in records and not types.options(kind.name).is_file:
                 for field in records[kind.name].fields:
                     if not (is_query and _TABLE_STATE.fullmatch(field.name)):
-                        yield PageText(types.label(kind.name, field.name), None, field.span)
+                        path = f"{kind.name}.{field.name}"
+                        label = types.label(kind.name, field.name)
+                        texts = filter(None, (label, types.helps.get(path), types.groups.get(path)))
+                        yield from (PageText(text, None, field.span) for text in texts)
             for variant in self._program.sums.get(kind.name, {}).values():
                 owner = f"{kind.name}.{variant.name}"
                 yield from (
@@ -125,10 +128,12 @@ class _Collector:
 
     def _variant_labels(self, value: n.Expr) -> Iterator[PageText]:
         kind = infer(self._program).of(value).present
-        while kind.kind == "List":
+        while kind.kind in ("List", "Map"):
             kind = kind.element.present
         for option in kind.options:
             yield from self._labels_of_sum(option.name)
+        if kind.kind == "Record":
+            yield from self._form_labels(kind.name)
 
     def _labels_of_sum(self, name: str) -> Iterator[PageText]:
         for variant in self._program.sums.get(name, {}).values():

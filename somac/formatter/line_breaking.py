@@ -192,6 +192,10 @@ class _LineBreaker:
         brace = self.marks.headers.get(start)
         has_short_header = brace is not None and self.fits(start, brace, len(" {"))
         if not has_short_header and (condition := self.marks.conditions.get(start)) is not None:
+            if brace is not None and not self.fits(start, condition, 0):  # a table's options
+                self.operand(start, condition, depth, 0)
+                self.value(condition, end, depth, 0)
+                return
             self.plain(start, condition)
             self.out.start_line(depth + 1)
             self.value(condition, end, depth + 1, 0)

@@ -352,6 +352,8 @@ class _RoleAssigner:
         self.marks.headers[start] = self.tokens.partner[end - 1]
         if node.rows.condition is not None:
             self.marks.words.add(self.word_before(node.rows.condition))
+        if isinstance(node, n.Table) and node.address is not None:
+            self.marks.words.add(self.word_before(node.address))
 
     def lookup(self, node: n.Lookup) -> None:
         self.table(node)

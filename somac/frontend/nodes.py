@@ -814,7 +814,7 @@ class Page(Handler):
 
 
 class PageOption(Node):
-    """`sort(name, id desc)` or `notice("Sent.")`. A field is a `Str` without parts."""
+    """`sort(id desc)`, `search(person.name)` or `notice("Sent.")`. A field is a `Str` without parts."""
 
     word: str
     args: tuple[Str, ...]
@@ -852,8 +852,11 @@ class PageRows(Node):
 
 
 class Table(Node):
+    """`table rows to address { columns }`."""
+
     rows: PageRows
     columns: Block
+    address: Expr | None = None
 
 
 class Button(Node):

@@ -6,8 +6,6 @@ in a table of the page `/parts` becomes a link, and:
 
     GET  /parts/-/edit_part?row_id=7    the way to the button, and then the form
     POST /parts/-/edit_part?row_id=7    the way to the button, `Parts.edit_part(…)`, a redirect
-
-The way is all that the page computes and tests before it shows the button.
 """
 
 from collections.abc import Iterator, Sequence
@@ -18,8 +16,9 @@ from typing import Any
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.catalogue.builtins import Effect
 from ..frontend.expansion.wire_notes import currency_field
-from ..resolve.annotations.access_control import PUBLIC, ROLE, SIGNED, USER
+from ..resolve.annotations.access_control import ROLE, USER
 from ..resolve.annotations.rate_limits import LIMITS_OF, argument_keys, has_rate_limits
 from ..resolve.annotations.routes import EFFECTS, MAX_BODY, REJECTED_TO, status_of
 from ..workflows import syntax as s
@@ -27,15 +26,18 @@ from .columns import Cells
 from .controls import Controls
 from .declared_types import whole
 from .later_checks import IS_REFUSED
+from .notices import RESULT, Notice
 from .page_scope import PageScope, plain_param, queried
 from .rows import RowSource
+from .selections import KEYS_FIELD, SELECTED, Selection
 from .shown_values import ARGUMENTS, arguments_digest, stored_part
-from .statements import branch_of, with_discards
+from .statements import with_discards
 from .syntax import (
     VIEW,
     InvalidPage,
     annotated,
     annotations_of,
+    builtin,
     choice,
     form_of,
     is_any_of,
@@ -44,66 +46,89 @@ from .syntax import (
     names_in,
     new_form,
     options_of,
+    pipe,
     placed,
     texts,
 )
 from .targets import VALUE, Target
+from .ways import Way
 
-_FORM, _RESULT = "_form", "result"
+_FORM = "_form"
 _OUTCOME = "opening_outcome"
-_GUARDS = (USER, ROLE, SIGNED)
 _CREATED = 201
+_LONGEST_SUBJECT = 80
 _ROW_IS_GONE = "This no longer exists."
-_BUTTON_IS_GONE = "This is no longer possible."
 _HAS_CHANGED = "This has changed since the page was loaded. Check it, and try again."
 
 
 class LoweredButton:
-    """A button or a form of a page, in a row of `rows` or not. Raises InvalidPage.
+    """A button or a form: of a page, of one of some `rows`, or of a selection. Raises InvalidPage.
 
     `name` is the last segment of its address. Creating it adds its routes.
     """
 
     def __init__(
-        self, scope: PageScope, button: n.Button, name: str, rows: RowSource | None
+        self,
+        scope: PageScope,
+        button: n.Button,
+        name: str,
+        rows: RowSource | None = None,
+        selection: Selection | None = None,
     ) -> None:
-        self._scope, self._button, self._rows = scope, button, rows
-        self._pages = scope.pages
-        self._target = Target(scope.pages, button, scope.request)
+        self._scope, self._button, self._rows, self._selection = scope, button, rows, selection
+        self._pages = pages = scope.pages
+        self._options = options_of(
+            button.options,
+            pages.report,
+            confirm='("Delete it?")',
+            notice='("Sent.")',
+            fragment="(token)",
+        )
+        self._way = Way(scope, button)
+        self._target = target = Target(pages, button, scope.request, may_be_whole=not selection)
         self.name = name
         self._suffix = f"/-/{name}"
-        self._options = options_of(
-            button.options, confirm='("Delete it?")', notice='("Sent.")', fragment="(token)"
-        )
         self._keys = {f"row_{x}": kind for x, kind in (rows.key_types() if rows else {}).items()}
         self._validate()
         fixed = map(rows.field, rows.keys) if rows else ()
         self._currencies = dict(self._fixed_currencies())
-        shown = [*self._target.arguments, *self._currencies.values()]
+        shown = [*target.arguments, *self._currencies.values()]
+        if selection:  # the form has the keys themselves
+            shown = [value for value in shown if SELECTED not in names_in([value])]
         self._digest = arguments_digest(scope, shown, fixed)
         self._record = self._add_record()
-        self._is_deletion = self._target.handler.routes[0].method == "DELETE"
-        is_confirmed = self._is_deletion or "confirm" in self._options
+        is_deletion = target.handler.routes[0].method == "DELETE"
+        self.is_dangerous = is_deletion or target.handler.name.partition("_")[0] == "delete"
+        self._notice = self._new_notice()
+        is_confirmed = is_deletion or "confirm" in self._options
         self._has_page = bool(self._record or is_confirmed or button.is_form)
         self._add_post(self._add_page() if self._has_page else scope.error_handler)
 
     def _validate(self) -> None:
         button, inputs = self._button, self._target.inputs
-        if button.is_form and self._rows:
+        if self._selection:
+            self._selection.validate(button)
+        if button.is_form and (self._rows or self._selection):
             raise InvalidPage("a table has no room for a form", button, "write `button`")
         if button.row and not inputs:
             fix = "leave out the arguments that the user is to enter, or remove `from`"
             raise InvalidPage("`from` fills a form, and this call has no inputs", button.row, fix)
-        if "notice" in self._options and (button.address or not self._options["notice"]):
-            fix = 'write `notice("Saved.")`, without `to`'
-            raise InvalidPage("a notice is a string that the same page shows", button, fix)
+        if self._options.get("notice") == ():
+            raise InvalidPage("a notice needs a string", button, 'write `notice("Saved.")`')
         for name in self._options.get("fragment", ()):
             if name.value not in inputs:
                 fix = f"the fields are {', '.join(inputs)}"
-                raise InvalidPage(f"the form has no field '{name.value}'", name, fix)
-        if "bypass_policies" in self._scope.page.annotations:
-            message = "a page with buttons cannot have `bypass_policies`"
-            raise InvalidPage(message, button, "move that annotation to a helper of the page")
+                self._pages.report(InvalidPage(f"the form has no field '{name.value}'", name, fix))
+
+    def _new_notice(self) -> Notice:
+        default = "Saved." if self._is_saved() else "Done."
+        if self.is_dangerous:
+            default = "Deleted."
+        own = {self._rows.row} if self._rows else set()
+        if self._selection:
+            own.add(SELECTED)
+        text = next(iter(self._options.get("notice", ())), None)
+        return Notice(self._scope, self._button, text, default, own)
 
     def _fixed_currencies(self) -> Iterator[tuple[str, n.Expr]]:
         """Yield each amount that the form asks for without its `currency(field)`, and that code."""
@@ -122,17 +147,32 @@ class LoweredButton:
     def _add_record(self) -> n.TypeRef | None:
         if param := self._target.record:
             return s.plain(whole(param.type))
-        if not self._target.inputs:
+        fields = [*self._target.inputs.values(), *([KEYS_FIELD] if self._selection else [])]
+        if not fields:
             return None
-        words, fields = f"{self._target.handler.name}_input", self._target.inputs.values()
+        words = f"{self._target.handler.name}_input"
         return self._pages.output.add_record(words, fields, keyword_span(self._button))
 
     # --- on the page ---
 
-    def markup(self) -> n.Expr:
+    def markup(self, is_main: bool = False) -> n.Expr:
         """Return a List with the button, which is empty for a user who lacks the route's role."""
-        shown = items([self._link(self._obstacle())])
-        return placed(self._for_roles(shown), keyword_span(self._button))
+        if self._selection:
+            text, address = self._button.text, self._scope.address(self._suffix)
+            shown = self._pages.draw("selection_button", text, address, n.Bool(self.is_dangerous))
+        else:
+            shown = self._link(self._obstacle(), is_main)
+        return placed(self._for_roles(items([shown])), keyword_span(self._button))
+
+    def added_to(self) -> n.Slot | None:
+        """Return the slot to which it adds a row, if that is evidently what it is for."""
+        target = self._target
+        is_new = self._pages.effects_of_call(target.name) & (Effect.NEXT_ID | Effect.RANDOM)
+        adds = status_of(target.handler) == _CREATED or (is_new and not self._button.row)
+        return next(iter(target.written_slots), None) if adds else None
+
+    def text_if_shown(self) -> n.Expr:
+        return pipe(self._for_roles(items([self._button.text])), "first")
 
     def form_in_place(self) -> tuple[s.Lines, n.Expr]:
         """Return the code that prepares the form on the page, and then a List like `markup`."""
@@ -150,19 +190,20 @@ class LoweredButton:
         return lines, self._for_roles(items([form]))
 
     def notice(self) -> list[n.Expr]:
-        is_done = s.equal(s.field(VIEW, "done"), s.text(self.name))
-        shown = (self._pages.draw("notice", text) for text in self._options.get("notice", ()))
-        return [choice(is_done, notice, n.Unit()) for notice in shown]
+        return self._notice.on_page(self.name)
 
-    def _link(self, obstacle: n.Expr | None) -> n.Expr:
+    def _link(self, obstacle: n.Expr | None, is_main: bool = False) -> n.Expr:
+        text, address = self._button.text, self._scope.address(self._suffix)
         key = {param.name: s.expr(param.name) for param in self._scope.queried}
         if self._rows:
             key |= zip(self._keys, map(self._rows.field, self._rows.keys), strict=True)
         if self._digest:
             key[ARGUMENTS] = self._digest
-        args: list[n.Expr] = [self._button.text, self._scope.address(self._suffix), s.map_of(key)]
+        looks = [obstacle] if obstacle else []
+        if self.is_dangerous or is_main:
+            looks = [obstacle or n.Unit(), s.text("danger" if self.is_dangerous else "primary")]
         kind = "button" if self._has_page else "post_button"
-        return self._pages.draw(kind, *args, *filter(None, [obstacle]))
+        return self._pages.draw(kind, text, address, s.map_of(key), *looks)
 
     def _obstacle(self) -> n.Expr | None:
         """Return the message with which the route would reject this caller, or `()`."""
@@ -211,12 +252,15 @@ class LoweredButton:
         return new_form(self._record, self._button.row or n.Unit())
 
     def _query(self) -> dict[str, s.Operand]:
-        return {name: name for name in (*(x.name for x in self._scope.queried), *self._keys)}
+        names = (*(param.name for param in self._scope.queried), *self._keys)
+        carried = self._selection.carried if self._selection else {}
+        return {**{name: name for name in names}, **carried}
 
     def _controls(self) -> Controls:
         address = self._scope.address(self._suffix)
         holders = self._target.written_slots
-        return Controls(self._scope, self.name, address, self._query(), holders, self._currencies)
+        key = self._query() | (self._selection.sample if self._selection else {})
+        return Controls(self._scope, self.name, address, key, holders, self._currencies)
 
     def _form(self, variable: str, controls: Controls) -> n.Expr:
         """Return the markup of the form that is in `variable`."""
@@ -228,22 +272,23 @@ class LoweredButton:
         drawn = controls.of(self._target.inputs, s.field(variable, "fields"))
         question = (draw("text", text) for text in self._options.get("confirm", ()))
         fragment = [name.value for name in self._options.get("fragment", ())]
-        options: list[n.Expr] = [n.Bool(self._is_deletion), texts(fragment)]
+        options: list[n.Expr] = [n.Bool(self.is_dangerous), texts(fragment)]
+        keys = [self._selection.hidden_keys()] if self._selection else []
         return draw(
             "form",
             controls.errors(variable) if self._record else items(()),
             s.call("hidden_fields", *([variable] if self._record else [])),
-            items([*question, *drawn.items]),
+            items([*question, *keys, *drawn.items]),
             self._button.text if is_in_place or not self._is_saved() else s.text("Save"),
             action,
             n.Unit() if is_in_place else draw("place", scope.address(), self._anchor()),
-            *(options if self._is_deletion or fragment else ()),
+            *(options if self.is_dangerous or fragment else ()),
         )
 
     def _is_saved(self) -> bool:
         """Return whether the button's text, such as "Edit" or "New part", only opens the form."""
         creates = status_of(self._target.handler) == _CREATED
-        return bool(self._record and (self._button.row or creates))
+        return bool(self._target.inputs and (self._button.row or creates))
 
     def _anchor(self) -> n.Expr:
         return self._rows.anchor(with_prefix=True) if self._rows else s.text("")
@@ -255,13 +300,16 @@ class LoweredButton:
         form = self._form("_filled", controls)
         lines = [*controls.searches(), *controls.preparation()]
         title, links = self._surroundings()
-        parts = items([*self._subject(), form, *links])
+        summary = [self._selection.summary()] if self._selection else []
+        parts = items([*summary, form, *links])
         lines.append(s.returning(self._pages.draw("page", title, parts)))
         if self._record:
             lines.insert(0, s.let("_filled", s.binary(_FORM, "??", self._new_form())))
         checks = self._opening_checks()
         shows_more = controls.has_lookups or self._currencies or "confirm" in self._options
-        if checks and self._record and not shows_more:
+        if self._selection:
+            checks = [*self._selection.asked(_FORM), *checks]
+        elif checks and self._record and not shows_more:
             checks = [s.when(s.is_absent(_FORM), checks)]  # once rejected, it has only typed text
         body = self._with_way([scope.view()], [*checks, *lines])
         redraw = scope.error_handler
@@ -280,32 +328,44 @@ class LoweredButton:
         parts: Sequence[Any] = self._scope.page.body.statements
         at = next((at for at, part in enumerate(parts) if part is self._button), None)
         if at is None or not self._button.is_form:
-            return self._button.text, []
+            return self._heading(), []
         headings = [part.value for part in parts[:at] if isinstance(part, n.Heading)]
         title = s.call("to_string", headings[-1]) if headings else self._button.text
         below = takewhile(lambda part: isinstance(part, n.ExprStmt), parts[at + 1 :])
         return title, [part.value for part in below]
 
-    def _subject(self) -> list[n.Expr]:
-        """Return what tells the user which row a form is about, unless its fields do."""
-        if self._rows is None:
-            before = takewhile(lambda x: not self._is_in(x), self._scope.page.body.statements)
-            titles = [x.value for x in before if isinstance(x, n.Heading) and x.is_title]
-            names = (s.call("to_string", x) for x in titles[-1:] if names_in([x]))
-            return [] if self._button.is_form else [self._pages.draw("text", x) for x in names]
-        cells = Cells(self._scope, self._rows.name, self._rows.type, self._rows.holders)
-        first = [x for x in walk(self._table().columns) if isinstance(x, n.Column)][:1]
-        return [cells.shown([x]) for x in first if x.field not in self._target.inputs]
+    def _heading(self) -> n.Expr:
+        """Return the button's text, with what tells the user which row or page it is about."""
+        if (subject := self._subject()) is None:
+            return self._button.text
+        name = builtin("slice", subject, n.Int(0), n.Int(_LONGEST_SUBJECT))
+        parts = items([builtin("translate", self._button.text, VIEW), name])
+        has_text = n.Lambda("_part", s.binary("_part", "!=", s.text("")))
+        return pipe(pipe(parts, "filter", has_text), "join", s.text(" · "))
 
-    def _table(self) -> n.Table:
-        tables = (node for node in walk(self._scope.page) if isinstance(node, n.Table))
-        return next(table for table in tables if self._is_in(table))
+    def _subject(self) -> n.Expr | None:
+        parts: Sequence[Any] = self._scope.page.body.statements
+        if self._rows:
+            tables = (node for node in walk(self._scope.page) if isinstance(node, n.Table))
+            table = next(filter(self._way.leads_into, tables))
+            first = next((x for x in walk(table.columns) if isinstance(x, n.Column)), None)
+            name = first and Cells.of_rows(self._scope, self._rows).text(first)
+            if first and name and first.field in self._target.inputs:
+                # A rejected form skips the route's checks, and so shows no stored input.
+                return choice(s.is_absent(_FORM), name, s.text(""))
+            return name
+        before = takewhile(lambda part: not self._way.leads_into(part), parts)
+        titles = [part.value for part in before if isinstance(part, n.Heading) and part.is_title]
+        if titles and names_in(titles[-1:]):
+            return s.call("to_string", titles[-1])
+        is_bare = " " not in self._button.text.value  # unlike "New part"
+        return builtin("translate", titles[-1], VIEW) if titles and is_bare else None
 
     # --- the post ---
 
     def _add_post(self, redraw: n.Annotation) -> None:
         scope, button, ui = self._scope, self._button, self._pages.ui
-        lines: s.Lines = []
+        lines: s.Lines = self._selection.posted(_FORM) if self._selection else []
         if self._digest:
             has_changed = ui("has_changed", scope.request, self._digest)
             lines.append(s.when(has_changed, [s.reject(409, s.text(_HAS_CHANGED))]))
@@ -315,13 +375,13 @@ class LoweredButton:
                 lines.append(s.do(opening))  # a conflict would show the stored values
             bound = s.call("bind_form", _FORM, row or n.Unit(), VIEW)
             lines.append(s.let(VALUE, n.Propagate(bound)))
-        lines.append(s.let(_RESULT, self._target.call()))
+        lines.append(s.let(RESULT, self._target.call()))
         if button.address:
             redirect = s.call("redirect", button.address, scope.address(), n.Int(303))
         else:
-            done = s.text(self.name if "notice" in self._options else "")
+            done = s.text(self.name if self._notice.is_on_page else "")
             redirect = ui("back", scope.request, scope.address(), self._anchor(), done)
-        lines.append(s.returning(s.call("redirect_after", _RESULT, redirect)))
+        lines.append(s.returning(self._notice.response(redirect)))
         form = [n.Param(_FORM, form_of(self._record))] if self._record else []
         way = self._with_way([], lines)
         first = scope.view() if VIEW in names_in(way) else s.do(scope.frame)
@@ -365,46 +425,12 @@ class LoweredButton:
         return self._pages.add(handler, keyword_span(self._button))
 
     def _route(self, method: str, params: list[n.Param], lines: s.Lines) -> n.Handler:
-        """Return a route with the guards of both the page and the target."""
-        page = self._scope.page
         keys = [queried(n.Param(name, kind)) for name, kind in self._keys.items()]
-        name = self._handler_name(method.lower())
-        handler = self._scope.route(name, method, self._suffix, [*keys, *params], lines)
-        notes = annotations_of(page, *_GUARDS) + annotations_of(self._target.handler, *_GUARDS)
-        notes = notes or annotations_of(page, PUBLIC)
-        if has_rate_limits(None, page):
-            notes.append(n.Annotation(LIMITS_OF, (f"{self._pages.cell.name}.{page.name}",)))
-        return annotated(handler, notes)
+        name, target = self._handler_name(method.lower()), self._target.handler
+        return self._way.route(name, method, self._suffix, [*keys, *params], lines, target)
 
     def _with_way(self, first: s.Lines, goal: s.Lines) -> s.Lines:
-        """Return `first`, the page's way to the button, and at its end `goal`."""
-        lines = [*first, *self._way(self._scope.page.body.statements, goal)]
-        if not isinstance(lines[-1], n.Return):
-            lines.append(s.reject(409, s.text(_BUTTON_IS_GONE)))
-        return with_discards(lines)
-
-    def _is_in(self, node: n.Node) -> bool:
-        return any(inner is self._button for inner in walk(node))
-
-    def _way(self, parts: Sequence[Any], goal: s.Lines) -> s.Lines:
-        lines: s.Lines = []
-        for part in parts:
-            if self._is_in(part):
-                return lines + self._way_into(part, goal)
-            lines += self._guards([part])
-        return lines
-
-    def _way_into(self, part: n.Node, goal: s.Lines) -> s.Lines:
-        match part:
-            case n.If(condition, then) if self._is_in(then):
-                return [s.when(condition, self._way(then.statements, goal))]
-            case n.If(condition, _, otherwise):
-                return [s.when(s.negated(condition), self._way(branch_of(otherwise), goal))]
-            case n.Table(_, columns) if self._rows:
-                row = self._row(self._rows)
-                buttons = [item for item in columns.statements if self._is_in(item)]
-                return row + self._way(buttons, goal)
-        return goal
+        return self._way.to(first, goal, self._rows and self._row(self._rows))
 
     def _row(self, rows: RowSource) -> s.Lines:
         """Return the code that binds the button's row. All buttons of a table share its handler."""
@@ -418,23 +444,6 @@ class LoweredButton:
             rows.finder = self._add(n.Handler(name, params, (), body))
         call = s.call(rows.finder, *(param.name for param in params))
         return [n.Let(rows.row, call, span=rows.name.span)]
-
-    def _guards(self, parts: Sequence[Any]) -> s.Lines:
-        """Return what the page computes for some parts. Any of it may reject the request."""
-        lines: s.Lines = []
-        for part in parts:
-            match part:
-                case n.ExprStmt(value) | n.Heading(value) | n.Show(value):
-                    lines += [s.do(value)] if self._pages.may_reject(value) else []
-                case n.If(condition, then, otherwise):
-                    branches = self._guards(then.statements), self._guards(branch_of(otherwise))
-                    if any(branches):
-                        lines.append(s.when(condition, *branches))
-                    elif self._pages.may_reject(condition):
-                        lines.append(s.do(condition))
-                case n.Let() | n.Assign() | n.Require() | n.Return():
-                    lines.append(part)
-        return lines
 
 
 def _is_no_fault() -> n.Expr:

@@ -1,6 +1,7 @@
 """What the pages of one cell share, and the code that their lowering adds to the program."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from itertools import chain, count
 
@@ -9,6 +10,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtins import BUILTINS, Effect
 from ..frontend.declarations.cell_guards import FRAME
 from ..frontend.declarations.tenant_roles import tenant_declarations
+from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, handlers_of
 from ..frontend.source import Span
 from ..resolve.code.bodies import handler_body
@@ -16,7 +18,7 @@ from ..resolve.code.effects import effects_of
 from ..resolve.data_flow.rule_reads import is_range
 from ..workflows import syntax as s
 from .declared_types import DeclaredTypes, Variables
-from .syntax import VIEW, InvalidPage, placed, record_type
+from .syntax import VIEW, InvalidPage, page_error, placed, record_type
 
 RECORDS = ""
 """In place of a cell, the owner of the names of records."""
@@ -65,10 +67,24 @@ class CellPages:
         self.cell = cell
         self.types = DeclaredTypes(self.program, self.program.cells_by_name[cell.name])
         self._library = library
+        self.errors: list[Diagnostic] = []
+        self.shared: dict[tuple[str, str], str] = {}
+        """The added handlers that several pages call, by the cell and the name that they serve."""
         self.tenant = ""
         """The name that the program's `tenant` declaration gives to the key of a tenant."""
         for owner, declaration in tenant_declarations(self.program):
             self.tenant = handlers_of(owner)[declaration.role].params[-1].name
+
+    def report(self, invalid: InvalidPage) -> None:
+        self.errors.append(page_error(*invalid.args))
+
+    @contextmanager
+    def recovering(self) -> Iterator[None]:
+        """Report an `InvalidPage` and go on, so that a page's other errors are found too."""
+        try:
+            yield
+        except InvalidPage as invalid:
+            self.report(invalid)
 
     def ui(self, name: str, *args: s.Operand) -> n.Call:
         """Return a call of the library."""

@@ -5,40 +5,94 @@ from dataclasses import replace
 
 from ..frontend import nodes as n
 from ..frontend.expansion.wire_notes import label_of
+from ..frontend.program import bare_name
 from ..workflows import syntax as s
 from .page_scope import PageScope
-from .syntax import displayed, items, placed
+from .rows import RowSource
+from .states import state_fields
+from .syntax import VIEW, builtin, displayed, items, placed, texts
 
 
 class Cells:
     """The cells of the record of type `declared` that is in the variable `row`.
 
-    The `holders` are the slots that it may come from.
+    The `holders` are the slots that it may come from, and its field `key` is its key there.
     """
 
     def __init__(
-        self, scope: PageScope, row: n.Name, declared: n.TypeRef, holders: Sequence[n.Slot]
+        self,
+        scope: PageScope,
+        row: n.Name,
+        declared: n.TypeRef,
+        holders: Sequence[n.Slot],
+        key: str = "id",
     ) -> None:
         self._holders = holders
         self._scope = scope
         self._row = row
+        self._key = key
         self._fields = scope.pages.types.fields(declared)
+        states = state_fields(scope.pages, holders) if key in self._fields else {}
+        self.states = {name: state for name, state in states.items() if name not in self._fields}
 
-    def _field(self, column: n.Column) -> n.Param:
-        return self._fields.get(column.field) or n.Param(column.field, s.ANY)
+    @classmethod
+    def of_rows(cls, scope: PageScope, rows: RowSource) -> Cells:
+        return cls(scope, rows.name, rows.type, rows.holders, rows.keys[-1])
+
+    def _field(self, name: str) -> n.Param:
+        return self._fields.get(name) or n.Param(name, s.ANY)
 
     def label(self, column: n.Column) -> n.Expr:
-        return column.label or s.text(label_of(self._field(column)))
+        return column.label or s.text(label_of(self._field(column.field)))
+
+    def field_in(self, column: n.Column) -> str:
+        """Return the field that a column stands for, or "" if it has a label and a computation."""
+        match column.value:
+            case n.Field(owner, name) if column.label and owner == self._row:
+                return name
+        return column.field
+
+    def stored(self, name: str) -> n.Expr:
+        """Return the value of a field, or the state with that name."""
+        if name in self.states:
+            return self.states[name].of(self.stored(self._key))
+        return s.field(replace(self._row), name)
+
+    def looked_up(self, name: str) -> n.Expr | None:
+        """Return the label of a field's key or keys, if it has a lookup."""
+        lookup = self._scope.lookup(name, self._holders)
+        if lookup is None:
+            return None
+        is_list = self._field(name).type.name == s.LIST.name
+        return lookup.labels(self.stored(name)) if is_list else lookup.label(self.stored(name))
 
     def value(self, column: n.Column) -> n.Expr:
+        """Return what a page shows in a column."""
         if column.value is not None:
             return displayed(column.value)
-        stored = placed(s.field(replace(self._row), column.field), column.span)
-        lookup = self._scope.lookup(column.field, self._holders)
-        if lookup is None:
+        if column.field in self.states:
+            return self.states[column.field].badge(self.stored(self._key))
+        if label := self.looked_up(column.field):
+            return placed(label, column.span)
+        stored = placed(self.stored(column.field), column.span)
+        variants = self._scope.pages.program.sums.get(self._field(column.field).type.name, {})
+        if not variants or any(variant.shape != "unit" for variant in variants.values()):
             return displayed(stored)
-        is_list = self._field(column).type.name == s.LIST.name
-        return lookup.labels(stored) if is_list else lookup.label(stored)
+        names = texts(bare_name(variant.name) for variant in variants.values())
+        position = builtin("index_of", names, builtin("to_string", stored))
+        return self._scope.pages.draw("badge", displayed(stored), position)
+
+    def exported(self, column: n.Column) -> n.Expr:
+        """Return what a file has in a column."""
+        if column.value is None and column.field in self.states:
+            return builtin("export_cell", self.value(column), VIEW)
+        value = column.value or self.looked_up(column.field) or self.stored(column.field)
+        return builtin("export_cell", placed(value, column.span), VIEW)
+
+    def text(self, column: n.Column) -> n.Expr:
+        """Return what a page shows in a column, as a String."""
+        plain = builtin("export_cell", self.value(column), VIEW)
+        return builtin("to_string", s.binary(plain, "??", s.text("")))
 
     def shown(self, columns: Sequence[n.Column]) -> n.Expr:
         """Return the markup that lists some columns with their labels."""

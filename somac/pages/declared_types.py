@@ -41,6 +41,14 @@ class DeclaredTypes:
         candidates = own or self._program.slots_for(self._cell, node.name)
         return candidates[0][1] if candidates else None
 
+    def name_of(self, slot: n.Slot) -> str:
+        """Return the name by which the code of `cell` finds a slot."""
+        if self.slot(n.Name(slot.name), {}) is slot:
+            return slot.name
+        cells = self._program.all_cells
+        owner = next(cell for cell in cells if slots_of(cell).get(slot.name) is slot)
+        return f"{owner.name}.{slot.name}"
+
     def slots_with(self, row: n.TypeRef) -> list[n.Slot]:
         """Return the slots whose rows have some type."""
         slots = (*slots_of(cell).values() for cell in self._program.all_cells)

@@ -57,16 +57,15 @@ class Expansion:
             pages = CellPages(output, cell, _library(self.written, cell))
         except InvalidPage as invalid:
             return LoweredCell((), (), (), (page_error(*invalid.args),), ())
-        lookups, routes, errors = Lookups(pages), [], []
+        lookups, routes = Lookups(pages), []
         for page in sections(cell, n.Page):
-            try:
+            with pages.recovering():
                 scope = PageScope(pages, lookups, localized(pages, page))
                 routes.append(LoweredPage(scope).handler())
-            except InvalidPage as invalid:
-                errors.append(page_error(*invalid.args))
+        errors = tuple(pages.errors)
         added = ((owner, x) for owner, handlers in output.handlers.items() for x in handlers)
         unused = tuple(map(_unused_lookup, lookups.unused()))
-        return LoweredCell(tuple(routes), tuple(added), (*output.records,), tuple(errors), unused)
+        return LoweredCell(tuple(routes), tuple(added), (*output.records,), errors, unused)
 
     @tracked
     def _is_taken(self, cell: n.Cell, owner: str, name: str) -> bool:

@@ -3,8 +3,9 @@
 from collections.abc import Collection, Iterable, Iterator
 
 from ..frontend import nodes as n
-from ..frontend.declarations.foreign_keys import KEY, foreign_keys
+from ..frontend.declarations.foreign_keys import KEY, ForeignKey, foreign_keys
 from ..frontend.program import Program, sections
+from ..workflows import syntax as s
 from .cell_pages import CellPages
 from .syntax import InvalidPage
 
@@ -14,7 +15,9 @@ _ID = "id"
 def lookup_for(pages: CellPages, field: str, holders: Collection[n.Slot]) -> n.Lookup | None:
     """Return the lookup of a field that one of the `holders` stores. Raises InvalidPage."""
     named = [lookup for lookup in sections(pages.cell, n.Lookup) if lookup.field == field]
-    targets = list(_targets(pages.program, holders, field)) if named else []
+    if not named:
+        return _lookup_of_target(pages, field, holders)
+    targets = list(_targets(pages.program, holders, field))
     fitting = [lookup for lookup in named if not targets or _may_list(pages, lookup, targets)]
     if named and not fitting:
         slot = targets[0].name
@@ -28,24 +31,51 @@ def lookup_for(pages: CellPages, field: str, holders: Collection[n.Slot]) -> n.L
     return fitting[0] if fitting else None
 
 
+def _lookup_of_target(pages: CellPages, field: str, holders: Collection[n.Slot]) -> n.Lookup | None:
+    """Return the lookup of the slot that a field refers to.
+
+    Of several, that is the one named after the type of its rows, as `person` is after `Person`.
+    """
+    lookups = sections(pages.cell, n.Lookup)
+    keys = list(_keys(pages.program, holders, field)) if lookups else []
+    if len({(id(key.parent(pages.program)), key.target_field) for key in keys}) != 1:
+        return None
+    parent, stored = keys[0].parent(pages.program), keys[0].target_field or _ID
+    fitting = [x for x in lookups if _listed_slot(pages, x) is parent and _key_of(x) == stored]
+    if parent and len(fitting) > 1:
+        row = s.item_of(parent.type).name.lower()
+        fitting = [lookup for lookup in fitting if lookup.field.replace("_", "") == row]
+    return fitting[0] if parent and len(fitting) == 1 else None
+
+
+def _keys(program: Program, holders: Collection[n.Slot], field: str) -> Iterator[ForeignKey]:
+    for key in (*foreign_keys(cell) for cell in program.all_cells):
+        if key.path.rpartition(".")[2] == field and any(key.slot is slot for slot in holders):
+            yield key
+
+
 def _targets(program: Program, holders: Collection[n.Slot], field: str) -> Iterator[n.Slot]:
     """Yield the slots to which a field of some slots refers."""
-    for key in (*foreign_keys(cell) for cell in program.all_cells):
-        is_held = any(key.slot is slot for slot in holders)
-        if is_held and key.path.rpartition(".")[2] == field and (parent := key.parent(program)):
-            yield parent
+    return filter(None, (key.parent(program) for key in _keys(program, holders, field)))
+
+
+def _listed_slot(pages: CellPages, lookup: n.Lookup) -> n.Slot | None:
+    source = lookup.rows.source
+    while type(source) is n.Call and source.args and not pages.types.handler(source.name):
+        source = source.args[0]
+    return pages.types.slot(source.target if isinstance(source, n.Field) else source, {})
+
+
+def _key_of(lookup: n.Lookup) -> str:
+    names = (x.value for option in lookup.rows.options if option.word == "key" for x in option.args)
+    return next(names, _ID)
 
 
 def _may_list(pages: CellPages, lookup: n.Lookup, targets: Iterable[n.Slot]) -> bool:
     """Return whether the keys of a lookup may be those of one of some slots."""
-    source = lookup.rows.source
-    while type(source) is n.Call and source.args and not pages.types.handler(source.name):
-        source = source.args[0]
-    slot = pages.types.slot(source.target if isinstance(source, n.Field) else source, {})
+    slot, key = _listed_slot(pages, lookup), _key_of(lookup)
     if slot is None:  # a helper makes the rows
         return True
-    names = (x.value for option in lookup.rows.options if option.word == "key" for x in option.args)
-    key = next(names, _ID)
     listed = list(_targets(pages.program, [slot], key))
     if key != _ID and not listed:  # nothing says what this field holds
         return True

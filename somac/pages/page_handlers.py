@@ -23,12 +23,13 @@ from ..frontend.expansion.wire_notes import SOURCES, label_of
 from ..workflows import syntax as s
 from .buttons import LoweredButton
 from .columns import Cells
+from .notices import document
 from .page_scope import PageScope
 from .rows import RowSource
+from .selections import Selection
 from .statements import branch_of
 from .syntax import (
     InvalidPage,
-    form_of,
     items,
     keyword_span,
     names_in,
@@ -36,7 +37,8 @@ from .syntax import (
     placed_lines,
     without_notes,
 )
-from .tables import FILTERS, QUERY, LoweredTable
+from .table_queries import PageQuery, TableQuery
+from .tables import LoweredTable
 
 _TITLE, _PARTS = "_title", "_parts"
 
@@ -47,30 +49,35 @@ class LoweredPage:
     def __init__(self, scope: PageScope) -> None:
         self._scope = scope
         self._pages = scope.pages
-        tables = (node for node in walk(scope.page.body) if isinstance(node, n.Table))
-        self._tables = {id(x): LoweredTable(scope, x, at) for at, x in enumerate(tables)}
+        self._queries: dict[int, TableQuery] = {}
+        tables = [node for node in walk(scope.page.body) if isinstance(node, n.Table)]
+        for position, table in enumerate(tables):
+            with self._pages.recovering():
+                self._queries[id(table)] = TableQuery(scope, table, position)
+        self._state = self._add_query_record() if tables else None
         self._buttons: list[LoweredButton] = []
-        self._own_filters = [x for x in scope.queried if x.may_be_missing and self._tables]
-        """The parameters that become controls of the first table."""
+        self._hints: dict[int, str] = {}
+        """For the id of a slot, the variable with the text of the button that adds a row to it."""
+        self._has_main_action = any(
+            isinstance(node, n.Button) and node.is_form for node in walk(scope.page.body)
+        )
 
     def handler(self) -> n.Handler:
         """Return the page's own route, and add those of its buttons."""
-        scope, page = self._scope, self._scope.page
-        _reject_late_guards(page.body.statements)
-        params = [param for param in scope.params if param not in self._own_filters]
+        scope, page, state = self._scope, self._scope.page, self._state
+        with self._pages.recovering():
+            _reject_late_guards(page.body.statements)
+        params = list(scope.params)
         lines: s.Lines = [scope.view()]
-        if self._tables:
-            record = self._add_query_record()
-            params.append(n.Param(FILTERS, form_of(record)))
-            valid = s.binary(s.field(FILTERS, "value"), "??", s.record(record.name, {}))
-            lines.append(s.let(QUERY, valid))
-            lines += (n.Let(x.name, s.field(QUERY, x.name), span=x.span) for x in self._own_filters)
+        if state:
+            params = [*(x for x in params if x not in state.own_filters), state.param]
+            lines += state.bindings()
         lines.append(s.let(_TITLE, s.text(label_of(n.Param(page.name, s.ANY)))))
         lines.append(s.let(_PARTS, items(()), n.TypeRef(s.LIST.name, (s.ANY,))))
-        lines += self._lines(page.body.statements)
+        parts = self._lines(page.body.statements)
+        lines += (s.let(hint, n.Unit(), s.optional(s.STRING)) for hint in self._hints.values())
         notices = [*button.notice() for button in self._buttons]
-        parts = s.binary(items(notices), "+", _PARTS) if notices else _PARTS
-        lines.append(s.do(self._pages.draw("page", _TITLE, parts)))
+        lines += [*parts, *document(scope, _TITLE, [*scope.link_up(), *notices], _PARTS)]
         body = replace(s.block(lines), span=page.body.span)
         handler = n.Handler(
             page.name, tuple(params), page.annotations, body, None, page.named, page.routes
@@ -78,20 +85,25 @@ class LoweredPage:
         handler = replace(scope.with_error_page(handler), page_role=n.PAGE, span=page.span)
         return placed(handler, keyword_span(page))
 
-    def _add_query_record(self) -> n.TypeRef:
+    def _add_query_record(self) -> PageQuery:
         page = self._scope.page
-        fields = [*table.query_fields() for table in self._tables.values()]
-        fields += (replace(x, type=without_notes(x.type, SOURCES)) for x in self._own_filters)
+        own_filters = [param for param in self._scope.queried if param.may_be_missing]
+        fields = [*query.fields() for query in self._queries.values()]
+        fields += (replace(x, type=without_notes(x.type, SOURCES)) for x in own_filters)
         names = [field.name for field in fields]
         if twice := next((name for name in names if names.count(name) > 1), None):
             message = f"the address of this page would have '{twice}' twice"
-            raise InvalidPage(
-                message, page, "a table has `q`, `sort`, `dir`, `page` and its filters"
-            )
-        return self._pages.output.add_record(f"{page.name}_query", fields, keyword_span(page))
+            fix = "a table has `q`, `sort`, `dir`, `page`, its filters, and `…_from` and `…_to`"
+            self._pages.report(InvalidPage(message, page, fix))
+        record = self._pages.output.add_record(f"{page.name}_query", fields, keyword_span(page))
+        return PageQuery(record, own_filters)
 
     def _lines(self, parts: Sequence[Any]) -> s.Lines:
-        return [*placed_lines(self._part(part), part) for part in parts]
+        lines: s.Lines = []
+        for part in parts:
+            with self._pages.recovering():
+                lines += placed_lines(self._part(part), part)
+        return lines
 
     def _part(self, part: n.Node) -> s.Lines:
         match part:
@@ -111,15 +123,12 @@ class LoweredPage:
             case n.Show():
                 return self._show(part)
             case n.Table():
-                table = self._tables[id(part)]
-                own = [] if table.rows.prefix else self._own_filters
-                lines, shown = table.lower(own, lambda x: self._button(x, table.rows).markup())
-                return [*lines, _adding(items(shown))]
+                return self._table(part)
             case n.Button(is_form=True):
-                lines, form = self._button(part, None).form_in_place()
+                lines, form = self._button(part).form_in_place()
                 return [*lines, _adding(form)]
             case n.Button():
-                return [_adding(self._button(part, None).markup())]
+                return self._page_button(self._button(part))
         fix = "move it to a helper; to repeat markup, write `rows |> map(row => markup(…))`"
         raise InvalidPage("a page cannot have this statement", part, fix)
 
@@ -141,12 +150,38 @@ class LoweredPage:
         cells = Cells(self._scope, n.Name(name, span=show.subject.span), declared, holders)
         return [*lines, _adding(items([cells.shown(written)]))]
 
-    def _button(self, button: n.Button, rows: RowSource | None) -> LoweredButton:
+    def _table(self, table: n.Table) -> s.Lines:
+        if self._state is None or (query := self._queries.get(id(table))) is None:
+            return []  # its error has been reported
+
+        def markup(button: n.Button, selection: Selection | None) -> n.Expr:
+            return self._button(button, None if selection else query.rows, selection).markup()
+
+        hint = self._hints.get(id(query.rows.slot))
+        lowered = LoweredTable(self._scope, table, query, self._state)
+        lines, shown = lowered.lower(markup, n.Name(hint) if hint else None)
+        return [*lines, _adding(items(shown))]
+
+    def _page_button(self, button: LoweredButton) -> s.Lines:
+        """Show a button outside the tables. The first that deletes nothing is the main action."""
+        is_main = not (self._has_main_action or button.is_dangerous)
+        self._has_main_action |= is_main
+        lines = [_adding(button.markup(is_main))]
+        slot = button.added_to()
+        is_listed = slot and any(query.rows.slot is slot for query in self._queries.values())
+        if is_listed and id(slot) not in self._hints:
+            self._hints[id(slot)] = f"_{button.name}_hint"
+            lines.append(n.Assign(self._hints[id(slot)], "=", button.text_if_shown()))
+        return lines
+
+    def _button(
+        self, button: n.Button, rows: RowSource | None = None, selection: Selection | None = None
+    ) -> LoweredButton:
         called = button.target.span.text.partition("(")[0].rpartition(".")[2].strip()
         taken = {other.name for other in self._buttons}
         numbered = (f"{called}_{number}" for number in range(2, len(taken) + 2))
         name = next(free for free in (called, *numbered) if free not in taken)
-        self._buttons.append(LoweredButton(self._scope, button, name, rows))
+        self._buttons.append(LoweredButton(self._scope, button, name, rows, selection))
         return self._buttons[-1]
 
 

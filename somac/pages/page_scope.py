@@ -7,8 +7,9 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import children, walk
 from ..frontend.catalogue.builtins import Effect
 from ..frontend.declarations.route_paths import PLACEHOLDER
-from ..frontend.expansion.wire_notes import OF_PARAMETERS, SOURCES
-from ..frontend.program import REQUEST
+from ..frontend.expansion.wire_notes import OF_PARAMETERS, SOURCES, label_of
+from ..frontend.program import REQUEST, sections
+from ..resolve.annotations.access_control import ROLE, USER
 from ..resolve.annotations.routes import REJECTED_TO
 from ..workflows import syntax as s
 from .cell_pages import CellPages
@@ -17,6 +18,7 @@ from .syntax import (
     VIEW,
     InvalidPage,
     annotated,
+    annotations_of,
     interpolated,
     keyword_span,
     names_in,
@@ -89,7 +91,9 @@ class PageScope:
 
     def lookup(self, field: str, holders: Collection[n.Slot]) -> LookupUse | None:
         """Return the lookup of a field that one of the `holders` stores."""
-        return self._lookups.of(field, holders, self._param_types, self.variables)
+        with self.pages.recovering():
+            return self._lookups.of(field, holders, self._param_types, self.variables)
+        return None
 
     def parameters_for(self, lines: s.Lines) -> list[n.Param] | None:
         """Return the parameters that some code of the page would need in a handler of its own.
@@ -108,9 +112,28 @@ class PageScope:
     def view(self) -> n.Let:
         return s.let(VIEW, self.pages.ui("view", self.request, self.frame))
 
+    def link_up(self) -> list[n.Expr]:
+        """Return the link from a record's page, such as `/leases/{id}`, to the list at `/leases`."""
+        above, _, last = self.path.rpartition("/")
+        if not PLACEHOLDER.fullmatch(last):
+            return []
+        guards = annotations_of(self.page, USER, ROLE)
+        for other in sections(self.pages.cell, n.Page):
+            is_above = [route.path.rstrip("/") for route in other.routes] == [above]
+            is_open = all(guard in guards for guard in annotations_of(other, USER, ROLE))
+            parts = list(walk(other.body))
+            if is_above and is_open and any(isinstance(part, n.Table) for part in parts):
+                titles = (x.value for x in parts if isinstance(x, n.Heading) and x.is_title)
+                fixed = (x for x in titles if isinstance(x, n.Str) and not names_in([x]))
+                title = next(fixed, s.text(label_of(n.Param(other.name, s.ANY))))
+                return [self.pages.draw("up", title, self._filled(other.routes[0].path))]
+        return []
+
     def address(self, suffix: str = "") -> n.Str:
         """Return the page's path, or one below it, with the values of its parameters."""
-        path = self.path.removesuffix("/") + suffix if suffix else self.path
+        return self._filled(self.path.removesuffix("/") + suffix if suffix else self.path)
+
+    def _filled(self, path: str) -> n.Str:
         parts: list[str | n.Expr] = [*PLACEHOLDER.split(path)]
         for position in range(1, len(parts), 2):
             name = str(parts[position])

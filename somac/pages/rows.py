@@ -1,18 +1,18 @@
 """The rows of a table or a lookup: the query that lists them, and the way back to one of them."""
 
+from collections.abc import Collection, Sequence
 from copy import copy
 from dataclasses import replace
 from functools import reduce
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.base.spelling import nearest
 from ..frontend.declarations.foreign_keys import KEY, fields_of
 from ..frontend.declarations.route_paths import PLACEHOLDER
 from ..workflows import syntax as s
 from .cell_pages import CellPages
 from .declared_types import Variables
-from .syntax import InvalidPage, interpolated, names_in, options_of, pipe
+from .syntax import InvalidPage, interpolated, names_in, options_of, pipe, unknown_field
 
 _ID = "id"
 
@@ -28,15 +28,15 @@ class RowSource:
         page: n.Page | None,
         **examples: str,
     ) -> None:
-        self._rows = rows
+        self._pages, self._rows = pages, rows
         self.name = n.Name(rows.row.name, span=rows.row.span)
         self.row = rows.row.name
-        self.options = options_of(rows.options, key="(id)", all_tenants="", **examples)
-        self._slot = pages.types.slot(rows.source, variables)
-        self._all: n.Expr = s.field(rows.source, "values") if self._slot else rows.source
+        self.options = options_of(rows.options, pages.report, key="(id)", all_tenants="", **examples)
+        self.slot = pages.types.slot(rows.source, variables)
+        self._all: n.Expr = s.field(rows.source, "values") if self.slot else rows.source
         self.type = s.item_of(pages.types.of(self._all, variables))
         self.fields = pages.types.fields(self.type)
-        self.holders = [self._slot] if self._slot else pages.types.slots_with(self.type)
+        self.holders = [self.slot] if self.slot else pages.types.slots_with(self.type)
         """The slots that the rows may come from."""
         self.prefix = ""
         """What precedes the names in the query that belong to this table."""
@@ -46,19 +46,27 @@ class RowSource:
         self._tests = [*filter(None, [rows.condition])]
         self._keep_to_tenant(pages, variables, page)
 
-    def named(self, word: str) -> list[str]:
-        """Return the fields that an option names."""
+    def named(self, word: str, also: Collection[str] = (), types: Sequence[str] = ()) -> list[str]:
+        """Return the fields that an option names, and report the invalid ones.
+
+        It takes the fields with one of the `types`, by default any, and the names in `also`.
+        """
         names = []
         for position, argument in enumerate(self.options.get(word, ())):
             name, _, order = argument.value.partition(" ")
-            if order and (word != "sort" or position):
-                fix = "remove it; a click on a heading reverses the order"
-                raise InvalidPage("only the first field of `sort` takes `desc`", argument, fix)
-            if self.fields and name not in self.fields:
-                near = nearest(name, self.fields)
-                fix = f"write `{near}`" if near else f"its fields are {', '.join(self.fields)}"
-                raise InvalidPage(f"{self.type.name} has no field '{name}'", argument, fix)
-            names.append(name)
+            with self._pages.recovering():
+                if order and (word != "sort" or position):
+                    fix = "remove it; a click on a heading reverses the order"
+                    raise InvalidPage("only the first field of `sort` takes `desc`", argument, fix)
+                if "." in name:
+                    fix = f"write `{name.partition('.')[0]}`, which has the label of its lookup"
+                    raise InvalidPage("only `search` takes the field of a field", argument, fix)
+                if self.fields and name not in (*self.fields, *also):
+                    raise unknown_field(self.type, name, [*self.fields, *also], argument)
+                if self.fields and types and self.field_type(name).name not in types:
+                    message = f"`{word}` cannot take '{name}', which is {self.field_type(name).name}"
+                    raise InvalidPage(message, argument, f"it takes {', '.join(types)}")
+                names.append(name)
         return names
 
     def field(self, name: str) -> n.Field:
@@ -73,18 +81,15 @@ class RowSource:
     def where(self, rows: n.Expr, test: n.Expr) -> n.Expr:
         return pipe(rows, "filter", self.function(test))
 
-    def query(self) -> n.Expr:
-        """Return the rows of the page's tenant that meet the condition."""
-        return reduce(self.where, self._tests, self._all)
+    def query(self, among: n.Expr | None = None) -> n.Expr:
+        """Return the rows of the page's tenant that meet the condition, or those `among` some."""
+        return reduce(self.where, self._tests, among or self._all)
 
     def without_condition(self) -> RowSource:
         """Return the same rows, whether or not they meet the `where`."""
         rows = copy(self)
         rows._tests = [test for test in self._tests if test is not self._rows.condition]
         return rows
-
-    def searched(self, rows: n.Expr, words: s.Operand) -> n.Expr:
-        return pipe(rows, "text_search", words, *map(s.text, self.named("search")))
 
     # --- keys ---
 
@@ -98,6 +103,24 @@ class RowSource:
             message = f"{self.type.name} has no field `{_ID}` by which to find a row again"
             raise InvalidPage(message, self._rows, "name the fields of its key: `[key(org, user)]`")
         return {name: self.field_type(name) if self.fields else s.STRING for name in self.keys}
+
+    def single_key(self, user: str) -> n.TypeRef:
+        """Return the type of the key, which must suit a control of some `user`."""
+        key, *others = self.key_types().values()
+        if others or key.name not in ("Int", "String", "UUID"):
+            message = f"the key of {user} must be one Int, String or UUID"
+            fix = "name one field that tells these rows apart: `[key(user)]`"
+            raise InvalidPage(message, self._rows, fix)
+        return key
+
+    @property
+    def has_key_of_slot(self) -> bool:
+        """Whether one field of a row is its key in its slot."""
+        return len(self.keys) == 1 and self._is_key_of_slot()
+
+    def stored(self, key: s.Operand) -> n.Expr:
+        """Return the row of the slot with a key, or `()`."""
+        return s.method(self._rows.source, "get", key)
 
     def anchor(self, with_prefix: bool = False) -> n.Expr:
         """Return the `id` of a row in its table, or with the prefix that of its element."""
@@ -125,19 +148,18 @@ class RowSource:
                 n.Let(self.row, n.Name("_match"), span=self._rows.row.span),
             ]
         stored_key = n.ListLit(tuple(map(s.expr, key)), is_tuple=True) if key[1:] else key[0]
-        stored = s.method(self._rows.source, "get", stored_key)
         return [
-            n.Let(self.row, stored, span=self._rows.row.span),
+            n.Let(self.row, self.stored(stored_key), span=self._rows.row.span),
             s.when(s.is_absent(self.row), [otherwise]),
             s.when(s.negated(reduce(s.both, self._tests, is_wanted)), [otherwise]),
         ]
 
     def _is_key_of_slot(self) -> bool:
-        if self._slot is None or len(self._slot.type.args) != 2:
+        if self.slot is None or len(self.slot.type.args) != 2:
             return False
         if _ID in self.fields and len(self.keys) == 1 and self.keys != [_ID]:
             return False  # the slot's key is probably `id`, whatever the type of this one
-        key = self._slot.type.args[0]
+        key = self.slot.type.args[0]
         parts = key.args if key.name == n.TUPLE else (key,)
         return [s.plain(part) for part in parts] == [*map(self.field_type, self.keys)]
 

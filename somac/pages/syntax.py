@@ -1,10 +1,11 @@
 """Builds the nodes that pages need beyond those of `workflows/syntax.py`."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from copy import replace
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
+from ..frontend.base.spelling import nearest
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.expansion.form_records import BUILT_IN_FORM, NEW_FORM
 from ..frontend.source import NOWHERE, Span
@@ -22,9 +23,15 @@ class InvalidPage(Exception):
 
 def page_error(message: str, node: n.Node, fix: str) -> Diagnostic:
     """Return the diagnostic for the arguments of an `InvalidPage`."""
-    is_large = isinstance(node, n.Page | n.Lookup | n.If)
+    is_large = isinstance(node, n.Page | n.Lookup | n.If | n.Table)
     span = keyword_span(node) if is_large else node.span
     return Diagnostic("E630", Severity.ERROR, message, span, fix=fix)
+
+
+def unknown_field(record: n.TypeRef, name: str, known: Collection[str], node: n.Node) -> InvalidPage:
+    near = nearest(name, known)
+    fix = f"write `{near}`" if near else f"its fields are {', '.join(known)}"
+    return InvalidPage(f"{record.name} has no field '{name}'", node, fix)
 
 
 def keyword_span(node: n.Node) -> Span:
@@ -64,11 +71,15 @@ def interpolated(parts: Sequence[str | n.Expr]) -> n.Str:
 
 
 def pipe(value: s.Operand, name: str, *args: s.Operand) -> n.Call:
-    """Return a call of a builtin, even if a handler has its name."""
-    return replace(s.call(name, value, *args), piped=True, is_builtin=True)
+    return replace(builtin(name, value, *args), piped=True)
 
 
-def choice(condition: n.Expr, then: s.Operand, otherwise: s.Operand) -> n.If:
+def builtin(name: str, *args: s.Operand) -> n.Call:
+    """Return a call of a builtin, even if a handler or a variable has its name."""
+    return replace(s.call(name, *args), is_builtin=True)
+
+
+def choice(condition: s.Operand, then: s.Operand, otherwise: s.Operand) -> n.If:
     chosen = replace(s.when(condition, [s.do(then)], [s.do(otherwise)]), is_operand=True)
     return replace(chosen, otherwise=otherwise) if isinstance(otherwise, n.If) else chosen
 
@@ -78,7 +89,7 @@ def is_any_of(value: s.Operand, allowed: Iterable[str]) -> n.Call:
 
 
 def displayed(value: n.Expr) -> n.Call:
-    return replace(s.call("display_cell", value, VIEW), is_builtin=True)
+    return builtin("display_cell", value, VIEW)
 
 
 def form_of(record: n.TypeRef) -> n.TypeRef:
@@ -126,8 +137,10 @@ def annotations_of(handler: n.Handler, *words: str) -> list[n.Annotation]:
     return plain + [n.Annotation(x.word, x.names) for x in handler.named if x.word in words]
 
 
-def options_of(written: Sequence[n.PageOption], **examples: str) -> dict[str, tuple[n.Str, ...]]:
-    """Return the arguments of options by their words. Raises InvalidPage.
+def options_of(
+    written: Sequence[n.PageOption], report: Callable[[InvalidPage], None], **examples: str
+) -> dict[str, tuple[n.Str, ...]]:
+    """Return the arguments of the valid options by their words, and `report` the others.
 
     Each example shows whether an option takes fields, a string or nothing.
     """
@@ -136,15 +149,17 @@ def options_of(written: Sequence[n.PageOption], **examples: str) -> dict[str, tu
         if option.word not in examples or option.word in options:
             problem = "is given twice" if option.word in options else "is no option here"
             known = ", ".join(f"`{word}{example}`" for word, example in examples.items())
-            raise InvalidPage(f"`{option.word}` {problem}", option, f"the options are {known}")
+            report(InvalidPage(f"`{option.word}` {problem}", option, f"the options are {known}"))
+            continue
         example = examples[option.word]
         strings = [arg for arg in option.args if arg.span.text.startswith('"')]
         if '"' in example:
             is_valid = len(strings) == len(option.args) <= 1
         else:
             is_valid = not strings and bool(option.args) == bool(example)
-        if not is_valid:
+        if is_valid:
+            options[option.word] = option.args
+        else:
             fix = f"write it like `{option.word}{example}`"
-            raise InvalidPage(f"`{option.word}` has the wrong arguments", option, fix)
-        options[option.word] = option.args
+            report(InvalidPage(f"`{option.word}` has the wrong arguments", option, fix))
     return options

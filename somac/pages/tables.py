@@ -1,13 +1,11 @@
-"""Lowers a table to a query, whose filters, order and page are in the address.
+"""Lowers a table to one page of its query, and to the pieces that show it.
 
-    table [search(name), filter(status), sort(name)] for p in parts { name, status }
+    table [sort(name), count] for p in parts { name, status }
 
 becomes, in outline:
 
-    let _matches = parts.values |> filter(p => _status == () || p.status == _status)
-        |> text_search(_q, "name")
     let _rows = _matches |> sort_by(…, _dir) |> drop((_page - 1) * 25) |> take(26)
-    [Ui.filters(…), Ui.table(…), Ui.pager(…)]
+    [Ui.filters(…), Ui.table(…), Ui.pager(…, len(_matches))]
 """
 
 from collections.abc import Callable, Sequence
@@ -16,185 +14,171 @@ from functools import reduce
 from typing import Any
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
 from ..frontend.expansion.wire_notes import label_of
 from ..workflows import syntax as s
-from .columns import Cells
-from .controls import Controls
+from .exports import add_export
 from .page_scope import PageScope
-from .rows import RowSource
+from .selections import Selection, takes_selection
 from .statements import branch_of
-from .syntax import InvalidPage, choice, is_any_of, items, noted, pipe, texts
+from .syntax import VIEW, InvalidPage, builtin, choice, items, names_in, pipe, texts, unknown_field
+from .table_queries import ORDERS, QUERY, PageQuery, TableQuery
+from .totals import totals_of
 
-FILTERS, QUERY = "_filters", "_query"
-"""The variables with the form of all filters of a page, and with its value."""
 _PAGE_SIZE = 25
-_LAST_PAGE = 100_000
-_LONGEST_SEARCH = 100
-_NO_SUCH_ORDER = "This table cannot be sorted in that way."
-_ORDERS = ("asc", "desc")
+
+LowerButton = Callable[[n.Button, Selection | None], n.Expr]
+"""Gives a List with the markup of a button, which acts on a selection or else on its row."""
 
 
 class LoweredTable:
-    """The table at `position` among those of a page. Raises InvalidPage."""
+    """A `table` with its `query`, on a page with the `state` of all tables. Raises InvalidPage."""
 
-    def __init__(self, scope: PageScope, table: n.Table, position: int) -> None:
-        self._scope, self._table = scope, table
-        self.rows = rows = RowSource(
-            scope.pages,
-            table.rows,
-            scope.variables,
-            scope.page,
-            search="(name)",
-            filter="(status)",
-            sort="(id desc, name)",
-            count="",
-        )
-        rows.prefix = f"t{position + 1}_" if position else ""
-        self._sorted = rows.named("sort")
-        self._filtered = rows.named("filter")
-        if self._filtered and not rows.fields:
-            message = "a filter needs the type of the rows, and nothing declares it"
-            raise InvalidPage(message, table.rows.source, "declare the result type of its handler")
-        self._controls = [*map(self._filter_field, self._filtered)]
-        if "search" in rows.options:
-            words = noted(s.STRING, "max_length", n.Int(_LONGEST_SEARCH))
-            self._controls.insert(0, self._param("q", words, s.text("")))
+    def __init__(
+        self, scope: PageScope, table: n.Table, query: TableQuery, state: PageQuery
+    ) -> None:
+        self._scope, self._table, self._query, self._state = scope, table, query, state
+        self._pages, self._rows, self._local = scope.pages, query.rows, query.local
+        self._prefix = s.text(query.rows.prefix)
+        self._own_filters = [] if query.rows.prefix else state.own_filters
+        self._has_selection = self._selects(table.columns)
 
-    def _param(self, name: str, declared: n.TypeRef, default: n.Expr | None = None) -> n.Param:
-        return n.Param(self.rows.prefix + name, declared, default)
-
-    def _local(self, name: str) -> str:
-        return f"_{self.rows.prefix}{name}"
-
-    def _is_list(self, field: str) -> bool:
-        return self.rows.field_type(field).name == s.LIST.name
-
-    def _filter_field(self, name: str) -> n.Param:
-        declared = self.rows.field_type(name)
-        wanted = s.optional(s.item_of(declared) if self._is_list(name) else declared)
-        return self._param(name, noted(wanted, "label", s.text(label_of(self.rows.fields[name]))))
-
-    def query_fields(self) -> list[n.Param]:
-        """Return the table's part of the page's query."""
-        number = noted(noted(s.INT, "ge", n.Int(1)), "le", n.Int(_LAST_PAGE))
-        fields = [*self._controls, self._param("page", number, n.Int(1))]
-        if self._sorted:
-            order = self.rows.options["sort"][0].value.partition(" ")[2] or _ORDERS[0]
-            fields.append(self._param("sort", s.STRING, s.text(self._sorted[0])))
-            fields.append(self._param("dir", s.STRING, s.text(order)))
-        return fields
-
-    def lower(
-        self, own_filters: Sequence[n.Param], button: Callable[[n.Button], n.Expr]
-    ) -> tuple[s.Lines, list[n.Expr]]:
+    def lower(self, button: LowerButton, hint: n.Expr | None) -> tuple[s.Lines, list[n.Expr]]:
         """Return the code that reads the rows, and the parts that show them.
 
-        `own_filters` are parameters of the page, and `button` gives a List with a button's markup.
+        `hint` is the text of the page's button that adds a row.
         """
-        pages, prefix = self._scope.pages, s.text(self.rows.prefix)
-        rows, page = self._local("rows"), self._local("page")
-        lines, parts = self._filter_form([*self._controls, *own_filters])
-        lines += [s.let(f"_{x.name}", s.field(QUERY, x.name)) for x in self.query_fields()]
-        lines += self._reading()
-        is_past_end = s.both(s.equal(rows, items(())), s.binary(page, ">", n.Int(1)))
-        lines.append(s.when(is_past_end, [s.returning(pages.draw("earlier_page", prefix, page))]))
-        parts.append(self._markup(button, [*self._controls, *own_filters]))
-        has_more = s.binary(s.call("len", rows), ">", n.Int(_PAGE_SIZE))
-        total = [s.call("len", self._local("matches"))] if "count" in self.rows.options else []
-        return lines, [*parts, pages.draw("pager", prefix, page, has_more, *total)]
+        query, draw, options = self._query, self._pages.draw, self._rows.options
+        rows, page, count = map(self._local, ("rows", "page", "count"))
+        lines, parts = query.form(self._own_filters)
+        lines += [*query.bindings(), *query.reading(), *query.order_checks()]
+        lines.append(s.let(rows, query.ordered(self._page_of)))
+        is_empty = s.equal(rows, items(()))
+        is_past_end = s.both(is_empty, s.binary(page, ">", n.Int(1)))
+        lines.append(s.when(is_past_end, [s.returning(draw("earlier_page", self._prefix, page))]))
+        if "export" in options:
+            with self._pages.recovering():
+                link = add_export(self._scope, self._table, query, self._state)
+                parts.insert(0, choice(is_empty, n.Unit(), link))
+        if "count" in options or self._has_selection:
+            lines.append(s.let(count, builtin("len", self._local("matches"))))
+        adding, totals = totals_of(self._scope, query)
+        lines += adding
+        parts += self._sort_links()
+        if self._has_selection:
+            selection = Selection(self._scope, query, self._state)
+            actions = self._buttons(self._table.columns.statements, button, selection)
+            lines.append(s.let(self._local("actions"), actions))
+            is_useless = s.either(is_empty, s.equal(self._local("actions"), items(())))
+            parts.append(choice(is_useless, n.Unit(), selection.bar(self._local("actions"), count)))
+        parts.append(self._markup(button, totals, hint))
+        has_more = s.binary(builtin("len", rows), ">", n.Int(_PAGE_SIZE))
+        total = [count] if "count" in options else []
+        return lines, [*parts, draw("pager", self._prefix, page, has_more, *total)]
 
-    def _filter_form(self, fields: Sequence[n.Param]) -> tuple[s.Lines, list[n.Expr]]:
-        if not fields:
-            return [], []
-        scope, prefix = self._scope, self.rows.prefix
-        carried = {param.name: param.name for param in scope.queried}
-        controls = Controls(scope, f"{prefix}filter", scope.address(), carried, self.rows.holders)
-        members = s.field(FILTERS, "fields")
-        drawn = items(
-            controls.single(field.name.removeprefix(prefix), s.field(members, field.name))
-            for field in fields
-        )
-        names = texts(field.name for field in fields)
-        form = scope.pages.draw("filters", s.text(prefix), names, drawn)
-        return [*controls.searches(), *controls.preparation()], [form]
-
-    def _reading(self) -> s.Lines:
-        rows, matches = self.rows, self.rows.query()
-        for name in self._filtered:
-            wanted, stored = self._local(name), rows.field(name)
-            fits = s.call("contains", stored, wanted) if self._is_list(name) else None
-            test = s.either(s.is_absent(wanted), fits or s.equal(stored, wanted))
-            matches = rows.where(matches, test)
-        if "search" in rows.options:
-            matches = rows.searched(matches, self._local("q"))
-        lines: s.Lines = [s.let(self._local("matches"), matches)]
-        if not self._sorted:
-            return [*lines, s.let(self._local("rows"), self._page_of(self._local("matches")))]
-        column, order = self._local("sort"), self._local("dir")
-        for chosen, allowed in ((column, self._sorted), (order, _ORDERS)):
-            lines.append(s.require(is_any_of(chosen, allowed), 422, s.text(_NO_SUCH_ORDER)))
-        *others, listed = map(self._sorted_page, self._sorted)
-        for name, page in reversed(list(zip(self._sorted, others, strict=False))):
-            listed = choice(s.equal(column, s.text(name)), page, listed)
-        return [*lines, s.let(self._local("rows"), listed)]
-
-    def _sorted_page(self, field: str) -> n.Expr:
-        """Sort by one field. People expect names in the order of a dictionary."""
-        key: n.Expr = s.text(field)
-        if self.rows.field_type(field) == s.STRING:
-            key = self.rows.function(s.call("collation_key", self.rows.field(field)))
-        return self._page_of(pipe(self._local("matches"), "sort_by", key, self._local("dir")))
-
-    def _page_of(self, rows: s.Operand) -> n.Expr:
+    def _page_of(self, rows: n.Expr) -> n.Expr:
         earlier = s.binary(self._local("page"), "-", n.Int(1))
         rest = pipe(rows, "drop", s.binary(earlier, "*", n.Int(_PAGE_SIZE)))
         return pipe(rest, "take", n.Int(_PAGE_SIZE + 1))  # one more tells if there is a next page
 
-    def _markup(self, button: Callable[[n.Button], n.Expr], filters: list[n.Param]) -> n.Expr:
-        rows = self.rows
-        cells = Cells(self._scope, rows.name, rows.type, rows.holders)
-        written: Sequence[Any] = self._table.columns.statements
-        columns = [item for item in written if isinstance(item, n.Column)]
+    def _markup(self, button: LowerButton, totals: n.ListLit, hint: n.Expr | None) -> n.Expr:
+        query, cells = self._query, self._query.cells
         headings = items(
-            s.map_of({"label": cells.label(x), "sort": self._sort_name(x)}) for x in columns
+            s.map_of({"label": cells.label(x), "sort": self._sort_name(x)}) for x in query.columns
         )
-        row = {
-            "id": rows.anchor(),
-            "cells": items(map(cells.value, columns)),
-            "buttons": _buttons([x for x in written if not isinstance(x, n.Column)], button),
-        }
         shown = pipe(self._local("rows"), "take", n.Int(_PAGE_SIZE))
-        order: list[s.Operand] = [s.text(""), s.text(_ORDERS[0])]
-        if self._sorted:
+        order: list[s.Operand] = [s.text(""), s.text(ORDERS[0])]
+        if query.sorted:
             order = [self._local("sort"), self._local("dir")]
         is_filtered = [
             s.binary(s.field(QUERY, field.name), "!=", field.default or n.Unit())
-            for field in filters
+            for field in (*query.filters(), *self._own_filters)
         ]
-        return self._scope.pages.draw(
+        return self._pages.draw(
             "table",
-            s.text(rows.prefix),
+            self._prefix,
             headings,
-            pipe(shown, "map", rows.function(s.map_of(row))),
+            pipe(shown, "map", self._rows.function(self._row(button))),
             *order,
             s.either(*is_filtered) if is_filtered else n.Bool(False),
+            *([totals] if totals.items or hint else []),
+            *filter(None, [hint]),
         )
 
+    def _row(self, button: LowerButton) -> n.Expr:
+        rows = self._rows
+        self._check_columns()
+        row = {
+            "id": rows.anchor(),
+            "cells": items(map(self._query.cells.value, self._query.columns)),
+            "buttons": self._buttons(self._table.columns.statements, button, None),
+        }
+        if self._table.address:
+            row["link"] = self._table.address
+        if self._has_selection:
+            key = builtin("to_string", rows.field(rows.keys[0]))
+            row["key"] = choice(s.equal(self._local("actions"), items(())), n.Unit(), key)
+        return s.map_of(row)
+
+    def _check_columns(self) -> None:
+        """Report a slot's unknown fields now. The type checker runs only without other errors."""
+        rows = self._rows
+        known = [*rows.fields, *self._query.cells.states]
+        for column in self._query.columns:
+            if rows.slot and rows.fields and column.value is None and column.field not in known:
+                self._pages.report(unknown_field(rows.type, column.field, known, column))
+
+    # --- sorting ---
+
     def _sort_name(self, column: n.Column) -> n.Expr:
-        return s.text(column.field) if column.field in self._sorted else n.Unit()
+        field = self._query.cells.field_in(column)
+        return s.text(field) if field in self._query.sorted else n.Unit()
 
+    def _sort_links(self) -> list[n.Expr]:
+        """Return a link for each order that has no heading, unless it is the current one."""
+        query, prefix, ui = self._query, self._rows.prefix, self._pages.ui
+        shown = [*map(query.cells.field_in, query.columns)]
+        links: list[n.Expr] = []
+        for position, field in enumerate(query.sorted):
+            if field in shown or len(query.sorted) == 1:
+                continue
+            order = ORDERS[0] if position else query.default_order
+            others = builtin("without", s.field(VIEW, "query"), texts([f"{prefix}page"]))
+            chosen = texts([f"{prefix}sort", field, f"{prefix}dir", order]).items
+            address = ui("address", s.field(VIEW, "path"), n.Update((others, *chosen)))
+            label = s.text(label_of(self._rows.fields.get(field) or n.Param(field, s.ANY)))
+            text = s.binary(s.text("Sort by "), "+", builtin("translate", label, VIEW))
+            link = ui("link", self._pages.draw("word", text), address)
+            links.append(choice(s.equal(self._local("sort"), s.text(field)), n.Unit(), link))
+        return links
 
-def _buttons(written: Sequence[Any], button: Callable[[n.Button], n.Expr]) -> n.Expr:
-    """Return the List of the buttons that a row has."""
-    lists: list[n.Expr] = []
-    for item in written:
-        match item:
-            case n.Button():
-                lists.append(button(item))
-            case n.If(condition, then, otherwise):
-                branches = (_buttons(x, button) for x in (then.statements, branch_of(otherwise)))
-                lists.append(replace(choice(condition, *branches), span=item.span))
-            case _:
-                fix = "put the `if` in the column's value: `name: if … { … } else { … }`"
-                raise InvalidPage("an `if` among columns can only hold buttons", item, fix)
-    return reduce(lambda left, right: s.binary(left, "+", right), lists) if lists else items(())
+    # --- buttons ---
+
+    def _selects(self, code: n.Node) -> bool:
+        buttons = (node for node in walk(code) if isinstance(node, n.Button))
+        return any(takes_selection(self._scope, button, self._rows.row) for button in buttons)
+
+    def _buttons(
+        self, written: Sequence[Any], button: LowerButton, selection: Selection | None
+    ) -> n.Expr:
+        """Return the List of the buttons of a selection, or else of those that a row has."""
+        lists: list[n.Expr] = []
+        for item in written:
+            with self._pages.recovering():
+                match item:
+                    case n.Button() if self._selects(item) == bool(selection):
+                        lists.append(button(item, selection))
+                    case n.If() if self._selects(item) or not selection:
+                        lists.append(self._conditional(item, button, selection))
+        return reduce(lambda left, right: s.binary(left, "+", right), lists) if lists else items(())
+
+    def _conditional(self, test: n.If, button: LowerButton, selection: Selection | None) -> n.Expr:
+        branches = test.then.statements, branch_of(test.otherwise)
+        for column in (x for branch in branches for x in branch if isinstance(x, n.Column)):
+            fix = "put the `if` in the column's value: `name: if … { … } else { … }`"
+            raise InvalidPage("an `if` among columns can only hold buttons", column, fix)
+        if selection and self._rows.row in names_in([test.condition]):
+            message = "a button for the selected rows cannot depend on one row"
+            raise InvalidPage(message, test.condition, "move the button out of this `if`")
+        buttons = (self._buttons(branch, button, selection) for branch in branches)
+        return replace(choice(test.condition, *buttons), span=test.span)

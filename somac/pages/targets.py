@@ -31,10 +31,15 @@ VALUE = "_entered"
 
 
 class Target:
-    """The call of a button. Raises InvalidPage."""
+    """The call of a button. Raises InvalidPage.
 
-    def __init__(self, pages: CellPages, button: n.Button, request: str) -> None:
-        self._pages, self._button = pages, button
+    A record that `may_be_whole` can be the form itself, which then has no other field.
+    """
+
+    def __init__(
+        self, pages: CellPages, button: n.Button, request: str, may_be_whole: bool
+    ) -> None:
+        self._pages, self._button, self._may_be_whole = pages, button, may_be_whole
         self.cell, self.handler = self._resolve()
         self.name = f"{self.cell.name}.{self.handler.name}"
         self._requests = pages.program.requests(self.handler)
@@ -142,7 +147,7 @@ class Target:
     def record(self) -> n.Param | None:
         """The parameter whose record is the whole form, if there is one."""
         match [param for param in self.handler.params if param.name not in self.given]:
-            case [param] if self.partial.get(param.name) == {}:
+            case [param] if self._may_be_whole and self.partial.get(param.name) == {}:
                 return param
         return None
 

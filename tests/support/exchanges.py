@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from somart.core.executor.call_queue import Permit
 from somart.core.http.access.exchange import Driver, Exchange
+from somart.core.http.routes.streamed_body import StreamedResponse
 from somart.core.http.servers.inline_calls import InlineCalls
 from somart.core.http.servers.websocket import SocketAccess
 
@@ -15,6 +16,16 @@ def sent_by(request, local=False, sender=""):
 async def respond(site, request, local=False, sender="", permit=None):
     permit = permit or Permit(site.limits.queue_seconds)
     return await site.respond(Exchange(sent_by(request, local, sender), permit))
+
+
+async def whole_body(response):
+    """Return the body of a response, after reading all of it if it is a download."""
+    if not isinstance(response, StreamedResponse):
+        return response.body
+    chunks = []
+    while chunk := await response.next_chunk():
+        chunks.append(chunk)
+    return b"".join(chunks)
 
 
 def attempt(site, request, local=False, sender="", failure=None):

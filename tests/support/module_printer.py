@@ -321,8 +321,9 @@ def _page_part(part: n.Node, indent: int) -> str:
             return f"{'title' if is_title else 'heading'} {printer.expr(value)}"
         case n.Show(subject, columns):
             return _page_block(f"show {printer.header(subject)}", columns, indent)
-        case n.Table(rows, columns):
-            return _page_block(f"table {_page_rows(rows)}", columns, indent)
+        case n.Table(rows, columns, address):
+            link = f" to {printer.header(address)}" if address else ""
+            return _page_block(f"table {_page_rows(rows)}{link}", columns, indent)
         case n.Column(field, label, value):
             head = printer.expr(label) if label else field
             return f"{head}: {printer.expr(value)}," if value else f"{head},"

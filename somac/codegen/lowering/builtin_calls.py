@@ -84,7 +84,7 @@ def builtin_call(
         listed = argument_list(lowering.operands(args))
         bound = f"{lowering.use('std')}.typed_bind_form({form}, {listed})"
         return PyExpr(f"self.soma_binding({bound})", k.MAP)
-    if name in ("display", "display_cell"):
+    if name in ("display", "display_cell", "export_cell"):
         return display(lowering, name, args)
     if name == "translate" and (lowered := translate(lowering, args)):
         return lowered

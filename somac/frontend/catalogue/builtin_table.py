@@ -328,6 +328,10 @@ redirect(address: String = "/", fallback_or_status: as String | Int?, status: In
     -     --C-- ---
 redirect_after(result: Any, redirect: Map) -> Response
     -     --C-- --- late
+with_notice(response: Any, text: String | ()) -> Any
+    -     ----- --- late
+notice_in(cookies: Map) -> String?
+    -     ----- --- late
 sse(event: as Text…) -> Response
     -     --C-- ---
 markup(page: as String) -> Any
@@ -364,6 +368,8 @@ display(value: Any, zone: PlainString? = "UTC", words: Map?) -> Any
 display(value: Any, locale: Map) -> Any
     -     ----- --- late localizes passes-files polls-on-items
 display_cell(value: Any, locale: Map) -> Any
+    -     ----- --- late localizes passes-files polls-on-items
+export_cell(value: Any, locale: Map) -> Any
     -     ----- --- late localizes passes-files polls-on-items
 draw_chart(kind: String, labels: List, rows: List, shown: List, locale: Map) -> Any
     -     ----- --- late localizes escapes prints polls-on-items

@@ -17,7 +17,9 @@ def _options(builder: Builder, tree: ParseTree) -> tuple[n.PageOption, ...]:
     def argument(kid: ParseTree) -> Any:
         if kid.name == "string":
             return builder.build(kid)
-        return n.Str(" ".join(word.text for word in kid.kids), span=builder.span(kid))
+        path = ".".join(word.text for word in kid.kids if word.name == "lower")
+        order = " desc" if "descending" in _parts(kid) else ""
+        return n.Str(path + order, span=builder.span(kid))
 
     listed = _parts(tree).get("page_options")
     written = listed.kids if listed else []
@@ -37,7 +39,9 @@ def _show(builder: Builder, tree: ParseTree) -> n.Show:
 
 
 def _table(builder: Builder, tree: ParseTree) -> n.Table:
-    return n.Table(*map(builder.build, tree.kids), span=builder.span(tree))
+    rows, *link, columns = tree.kids
+    address = builder.build(link[0].kids[0]) if link else None
+    return n.Table(builder.build(rows), builder.build(columns), address, span=builder.span(tree))
 
 
 def _rows(builder: Builder, tree: ParseTree) -> n.PageRows:

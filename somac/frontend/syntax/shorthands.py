@@ -11,7 +11,7 @@ from itertools import groupby
 from .. import nodes as n
 from ..ast_walk import walk
 from ..catalogue.slot_operations import HIDDEN_FIELDS
-from ..source import Span
+from ..source import NOWHERE, Span
 from .printer import type_text
 from .records import map_literal
 
@@ -201,6 +201,12 @@ def optional_chain(node: n.Node) -> n.Node:
             return node
     absent = n.LiteralPattern(n.Unit(span=span)), n.Unit(span=span)
     return _match(subject, span, absent, (n.Binding(_VALUE), replace(node, target=present)))
+
+
+def optional_field(subject: n.Expr, name: str) -> n.Match:
+    """Return the expansion of `subject?.name`, for generated code."""
+    absent = n.LiteralPattern(n.Unit()), n.Unit()
+    return _match(subject, NOWHERE, absent, (n.Binding(_VALUE), n.Field(n.Name(_VALUE), name)))
 
 
 # --- `fail(status, value)` ------------------------------------------------------------------------

@@ -250,6 +250,7 @@ from .web.display import (
     localize_field,
     typed_display,
 )
+from .web.export_cells import export_cell, typed_export_cell
 from .web.forms import (
     bind_form,
     error_code,
@@ -259,6 +260,7 @@ from .web.forms import (
     typed_new_form,
     with_error,
 )
+from .web.notices import notice_in, with_notice
 from .web.rate_limits import reset_rate_limit
 from .web.responses import html, redirect, redirect_after, response, sse
 from .web.tokens import issue_token

@@ -16,7 +16,7 @@ from somart.core.http.messages.message import Request
 from somart.core.http.servers.application import SiteOptions, served_cell
 from somart.core.operations.access_log import ServerLog
 from somart.core.operations.site import Site
-from tests.support.exchanges import respond
+from tests.support.exchanges import respond, whole_body
 from tests.support.programs import compile_text
 
 
@@ -28,6 +28,10 @@ class Answer(NamedTuple):
     @property
     def json(self) -> Any:
         return json.loads(self.body)
+
+
+def is_download(response) -> bool:
+    return any(name.lower() == "content-disposition" for name, _ in response.headers)
 
 
 class Served:
@@ -69,5 +73,6 @@ class Served:
         named = {k.lower().encode(): v.encode() for k, v in (headers or {}).items()}
         request = Request(method, target, {b"host": b"shop.example", **named}, raw)
         response = trio.run(respond, self.site, request, False, sender)
+        content = trio.run(whole_body, response) if is_download(response) else response.body
         found = {name.lower(): value for name, value in response.headers}
-        return Answer(response.status, found, response.body.decode())
+        return Answer(response.status, found, content.decode())

@@ -187,4 +187,4 @@ def test_a_row_that_is_no_longer_offered_keeps_its_label(user):
 
 
 def test_a_deletion_names_what_its_page_shows(user):
-    assert "Rex" in user.get("/visits/1").press("Delete").texts("main p")
+    assert user.get("/visits/1").press("Delete").texts("h1") == ["Delete · Rex"]

@@ -106,7 +106,7 @@ def test_search_filters_order_and_page_are_in_the_address(org):
     assert first.press("Next").column() == ["B 21", "B 23", "B 25", "B 27", "B 29"]
     assert first.press("Titel").column()[0] == "B 29"
     facts = first.press("Filter", shelf="NonFiction", q="a")
-    assert (facts.column(), facts.texts(".ui-pager")) == (["a 00", "a 02"], ["Total: 2"])
+    assert (facts.column(), facts.texts(".ui-pager")) == (["a 00", "a 02"], ["Rows: 2"])
     assert first.press("Filter", lent="true").texts(".ui-empty") == ["Nothing matches."]
     assert org.page("?page=9").column() == first.column()
     assert org.page("?sort=isbn").status == 422
@@ -145,7 +145,7 @@ def test_a_form_asks_only_for_the_rest_of_a_record(org):
     book = org.book("Emma")
     form = org.page().press("Lend", "Emma")
     names = [name for name in fields_of(form.document.form) if not name.startswith("_")]
-    assert (names, form.texts("dd")) == (["days", "reader"], ["Emma"])
+    assert (names, form.texts("h1")) == (["days", "reader"], ["Lend · Emma"])
     assert form.press("Lend", days=31).errors == {"days": "That is too long."}
     form.press("Lend", days=3, book=book + 1)
     assert org.stored(book)["lent"]

@@ -19,7 +19,8 @@ class Shown:
 
     def column(self, position=0, table=0):
         rows = self.document.select("table")[table : table + 1]
-        cells = (row.select("td")[position] for body in rows for row in body.select("tbody tr"))
+        lines = (row for body in rows for row in body.select("tbody tr"))
+        cells = (row.select("td:not(.ui-select)")[position] for row in lines)
         return [cell.text.strip() for cell in cells]
 
     @property
@@ -33,6 +34,12 @@ class Shown:
         for message in self.document.select(".ui-error"):
             errors[message.parent.select_one("[name]")["name"]] = message.text
         return errors
+
+    def select(self, button, *keys, **fields):
+        """Tick the rows with some keys, and press a button of their selection."""
+        element = self.element(button)
+        query = fields_of(element.find_parent("form")) | {"_selected": keys, **fields}
+        return self.visitor.get(f"{element['formaction']}?{urlencode(query, doseq=True)}")
 
     def element(self, text, row=None):
         """Return the link or button with a text, in the table row that has the text `row`."""

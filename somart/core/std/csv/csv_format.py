@@ -66,6 +66,7 @@ _WRITING_OPTIONS: _Rules = {
     "separator": _OPTIONS["separator"],
     "decimal": _OPTIONS["decimal"],
     "excel": (lambda v: type(v) in (bool, str), 'excel is true or a language such as "de-CH"'),
+    "header": (_is_names, "header is a List with the title of each column"),
 }
 
 

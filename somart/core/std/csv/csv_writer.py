@@ -39,7 +39,7 @@ _CONVERTED = re.compile(
     re.IGNORECASE,
 )
 """A String that a spreadsheet would turn into a number, a date, a truth value or an error."""
-_ISO_TIME = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}(?:T|\Z)")
+_ISO_TIME = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}(?:T|\Z| [0-9]{2}:[0-9]{2}:[0-9]{2}\Z)")
 _LOCAL_DATE = re.compile(
     r"[0-9]{1,2}\.? [^\W\d]{3,9}\.?(?: [0-9]{2,4})?|[^\W\d]{3,9}\.? [0-9]{2,4}"
 )
@@ -68,6 +68,8 @@ class Dialect(NamedTuple):
     start: str = ""
     protects_text: bool = False
     """Whether a String such as `007` is written as `="007"`, which a spreadsheet shows as it is."""
+    header: Sequence[str] = ()
+    """The titles of the columns, in place of their names."""
 
 
 class _Verbatim(str):
@@ -135,7 +137,9 @@ def write_rows(
     # Readers guess the separator from the first line, or from all lines if that one has none.
     special = _special(dialect.separator if len(names) > 1 else SEPARATORS)
     in_names = _special(SEPARATORS)
-    titles = [] if header else [_cell(column, in_names) for column in names]
+    if dialect.header and len(dialect.header) != len(names):
+        raise invalid_value(f"{name}: the header must have a title for each of {len(names)} columns")
+    titles = [] if header else [_cell(column, in_names) for column in dialect.header or names]
     first_line = dialect.start + _line(titles, dialect) if titles else ""
     if header is not None:
         header.update(names)

@@ -19,7 +19,7 @@ from ...values.response_marker import (
 from ...values.string_format import excerpt
 from ...values.value_types import Value
 
-_LOCAL_PATH = re.compile(r"/(?![/\\])[^\x00-\x1f\x7f]*")
+LOCAL_PATH = re.compile(r"/(?![/\\])[^\x00-\x1f\x7f]*")
 """Browsers read `//host` and `/\\host` as another site, also with a tab or line break inside."""
 
 
@@ -65,7 +65,7 @@ def redirect(*args: Value) -> dict[str, Value]:
         known = ", ".join(map(str, REDIRECT_STATUSES))
         raise type_error(f"redirect: the status is one of {known}, got {excerpt(status)}")
     address = text(args[0]) if args else "/"
-    if len(args) > 1 and not is_status_second and not _LOCAL_PATH.fullmatch(address):
+    if len(args) > 1 and not is_status_second and not LOCAL_PATH.fullmatch(address):
         address = text(args[1])
     address = paced_sub(CONTROL_CHARACTER, lambda match: f"%{ord(match[0]):02X}", address)
     return {STATUS: status, "_body": "", "Location": address}

@@ -59,5 +59,5 @@ def check_totals(shown):
     pagers = [x for x in shown.document.find_all(class_="ui-pager") if not x.find("a")]
     for pager in pagers:
         rows = pager.find_previous_sibling().select("tbody tr")
-        require(pager.text == f"Total: {len(rows)}", f"{shown.address} counts a hidden row")
+        require(pager.text == f"Rows: {len(rows)}", f"{shown.address} counts a hidden row")
     return len(pagers)

@@ -24,7 +24,7 @@ from somart.core.std.numbers import randomness
 from somart.core.txn.outbox.job_outbox import decode_job
 from somart.postgres.database_node import DatabaseSettings, store_of
 from tests.runtime.auth.served_programs import Answer
-from tests.support.exchanges import respond
+from tests.support.exchanges import respond, whole_body
 
 _SECRET = "only-for-the-law-of-pages-0123456789"
 _ENVIRONMENT = {"SESSION_SECRET": _SECRET, "PAY_WEBHOOK_SECRET": f"whsec_{_SECRET}"}
@@ -76,7 +76,7 @@ class Twin:
         if "set-cookie" in found:
             name, _, value = found["set-cookie"].partition(";")[0].partition("=")
             jar[name] = value
-        return Answer(response.status, found, response.body.decode())
+        return Answer(response.status, found, (await whole_body(response)).decode())
 
     async def change(self, chance, *request):
         """Send a request whose UUIDs depend only on `chance`, so that twins draw the same."""

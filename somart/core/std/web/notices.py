@@ -1,0 +1,45 @@
+"""The builtins that carry a notice from a post to the next page (design/web-pages.md).
+
+It travels in a cookie, since a link can choose an address, but not a cookie.
+"""
+
+from urllib.parse import quote, unquote
+
+from ...ops import text
+from ...values import Value
+from ...values.markup import is_markup
+from ...values.response_marker import SET_COOKIE
+from .responses import LOCAL_PATH, html
+
+_COOKIE = "soma_notice"
+_ATTRIBUTES = "Path=/; HttpOnly; SameSite=Lax"
+_SECONDS = 30
+"""How long a notice waits for a page. One that is written by hand may never show it."""
+_LONGEST = 300
+"""A character takes up to 12 bytes when it is encoded, and browsers store 4,096."""
+
+
+def with_notice(response: Value, notice: Value = None, *_: Value) -> Value:
+    """Return a local redirect that carries a notice, or for `()` a page that deletes it."""
+    if notice is None:
+        page = html(response) if is_markup(response) else response
+        return _with_cookie(page, "", 0) if type(page) is dict else page
+    if type(response) is not dict or not LOCAL_PATH.fullmatch(text(response.get("Location", ""))):
+        return response
+    whole = text(notice)
+    shown = whole if len(whole) <= _LONGEST else whole[:_LONGEST] + "…"
+    return _with_cookie(response, quote(shown, safe="", errors="replace"), _SECONDS)
+
+
+def _with_cookie(response: dict[str, Value], content: str, seconds: int) -> dict[str, Value]:
+    cookie = f"{_COOKIE}={content}; Max-Age={seconds}; {_ATTRIBUTES}"
+    name = next((name for name in response if name.lower() == SET_COOKIE), "Set-Cookie")
+    if (others := response.get(name)) is None:
+        return response | {name: cookie}
+    return response | {name: [*others, cookie] if type(others) is list else [others, cookie]}
+
+
+def notice_in(cookies: Value, *_: Value) -> Value:
+    """Return the notice in the cookies of a request, or None."""
+    content = cookies.get(_COOKIE) if type(cookies) is dict else None
+    return unquote(text(content)) if content else None
