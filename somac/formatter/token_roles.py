@@ -311,7 +311,7 @@ class _RoleAssigner:
 
     def data_rule(self, node: n.DataRule | n.Policy) -> None:
         start = self.at[node.span.start]
-        if node.annotations:
+        if node.annotations or (isinstance(node, n.Policy) and node.admits):
             self.marks.conditions[start] = self.tokens.partner[start + 2] + 1
         elif isinstance(node, n.Policy) or isinstance(node.value, n.ForRows):
             self.marks.conditions[start] = start + 2  # other rules keep their released layout

@@ -763,6 +763,8 @@ class Property(Node):
     """The slot of `references(a -> Cell.slot)`, whose cell loading has taken out of `args`."""
     is_global: bool = field(default=False, repr=False)
     """Whether loading has taken `global` out of the `args` of a `unique`."""
+    roles: tuple[Name | Str, ...] = field(default=(), repr=False)
+    """Those of `tenant(org, roles(Admin, Member))`."""
 
 
 class Workflow(Handler):
@@ -1040,6 +1042,7 @@ class PropertyTest(Node):
 CHANGES = "changes"
 TENANT = "tenant"
 """A slot property, and the annotation of the policy and the rules that loading makes of it."""
+ROLES = "roles"
 
 
 class DataRule(Node):
@@ -1079,10 +1082,19 @@ class Policy(Node):
     of_changes: bool  # it has `old -> new`
     rows: ForRows | None
     handler: str = ""
+    admits: tuple[Name | Str, ...] = field(default=(), repr=False)
+    """The roles of `[admits(Customer)]`, to which alone the condition applies."""
+    passing_roles: tuple[Name | Str, ...] = field(default=(), repr=False)
+    """The roles for which it holds, if it is `of_roles`."""
 
     @property
     def of_tenant(self) -> bool:
         return TENANT in self.annotations
+
+    @property
+    def of_roles(self) -> bool:
+        """Whether loading has made it of a slot's `roles(…)`."""
+        return ROLES in self.annotations
 
 
 class Tenant(Node):

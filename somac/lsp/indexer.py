@@ -205,7 +205,7 @@ class _SymbolIndexer:
         for tenant in sections(cell, n.Tenant):
             key = handlers_of(cell)[tenant.role].params[-1].span
             named.append((tenant.slot, Span(key.source, key.end, tenant.span.end)))
-        for policy in (policy for policy in sections(cell, n.Policy) if not policy.of_tenant):
+        for policy in (x for x in sections(cell, n.Policy) if not (x.of_tenant or x.of_roles)):
             row = handlers_of(cell)[policy.handler].params[-1].span
             named.append((policy.slot, Span(row.source, row.end, policy.span.end)))
         for handler in handlers_of(cell).values():

@@ -1,6 +1,7 @@
 """The context of one `test "name" { … }` block: its own app, caller and clock."""
 
 from collections.abc import Callable, Sequence
+from datetime import UTC, datetime
 from functools import partial
 from inspect import iscoroutinefunction
 from typing import Any
@@ -18,6 +19,7 @@ from ..core.validation.claims import check_guards, stated_request, wire_claims
 from ..core.validation.codecs import TESTED_CODECS
 from ..core.validation.request_type import COMMAND_LINE, request_value
 from ..core.values import Value, text
+from ..core.values.dates import parse_date, parse_datetime
 from ..core.values.file_references import described_text
 lazy from ..core.http.access.session_roles import SessionRoles
 lazy from ..core.node.event_loop_thread import LoopPortal
@@ -42,6 +44,15 @@ def compares(op: str, left: Value, right: Value) -> bool:
         return COMPARE[op](left, right) is True
     except SomaError:
         return False
+
+
+def instant_of(time: Value) -> int:
+    """Return the argument of `set_clock` in Unix milliseconds. A Date begins at midnight UTC."""
+    canonical = type(time) is str and (parse_datetime(time) or parse_date(time))
+    moment = datetime.fromisoformat(canonical).replace(tzinfo=UTC) if canonical else None
+    if moment is None or moment.timestamp() <= 0:
+        raise type_error(f"set_clock(time) takes a DateTime or a Date after 1970, got {text(time)}")
+    return round(moment.timestamp() * 1000)
 
 
 class AssertionFailed(BaseException):
@@ -120,6 +131,10 @@ class Scenario:
         if type(milliseconds) is not int or milliseconds < 0:
             raise type_error("advance_clock(duration) takes a duration that is not negative")
         self._clock.move(seconds=milliseconds / 1000)
+
+    def set_clock(self, time: Value, *_: Value) -> None:
+        """Set the clock, without running the timers in between or starting the program."""
+        self._clock.jump(instant_of(time))
 
     def stub(self, target: Value, *results: Value) -> None:
         self._doubles().stub(target, *results)

@@ -124,9 +124,8 @@ def _stricter_policies(
                 f"a cascade from '{key.target}' {operation}s rows of '{key.slot.name}' without"
                 f' checking policy "{policy.node.name}"'
             )
-            marks = (
-                "the slot's `tenant(…)`" if policy.node.of_tenant else "the policy's annotations"
-            )
+            is_implied = policy.node.of_tenant or policy.node.of_roles
+            marks = "the slot's `tenant(…)`" if is_implied else "the policy's annotations"
             fix = f"remove `{key.on_delete}`, or add `{EXCEPT_CASCADE}` to {marks}"
             yield diagnose("W124", message, policy.node, fix)
 
@@ -150,6 +149,9 @@ def _implies(parent: RowPolicy, key: ForeignKey, child: RowPolicy) -> bool:
     """Return whether a child's condition plainly repeats one that its parent's deletion passed."""
     if child.node.of_tenant:  # a foreign key stays in its tenant
         return parent.node.of_tenant
+    if child.node.of_roles or child.node.admits:
+        # Whoever has passed the parent's roles may use all rows of the child.
+        return parent.node.of_roles and {*parent.node.passing_roles} <= _full_roles(child.slot)
     own_key, row = child.body.params[1:3]
     reference = key.path.replace(KEY, own_key) if key.fields is None else f"{row}.{key.path}"
     reference = row if key.path == VALUE else reference
@@ -163,6 +165,10 @@ def _implies(parent: RowPolicy, key: ForeignKey, child: RowPolicy) -> bool:
     names = (dict(zip(parent.body.params[1:], (reference, x), strict=False)) for x in subjects)
     is_repeated = "true" in allowed or any(_alternatives(parent, x) <= allowed for x in names)
     return is_repeated and (child.is_public or not parent.is_public)
+
+
+def _full_roles(slot: n.Slot) -> set[n.Name | n.Str]:
+    return set(slot.tenant.roles if slot.tenant else ())
 
 
 def _alternatives(policy: RowPolicy, names: dict[str, str]) -> set[str]:

@@ -65,13 +65,19 @@ def _open_grants(context: CheckContext, tenant: Tenant) -> Iterator[Diagnostic]:
     """Report the tenants and the memberships that every member could write."""
     reads = context.effects.reached(tenant.role, Effect.READ_SLOT)
     deciding = [tenant.slot, *(read.slot[1] for read, _ in reads if read.slot)]
-    stated = [policy for policy in policies_of(context.program) if not policy.node.of_tenant]
+    # A policy that admits further roles does not restrict those of the slot.
+    stated = [
+        policy
+        for policy in policies_of(context.program)
+        if not (policy.node.of_tenant or policy.node.of_roles or policy.node.admits)
+    ]
     for slot in filter(has_members_policy, {id(slot): slot for slot in deciding}.values()):
         covered = {*policy.operations for policy in stated if policy.slot is slot}
         needed = ("insert",) if slot.type.name == "List" else WRITES
         if missing := ", ".join(name for name in needed if name not in covered):
             content = "the tenants" if slot is tenant.slot else "their roles"
-            problem = f"every member could write '{slot.name}', which holds {content}"
+            who = "its roles" if slot.tenant and slot.tenant.roles else "every member"
+            problem = f"{who} could write '{slot.name}', which holds {content}"
             fix = f'say who may: `policy "…" [{missing}] for row in {slot.name} {{ … }}`'
             yield tenant_error(slot, problem, fix)
 

@@ -80,6 +80,8 @@ def _is_fixed(graph: CallGraph, policy: RowPolicy) -> bool:
 
 
 def _condition_text(program: Program, policy: RowPolicy) -> str:
+    if policy.node.of_roles:
+        return policy.node.span.text
     tenant = tenant_of(program)
     written = tenant.role if tenant and policy.node.of_tenant else policy.body
     return shorten(written.block.span.text[1:-1], _CONDITION_CHARS, placeholder=" …")

@@ -299,6 +299,9 @@ policies#declaring-a-policy
     except_cascade          POLICY         a cascade may delete the rows that it protects
     any_caller              POLICY         it is meant to hold whoever the caller is
 
+policies#roles-and-outsiders
+    admits(Customer)        POLICY         these further roles may use the rows for which it holds
+
 schema-changes#renaming-with-was
     was old_name            RENAMED        the name under which its data is stored
 

@@ -535,4 +535,6 @@ send_request(method: maybe PlainString, path: maybe PlainString, options: maybe 
     -     ----- --- ENVIRONMENT sends
 advance_clock(milliseconds: maybe Int) -> Unit
     -     ----- --- ENVIRONMENT
+set_clock(time: maybe Date | DateTime) -> Unit
+    -     ----- --- ENVIRONMENT
 """

@@ -73,7 +73,9 @@ def _problems(
 ) -> Iterator[tuple[n.Node, str, str]]:
     first, slots = rows.ranges[0], slots_of(cell)
     for mark in policy.annotations:
-        if mark not in annotations_of(Target.POLICY):
+        if mark == "admits":
+            yield policy, "`admits` names no role", "write `admits(Role)`"
+        elif mark not in annotations_of(Target.POLICY):
             yield policy, f"unknown annotation '{mark}'", annotation_fix(mark, Target.POLICY)
     for other in rows.ranges[1:]:
         yield other, "it ranges over more than one slot", "look the row up: `slot[key]`"

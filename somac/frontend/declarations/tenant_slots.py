@@ -44,8 +44,12 @@ def tenant_path(slot: n.Slot) -> str | None:
     return next(iter(_words(slot)), None)
 
 
+def tenant_options(slot: n.Slot) -> list[str]:
+    return _words(slot)[1:]
+
+
 def has_custom_policies(slot: n.Slot) -> bool:
-    return CUSTOM_POLICIES in _words(slot)[1:]
+    return CUSTOM_POLICIES in tenant_options(slot)
 
 
 def has_members_policy(slot: n.Slot) -> bool:
@@ -54,7 +58,7 @@ def has_members_policy(slot: n.Slot) -> bool:
 
 def implied_handlers(cell: n.Cell) -> set[str]:
     """Return the names of the handlers that a tenant adds, and that have no text of their own."""
-    policies = {policy.handler for policy in sections(cell, n.Policy) if policy.of_tenant}
+    policies = {x.handler for x in sections(cell, n.Policy) if x.of_tenant or x.of_roles}
     return policies.union(tenant.test for tenant in sections(cell, n.Tenant))
 
 
@@ -74,7 +78,7 @@ def with_global_marks(program: Program) -> Program:
     slots = (*slots_of(cell).values() for cell in program.all_cells)
     if not any(_ends_with_global(prop) for slot in slots for prop in slot.properties):
         return program
-    return _with_each_cell(program, partial(_with_each_slot, marked))
+    return with_each_cell(program, partial(_with_each_slot, marked))
 
 
 def has_global_field(program: Program, slot: n.Slot) -> bool:
@@ -99,7 +103,7 @@ def with_tenant_fields(program: Program) -> tuple[Program, list[Diagnostic]]:
     errors: list[Diagnostic] = []
     for owner, tenant in tenant_declarations(program):
         tenants = slots_of(owner)[tenant.slot]
-        program = _with_each_cell(program, partial(_with_marked_slots, tenant, tenants))
+        program = with_each_cell(program, partial(_with_marked_slots, tenant, tenants))
         for cell in program.all_cells:
             for slot in slots_of(cell).values():
                 if slot.tenant and (problem := next(_problems(program, cell, slot, tenants), None)):
@@ -111,11 +115,11 @@ def with_tenant_isolation(program: Program) -> Program:
     """Return the program with the policies and rules of its tenant. All paths must be valid."""
     for owner, tenant in tenant_declarations(program):
         test = f"{owner.name}.{tenant.test}"
-        program = _with_each_cell(program, partial(_isolated, program, test))
+        program = with_each_cell(program, partial(_isolated, program, test))
     return program
 
 
-def _with_each_cell(program: Program, change: Callable[[n.Cell], n.Cell]) -> Program:
+def with_each_cell(program: Program, change: Callable[[n.Cell], n.Cell]) -> Program:
     def changed(cell: n.Cell) -> n.Cell:
         return replace(cell, sections=tuple(map(in_section, change(cell).sections)))
 
@@ -134,7 +138,7 @@ def _with_marked_slots(tenant: n.Tenant, tenants: n.Slot, cell: n.Cell) -> n.Cel
     def marked(slot: n.Slot) -> n.Slot:
         mark = next((prop for prop in slot.properties if prop.name in (n.TENANT, NO_TENANT)), None)
         if mark is None and slot is tenants:
-            mark = _at(tenant.keyword_span, n.Property(n.TENANT, (n.Str(KEY, (KEY,)),)))
+            mark = at_span(tenant.keyword_span, n.Property(n.TENANT, (n.Str(KEY, (KEY,)),)))
         others = tuple(prop for prop in slot.properties if prop is not mark)
         return replace(slot, properties=others, tenant=mark)
 
@@ -166,7 +170,7 @@ def _problems(
     if not path or path in _OPTIONS:
         yield f"'{slot.name}' names no field", f"write `tenant(field)` or `tenant({KEY}[0])`"
     for option in (option for option in options if option not in _OPTIONS):
-        yield f"unknown option '{option}'", f"write one of {', '.join(_OPTIONS)}"
+        yield f"unknown option '{option}'", f"write one of {', '.join(_OPTIONS)}, roles(…)"
     if "public" in names:
         fix = f"remove `public`, and open it with `{CUSTOM_POLICIES}` and a `[public]` policy"
         yield f"'{slot.name}' is also `public`", fix
@@ -205,7 +209,7 @@ def _isolated(program: Program, test: str, cell: n.Cell) -> n.Cell:
         if not (slot.tenant and (path := tenant_path(slot))):
             continue
         if has_members_policy(slot):
-            policy = _at(slot.tenant.span, _members_policy(slot, path, test))
+            policy = at_span(slot.tenant.span, _members_policy(slot, path, test))
             handler = policy_handler(program, cell, policy, 0)
             policies.append(replace(policy, rows=None, handler=handler.name))
             added.append(handler)
@@ -218,14 +222,21 @@ def _isolated(program: Program, test: str, cell: n.Cell) -> n.Cell:
 
 
 def _members_policy(slot: n.Slot, path: str, test: str) -> n.Policy:
-    is_member = n.Call(test, (n.Name(CALLER), _value_at(path, _KEY, _ROW)))
-    rows = _for_rows(is_member, _range(slot.name, _KEY, _ROW, is_member))
-    marks = (n.TENANT, *_words(slot)[1:])
+    def is_member(key: n.Name, row: n.Name) -> n.Expr:
+        return n.Call(test, (n.Name(CALLER), value_at(path, key, row)))
+
+    marks, rows = (n.TENANT, *tenant_options(slot)), condition_on_rows(slot, is_member)
     return n.Policy(f"only members use {slot.name}", marks, slot.name, False, rows)
 
 
+def condition_on_rows(slot: n.Slot, build: Callable[[n.Name, n.Name], n.Expr]) -> n.ForRows:
+    """Return the rows of a policy, whose condition is built from the names of a key and its row."""
+    condition = build(_KEY, _ROW)
+    return _for_rows(condition, _range(slot.name, _KEY, _ROW, condition))
+
+
 def _fixed_tenant(slot: n.Slot, path: str) -> n.DataRule:
-    is_same = n.Binary("==", _value_at(path, _KEY, _ROW), _value_at(path, _KEY, _OLD))
+    is_same = n.Binary("==", value_at(path, _KEY, _ROW), value_at(path, _KEY, _OLD))
     changes = n.RowRange(None, _OLD, _ROW, n.Name(slot.name))
     return _rule(f"{slot.name}.{path}", _for_rows(_unless_absent([_OLD, _ROW], is_same), changes))
 
@@ -237,12 +248,12 @@ def _same_tenant(program: Program, key: ForeignKey) -> n.DataRule | None:
     parent_path = tenant_path(parent) if parent else None
     if own_path is None or parent_path is None:
         return None
-    own, reference = _value_at(own_path, _KEY, _ROW), _value_at(key.path, _KEY, _ROW)
+    own, reference = value_at(own_path, _KEY, _ROW), value_at(key.path, _KEY, _ROW)
     name = f"{key.name} within one tenant"
-    optional = [_value_at(path, _KEY, _ROW) for path in _optional_paths(program, key)]
+    optional = [value_at(path, _KEY, _ROW) for path in _optional_paths(program, key)]
     test: n.Expr
     if key.target_field:
-        test = n.Binary("==", _value_at(parent_path, _TARGET_KEY, _TARGET), own)
+        test = n.Binary("==", value_at(parent_path, _TARGET_KEY, _TARGET), own)
         guard = n.Binary("==", n.Field(_TARGET, key.target_field), reference)
         for value in reversed(optional):
             guard = n.Binary("&&", n.Binary("!=", value, n.Unit()), guard)
@@ -250,7 +261,7 @@ def _same_tenant(program: Program, key: ForeignKey) -> n.DataRule | None:
         rows = _for_rows(test, children, _range(key.target, _TARGET_KEY, _TARGET, test))
         return _rule(name, replace(rows, guard=guard))
     target = n.Method(n.Name(key.target), "get", (reference,))
-    other = _value_at(parent_path, reference, target)
+    other = value_at(parent_path, reference, target)
     if other == own:
         return None
     if fields_of(parent_path) is not None:
@@ -268,7 +279,7 @@ def _optional_paths(program: Program, key: ForeignKey) -> list[str]:
     return [path for path in (*paths, key.path) if type_at(program, key.slot, path).optional]
 
 
-def _value_at(path: str, key: n.Expr, row: n.Expr) -> n.Expr:
+def value_at(path: str, key: n.Expr, row: n.Expr) -> n.Expr:
     if (fields := fields_of(path)) is not None:
         return reduce(n.Field, fields, row)
     position = path.partition("[")[2][:-1]
@@ -296,18 +307,18 @@ def _rule(name: str, rows: n.ForRows) -> n.DataRule:
 
 
 def _expanded(program: Program, cell: n.Cell, rule: n.DataRule, span: Span) -> n.DataRule:
-    plain = expanded(program, cell, _at(span, rule))
+    plain = expanded(program, cell, at_span(span, rule))
     assert isinstance(plain, n.DataRule)
     return plain
 
 
-def _at[N: n.Node](span: Span, node: N) -> N:
+def at_span[N: n.Node](span: Span, node: N) -> N:
     """Return a copy of a tree at a position. A node that occurs twice in it is copied twice."""
 
     def copy(value: object) -> object:
         if isinstance(value, tuple):
             return tuple(map(copy, value))
-        return _at(span, value) if isinstance(value, n.Node) else value
+        return at_span(span, value) if isinstance(value, n.Node) else value
 
     fields: dict[str, Any] = {name: copy(getattr(node, name)) for name in child_fields(type(node))}
     return replace(node, span=span, **fields)

@@ -10,6 +10,7 @@ from pathlib import PurePath
 from .. import nodes as n
 from ..ast_walk import rewrite
 from ..declarations.absent_callers import with_absence_guards
+from ..declarations.admitted_roles import with_admitted_roles
 from ..declarations.cell_guards import with_cell_guards
 from ..declarations.foreign_keys import with_foreign_key_rules
 from ..declarations.identity_handlers import with_identity_handlers
@@ -75,13 +76,8 @@ def _passes(modules: Sequence[n.Module], lower_pages: Pass) -> Sequence[Sequence
         (lower_pages,),
         (with_derived_records,),
         (with_global_marks, with_foreign_key_rules, with_tenant_fields),
-        (
-            with_membership_test,
-            with_tenant_isolation,
-            with_absence_guards,
-            with_setting_calls,
-            with_defaults,
-        ),
+        (with_membership_test, with_tenant_isolation, with_admitted_roles),
+        (with_absence_guards, with_setting_calls, with_defaults),
     )
 
 

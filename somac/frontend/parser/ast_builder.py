@@ -528,9 +528,19 @@ class AstBuilder:
 
     def visit_policy(self, tree: ParseTree) -> n.Policy:
         text, *marks, value = tree.kids
-        name, words, rows = self.plain_string(text), tuple(map(word, marks)), self.build(value)
-        first = rows.ranges[0]
-        return n.Policy(name, words, first.slot.name, bool(first.old), rows, span=self.span(tree))
+        words = tuple(word(mark) for mark in marks if mark.name != "role_list")
+        name, rows = self.plain_string(text), self.build(value)
+        slot, of_changes = rows.ranges[0].slot.name, bool(rows.ranges[0].old)
+        admits = self._roles(marks)
+        return n.Policy(name, words, slot, of_changes, rows, admits=admits, span=self.span(tree))
+
+    def _roles(self, trees: Sequence[ParseTree]) -> tuple[n.Name | n.Str, ...]:
+        """Return the roles in the lists among some trees."""
+        roles = (*tree.kids for tree in trees if tree.name == "role_list")
+        return tuple(
+            self.build(role) if role.name == "string" else n.Name(word(role), span=self.span(role))
+            for role in roles
+        )
 
     def visit_tenant(self, tree: ParseTree) -> n.Tenant:
         *names, body = tree.kids
@@ -882,6 +892,10 @@ class AstBuilder:
         name, *args = tree.kids
         values = self.all(args[0].kids) if args else ()
         return n.Property(word(name), values, span=self.span(tree))
+
+    def visit_tenant_roles(self, tree: ParseTree) -> n.Property:
+        values = self.all([kid for kid in tree.kids if kid.name != "role_list"])
+        return n.Property(n.TENANT, values, roles=self._roles(tree.kids), span=self.span(tree))
 
     def visit_property_value(
         self, tree: ParseTree

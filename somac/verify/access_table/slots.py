@@ -1,5 +1,6 @@
 """Makes the entries of slots: their policies as written, and a fingerprint for each operation."""
 
+import re
 from collections.abc import Iterable, Iterator
 
 from ...flow import values as v
@@ -146,7 +147,7 @@ def _cascading_keys(program: Program, cell: n.Cell, slot: n.Slot) -> list[Foreig
 def _remarks(program: Program, cell: n.Cell, slot: n.Slot) -> Iterator[str]:
     """Yield what the source of a slot's policies does not show."""
     if slot.tenant and slot.tenant.span.text != n.TENANT:
-        yield "".join(slot.tenant.span.text.split()).replace(",", ", ")
+        yield re.sub(r'("[^"]*")|\s+', r"\1", slot.tenant.span.text).replace(",", ", ")
     if (tenant := tenant_of(program)) and tenant.slot is slot and (roles := _roles(program)):
         yield f"the roles of members: {', '.join(roles)}"
     if not any(policy.slot is slot for policy in policies_of(program)):

@@ -99,7 +99,7 @@ class Entry:
     @property
     def tenant(self) -> str:
         """The annotation that names the tenant of a slot, with which its text begins."""
-        annotation = re.match(r"// (tenant\(.*?\)|no_tenant)", self.text)
+        annotation = re.match(r"// (tenant\((?:[^()]|\([^()]*\))*\)|no_tenant)", self.text)
         return annotation[1] if annotation else ""
 
     def allow(self, digest: str, text: str, location: Span) -> None:

@@ -84,6 +84,10 @@ class TimerDueTimes:
             self._known[timer.key] = self._next(timer)
         return self._until(timer)
 
+    def skip_missed(self, timer: TimerBlock) -> None:
+        """Let a calendar timer wait for its next time, instead of making up for an earlier one."""
+        self._known[timer.key] = self._next(timer)
+
     def elsewhere(self, timer: TimerBlock, hints: Reader) -> int | None:
         """Return the delay until rechecking a timer that another node should run.
 

@@ -6,7 +6,7 @@ from functools import partial
 from ..errors import FAILURES
 from ..storage.interface import TableHandle
 from ..storage.rows import Item, TableEntry
-from ..txn.slots.slot_history import Position, SlotHistory, Version, version_key
+from ..txn.slots.slot_history import Position, SlotHistory, Version, has_old_value, version_key
 from ..txn.transaction import CURRENT, Transaction, prefetch
 from ..values import Value
 from ..values.slot_keys import escaped, unescaped
@@ -77,7 +77,10 @@ class VersionConversion:
             version = history.migrated(self._converted(slot, entry.value), self._number)
             transaction.write(history.table, key, None)
             if slot in self._rekeys:
-                version = self._rekeyed(slot, version, history.current_row(transaction, version))
+                row = history.current_row(transaction, version)
+                if row is None and not has_old_value(version):
+                    continue  # nothing gives this insertion a key, and its old one is another row's
+                version = self._rekeyed(slot, version, row)
             new_key = version_key(version["key"], Position.of(key))
             transaction.write(history.table, new_key, TableEntry(version))
 

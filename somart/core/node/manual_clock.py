@@ -23,6 +23,7 @@ lazy from ..backends.sqlite.engine import StandaloneEngine
 lazy from ..executor.app import App
 lazy from ..jobs.dispatcher import JobDispatcher
 lazy from ..jobs.timers import TimerSchedule, apply_decision, begin, decide_timer, schedule_of
+lazy from ..model.program_spec import TimerInfo
 lazy from ..txn.program import ProgramSpec
 lazy from .event_loop_thread import LoopPortal
 lazy from .lifespan import LOG, loaded_app
@@ -31,6 +32,8 @@ lazy from .startup import BackgroundWork
 _WARNING = "[later] warning: "
 _RETRIED = _WARNING, "  "
 """How the log begins the error of a job that will be retried, and its chain of calls."""
+MANY_TICKS = 10_000
+"""So many runs of a timer take seconds even if it does nothing."""
 
 
 class _HasPortal(Protocol):
@@ -43,6 +46,16 @@ def doubles_of(app: App) -> Doubles:
     if doubles is None:
         raise AssertionError("the program has no request, [outside] or Python handler to stub")
     return doubles
+
+
+def _has_many_ticks(timer: TimerInfo, start: int, end: int) -> bool:
+    if timer.calendar is None:
+        return end - start > MANY_TICKS * max(1, timer.milliseconds)
+    tick = start
+    for _ in range(MANY_TICKS + 1):
+        if (tick := timer.due_after(tick)) > end:
+            return False
+    return True
 
 
 def take_failure(app: App) -> str:
@@ -110,6 +123,16 @@ class TestClock:
             raise ValueError("an instant needs a time zone: datetime(2030, 1, 31, tzinfo=UTC)")
         self._app.portal.call(self.step, self._jump, round(instant.timestamp() * 1000))
 
+    def jump(self, milliseconds: int) -> None:
+        """Do `set` with Unix milliseconds, after which no timer makes up for a missed run.
+
+        If `init` has yet to run, it will see that time.
+        """
+        if self._work is None:
+            self._app.portal.call(self.step, self._skip_to, milliseconds)
+        else:
+            self._milliseconds = milliseconds
+
     def start(self) -> None:
         """Run `init`, unless a call into the app has done so."""
         self.set(self.now)
@@ -174,6 +197,7 @@ class TestClock:
         """
         calls, doubles = self._calls, self._app.portal.value.doubles
         ERROR_OBSERVER.set(self.job_errors.record)
+        self._announce_many_ticks(end)
         self._wake_timeouts()
         while (due := await self._next_due()) is not None and due <= end:
             self._milliseconds = max(self._milliseconds, due)
@@ -193,6 +217,18 @@ class TestClock:
             elif not UNDER_TEST.get():  # `soma test` reports `job_errors` instead
                 LOG.warning("%s", line)
         self._complaints.clear()
+
+    def _announce_many_ticks(self, end: int) -> None:
+        """Say at once that a test is about to run a timer very often, since it may seem to hang."""
+        for timer in self._schedule.timers if self._schedule is not None else ():
+            if timer.info.kind == "every" and _has_many_ticks(timer.info, self._milliseconds, end):
+                way_out = "`set_clock(time)`" if UNDER_TEST.get() else "`clock.set(instant)`"
+                LOG.warning(
+                    "warning: advancing the clock runs `%s` of %s more than %s times;"
+                    " to reach a time without running the timers in between, use %s",
+                    *(timer.info.title, timer.cell.soma_name, f"{MANY_TICKS:,}", way_out),
+                )
+                return
 
     def _wake_timeouts(self) -> None:
         """Look at new arrivals before they can be due."""
@@ -214,6 +250,12 @@ class TestClock:
         call = None if self._calls is None else await self._calls.next_due()
         found = [round(timer * 1000)] if timer is not None else []
         return min(found if call is None else [*found, call], default=None)
+
+    async def _skip_to(self, instant: int) -> None:
+        await self._jump(instant)
+        for timer in self._schedule.timers if self._schedule is not None else ():
+            if timer.info.calendar is not None:
+                timer.due_times.skip_missed(timer)
 
     async def _jump(self, instant: int) -> None:
         if self._schedule is not None:

@@ -183,7 +183,7 @@ def test_restoring_a_version_from_before_a_backfill_gets_a_warning(project):
         view = app.edit_log.views["Orgs.orgs"]
         later = version_key("1", Position(app.engine.clock() + 1, 1, "node"))
         with app.transaction():
-            (change,) = row_history(app, view, "1")["history"]
+            change, _creation = row_history(app, view, "1")["history"]
             assert "backfill in migration 1 of Orgs" in restore_warning(app, view, change["id"])
             assert restore_warning(app, view, later) == ""
 

@@ -8,6 +8,7 @@ from somart import SomaError
 from somart.core.executor.job_binding import arguments_for
 from somart.core.schema.start import check_schema_blocking
 from somart.core.txn.outbox.job_outbox import decode_job
+from somart.core.txn.slots.slot_history import has_old_value
 from tests.backends.stores.engine_hosts import of_three
 from tests.runtime.migrations.feature_shop import CENTS, TIMES, shop
 from tests.runtime.migrations.migration_hosts import host_of, rows_of, serving
@@ -161,7 +162,8 @@ def test_previous_values_are_converted_once_beside_writes(tmp_path):
     with opened(shop(slot, TIMES), tmp_path) as app:
         while step(app):
             call(app, "put", "a", 300)
-        assert {one["value"] for one in stored(app, "rows#changes").values()} == {100, 200, 300}
+        versions = filter(has_old_value, stored(app, "rows#changes").values())
+        assert {version["value"] for version in versions} == {100, 200, 300}
 
 
 @pytest.mark.parametrize("runs_the_first", [False, True])

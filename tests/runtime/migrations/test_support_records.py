@@ -36,6 +36,7 @@ def save(app, key, **fields):
 
 def history(app, key, slot="rows"):
     changes = send(app, "show", slot, key=key)["history"]
+    changes = [change for change in changes if change["action"] != "created"]
     return [(change["by"], *change["fields"][0][1:]) for change in changes]
 
 
@@ -88,11 +89,9 @@ def test_previous_values_without_an_author_are_shown_and_converted(tmp_path):
     slot = INTS.replace("persistent", "persistent, versioned")
     started(shop(slot), tmp_path, "put", 1, 1)
     with opened(shop(slot), tmp_path) as app:
-        with app.transaction():  # no call, so the record is like those of version 0.5.0
+        with app.transaction():  # no call, so the record has no author, as in version 0.5.0
             app.Shop.rows.local.set(1, 2)
-        assert list(map(list, stored(app, "rows#changes").values())) == [
-            ["key", "value", "replaced_at"]
-        ]
+        assert ["by" in record for record in stored(app, "rows#changes").values()] == [True, False]
         save(app, "1", _value="3")
     with opened(shop(slot, "migrate 1 { convert rows(n: Int) { n * 100 } }"), tmp_path) as app:
         finish(app)

@@ -70,7 +70,10 @@ class Helpdesk:
         return self.send("save", slot, key=key, version=version, fields=fields)
 
     def history(self, slot, key):
+        """Return a row's changes since `seed` has created it."""
         changes = self.show(slot, key)["history"]
+        if changes and (changes[-1]["action"], changes[-1]["via"]) == ("created", "seed"):
+            changes.pop()
         return [(change["by"], change["action"], change["fields"]) for change in changes]
 
     def rename(self, key, name):

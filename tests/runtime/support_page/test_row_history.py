@@ -57,7 +57,8 @@ def send(app, do, **content):
 
 
 def old_values(row):
-    return [(change["by"], change["fields"][0][1]) for change in row["history"]]
+    changes = (change for change in row["history"] if change["action"] != "created")
+    return [(change["by"], change["fields"][0][1]) for change in changes]
 
 
 def undo(app, key):
@@ -156,7 +157,7 @@ def test_opening_a_row_reads_nothing_of_other_rows(edits, tmp_path):
         alone = rows_read()
         for _ in range(1 + edits // 1_000):
             call(app, "fill", 2, 1_000)
-        assert len(stored(app, "kept#changes")) == 1 + edits
+        assert len(stored(app, "kept#changes")) == 2 + 1_000 + edits
         assert rows_read() == alone > 0
 
 

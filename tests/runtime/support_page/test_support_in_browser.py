@@ -79,7 +79,7 @@ def test_an_operator_finds_and_corrects_a_row(page, desk):
     changed = {"email": "ann@example.com", "seats": 2**53 + 1, "plan": "Pro", "address": None}
     assert desk.node.get("/users/57") == before | changed | {"renews": "2030-01-31"}
     history = page.get_by_role("region", name="History").get_by_role("listitem")
-    expect(history).to_contain_text(["olga changed", "vic changed"])
+    expect(history).to_contain_text(["olga changed", "vic changed", "vic created"])
     expect(history).to_contain_text(["user57@example.com → ann@", "→ <b id=forged>Ann</b>"])
     check_page(page)
 

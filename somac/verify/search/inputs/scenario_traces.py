@@ -22,6 +22,7 @@ from random import Random
 from types import MethodType
 from typing import Any, NamedTuple
 
+from somart.cell_tests.scenario import instant_of
 from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
 from somart.core.errors import FAILURES, SomaError
 from somart.core.model.program_spec import HandlerInfo, TestBlock
@@ -233,6 +234,14 @@ class _Recorder:
             wait = min(waits, key=lambda action: abs(action.event.wait - milliseconds))
             milliseconds -= wait.event.wait
             self._take(partial(self._model.step, self._state, 0, wait))
+
+    def set_clock(self, time: object, *_: object) -> None:
+        """Go on at another time. No client can skip the timers, so this is a direct write."""
+        world = self._model.world
+        world.load_state(self._model.facts(self._state, 0))
+        # The clock of a search never goes back, or its counterexamples would not replay.
+        if (instant := instant_of(time)) > world.now:
+            self._write_directly(world.state_at(instant))
 
     def _take_due(self, action: Action) -> bool:
         """Take a job or timer, and note the requests that it sends with the test's settings."""

@@ -106,9 +106,10 @@ class Slot(Feature):
         records = [record for record in tables[self.name, "#changes"] if "value" in record]
         for key in {key for key, _ in self.versions} | {record["key"] for record in records}:
             # Versions are in the order of their nodes' clocks, and are trimmed in the background.
-            stored = Counter(record["value"] for record in records if record["key"] == key)
+            own = [record for record in records if record["key"] == key]
+            stored = Counter(record["value"] for record in own if "created" not in record)
             replaced = Counter(value for row, value in self.versions if row == key)
             expect(
-                stored <= replaced and stored.total() >= min(replaced.total(), VERSIONS),
+                stored <= replaced and (stored == replaced or len(own) >= VERSIONS),
                 f"versions: {self.name} retains {stored} of {replaced} for {key}",
             )
