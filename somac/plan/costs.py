@@ -428,8 +428,8 @@ class _CallCost:
         return once + once + once if operation.effects & Effect.WRITE_DATA else once
 
     def _versions(self, history: Operation) -> Bound:
-        """Return how many rows a `history` reads: its changes, and the row in each of two forms."""
-        return self.amounts.of(history.node).size + Bound.of(3)
+        """Return how many rows a `history` reads: its changes, some more, and the row itself."""
+        return self.amounts.of(history.node).size + Bound.of(limits.HISTORY_REORDERED + 3)
 
     def _slot_operation(self, operation: Operation, slot: FoundSlot) -> Cost:
         name, annotations = operation.name, slot_annotations(self._code.program, slot[1])

@@ -338,6 +338,9 @@ VERSIONS_PER_ROW = 10_000
 """Previous values retained for a row of a [versioned] slot; the oldest are dropped first."""
 HISTORY_CHANGES = 100
 """The changes that `slot.history(key)` returns without a limit."""
+HISTORY_REORDERED = 10
+HISTORY_SKEW_MS = 60_000
+"""By how many records, and how much time, the nodes' clocks may misplace a change of a row."""
 VERSIONS_PER_LOG = 10_000
 """How many Soma 0.6 retained for a whole slot. A log of this length may have lost some."""
 VERSIONED_KEY_BYTES = 900

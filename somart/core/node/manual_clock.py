@@ -11,6 +11,7 @@ from typing import Any, Protocol
 
 lazy import trio
 
+from ..base.units import format_duration
 from ..context.call_context import UNDER_TEST
 from ..context.job_context import ERROR_OBSERVER
 from ..errors import SomaError
@@ -51,11 +52,10 @@ def doubles_of(app: App) -> Doubles:
 def _has_many_ticks(timer: TimerInfo, start: int, end: int) -> bool:
     if timer.calendar is None:
         return end - start > MANY_TICKS * max(1, timer.milliseconds)
-    tick = start
-    for _ in range(MANY_TICKS + 1):
-        if (tick := timer.due_after(tick)) > end:
-            return False
-    return True
+    tick, ticks = timer.due_after(start), 0
+    while tick <= end and ticks <= MANY_TICKS:
+        tick, ticks = timer.due_after(tick), ticks + 1
+    return ticks > MANY_TICKS
 
 
 def take_failure(app: App) -> str:
@@ -223,11 +223,12 @@ class TestClock:
         for timer in self._schedule.timers if self._schedule is not None else ():
             if timer.info.kind == "every" and _has_many_ticks(timer.info, self._milliseconds, end):
                 way_out = "`set_clock(time)`" if UNDER_TEST.get() else "`clock.set(instant)`"
-                LOG.warning(
-                    "warning: advancing the clock runs `%s` of %s more than %s times;"
-                    " to reach a time without running the timers in between, use %s",
-                    *(timer.info.title, timer.cell.soma_name, f"{MANY_TICKS:,}", way_out),
+                schedule = timer.info.calendar or format_duration(timer.info.milliseconds)
+                notice = (
+                    f"advancing the clock runs `every {schedule}` of {timer.cell.soma_name} more"
+                    f" than {MANY_TICKS:,} times; to skip the runs in between, use {way_out}"
                 )
+                LOG.warning("warning: %s", notice)
                 return
 
     def _wake_timeouts(self) -> None:

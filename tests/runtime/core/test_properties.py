@@ -271,9 +271,11 @@ def test_versioned_slots_keep_previous_values(opened: Open, tmp_path: Path) -> N
     connection = apsw.Connection(str(tmp_path / "data" / "soma.db"))
     rows = connection.execute('SELECT value FROM "C_s_changes" ORDER BY key').fetchall()
     connection.close()
+    head = '"key":"k","replaced_at":1700000000000'
     assert [value for (value,) in rows] == [
-        '{"key":"k","value":1,"replaced_at":1700000000000}',
-        '{"key":"k","value":2,"replaced_at":1700000000000,"deleted":true}',
+        f'{{{head},"created":true,"value":null,"unconverted":true,"stored":"ebbc39aaf008"}}',
+        f'{{{head},"value":1,"replaced":"ebbc39aaf008","stored":"04e42a6ee7a9"}}',
+        f'{{{head},"value":2,"replaced":"04e42a6ee7a9","deleted":true}}',
     ]
 
 

@@ -131,6 +131,7 @@ def test_history_has_the_rows_that_a_backfill_has_changed(project):
         call.finish()
         rows = call.app.engine.hints().scan(call.app.top_level[0].orgs.local.history.table)
     versions = [(entry.value["by"], entry.value["value"]) for _, entry in rows]
+    versions = [(by, value) for by, value in versions if value is not None]  # not insertions
     assert versions == [("backfill in migration 1 of Orgs", {"name": "org"})]
 
 

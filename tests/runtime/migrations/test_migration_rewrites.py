@@ -91,7 +91,7 @@ def test_everything_is_converted_before_the_program_serves(backend, request, cap
                 found.sort(key=lambda args: int(args[1]["total"]))
                 assert found == [[True, note] for note in shown(count)[2]]
                 versions = await rows_of(app, app.migrations.cells[0].slots["stock"].history.table)
-                assert [one["value"] for one in versions] == [70] * count
+                assert [one["value"] for one in versions] == [None, 70] * count
                 assert await calls("stop") == ["waiting", "cancelled"]
 
     assert {one.weight for one in compare(spec_of(old), spec_of(new))} == {"stop", "adds"}

@@ -57,7 +57,8 @@ def send(app, do, **content):
 
 
 def old_values(row):
-    changes = (change for change in row["history"] if change["action"] != "created")
+    """Return the author and the old value of each change, except of an insertion by `put`."""
+    changes = (x for x in row["history"] if (x["action"], x["via"]) != ("created", "put"))
     return [(change["by"], change["fields"][0][1]) for change in changes]
 
 
@@ -179,7 +180,7 @@ def test_versions_do_not_count_towards_the_limits_of_a_transaction(backend, requ
             return await request_page(apps[0], "show", key="89")
 
     host = host_of(backend, request)
-    assert len(trio.run(check)["history"]) == 1
+    assert len(trio.run(check)["history"]) == 2
 
 
 def test_a_retention_removes_stored_versions_and_the_page_says_so(tmp_path, monkeypatch):

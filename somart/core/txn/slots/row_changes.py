@@ -90,7 +90,7 @@ class RowChanges:
             return []
         stored = CURRENT.get().get(self._history.rows, key)
         now = _State(row, stored and row_digest(stored.value), self._history.form)
-        records = list(self._records(key, limit))
+        records = list(self._records(key, now, limit))
         if policy is not None:
             records = _until_hidden(records, key, policy)
         if row is None and not records:
@@ -98,15 +98,14 @@ class RowChanges:
         changes = _without_repeated_gaps(self._changes(now, records))
         return [self._as_value(change) for change in islice(changes, limit)]
 
-    def _records(self, key: str, limit: int) -> Iterator[_Record]:
-        """Yield a row's records, newest first, until one has expired or cannot be read."""
+    def _records(self, key: str, now: _State, limit: int) -> Iterator[_Record]:
+        """Yield a row's retained records, newest first, until one cannot be read."""
         history = self._history
-        retained_from = history.retained_from()
-        items = CURRENT.get().scan(history.table, newest(row_prefix(unescaped(key)), limit))
-        for name, entry in reversed(items):
-            version = entry.value
-            if Position.of(name).at < retained_from:  # as is the record of a gap
-                return
+        wanted = newest(row_prefix(unescaped(key)), limit + limits.HISTORY_REORDERED)
+        retained_from = history.retained_from()  # The record of a gap is older than any time.
+        items = CURRENT.get().scan(history.table, wanted)
+        versions = [entry.value for name, entry in items if Position.of(name).at >= retained_from]
+        for version in islice(_newest_first(versions, now.digest), limit):
             if not has_old_value(version):
                 yield _Record(version, None)
             elif (old := self._old_row(key, version)) is not None:
@@ -187,6 +186,24 @@ class RowChanges:
 def has_masked(transaction: Transaction, history: SlotHistory) -> bool:
     """Return whether a transaction has got masked secrets from a history."""
     return history in (transaction.policy_notes or ())
+
+
+def _newest_first(versions: list[Version], digest: str | None) -> Iterator[Version]:
+    """Take a row's versions from the end, but follow their digests where clocks have disagreed."""
+    while versions:
+        position = last = len(versions) - 1
+        earliest = versions[last]["replaced_at"] - limits.HISTORY_SKEW_MS
+        for candidate in range(last, max(last - limits.HISTORY_REORDERED - 1, -1), -1):
+            version = versions[candidate]
+            has_digests = "stored" in version or "replaced" in version
+            if not has_digests or version["replaced_at"] < earliest:
+                break
+            if version.get("stored") == digest:
+                position = candidate
+                break
+        version = versions.pop(position)
+        digest = version.get("replaced")
+        yield version
 
 
 def _until_hidden(records: list[_Record], key: str, policy: RowGuard) -> list[_Record]:

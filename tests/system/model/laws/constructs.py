@@ -123,6 +123,10 @@ def typed_slots(program, rng):
     program.add_route("PUT set_extra", {**key, "value": value}, body, cell="Extras")
     body = 'return [extras.keys, «extras.values», extras.values |> map(x => "{type_of(x)} {x}")]'
     program.add_route("GET all_extras", {}, body, cell="Extras")
+    if properties == [versioned]:
+        program.excluded_laws.add("export_import")  # an export has no history
+        body = f"«extras.history({at})» |> map(change => [change.action, change.old, change.new])"
+        program.add_route("GET extra_history", key, body, cell="Extras")
 
 
 @construct()
@@ -735,7 +739,12 @@ def tenants(program, rng):
     program.declarations.append(f"cell type Chore {{ team: {kind}, parent: Int? }}")
     program.add_slot("teams", f"Map<{kind}, Int>", cell="Teams")
     program.add_slot("seats", f"Map<({kind}, String), String>", "tenant(_key[0])", cell="Teams")
-    program.add_slot("chores", "Map<Int, Chore>", "tenant(team)", "references(parent -> chores)")
+    has_roles = "has" not in role
+    tenant = 'tenant(team, roles("owner"))' if has_roles else "tenant(team)"
+    program.add_slot("chores", "Map<Int, Chore>", tenant, "references(parent -> chores)")
+    if has_roles:
+        guests = '[read, admits("guest")] for chore in chores { chore.parent == () }'
+        program.add_section(f'policy "guests see the first chores" {guests}')
     program.add_section(
         f"""tenant team in teams {{ {role} }}
         policy "teams are founded" [write] for size in teams {{ false }}
@@ -746,7 +755,8 @@ def tenants(program, rng):
     body = "chores.set(chore, { team, parent: «first(chores.keys)» })\nchores.values"
     parameters = {"team": kind, "chore": "Int"}
     program.add_route("PUT set_chore", parameters, body, access="user, per_user", weight=4)
-    body = 'teams.set(team, items.len)\nseats.set((team, req.user), "owner")'
+    body = "teams.set(team, items.len)\nseats.set((team, req.user), SEAT)"
+    body = body.replace("SEAT", 'if items.len == 1 { "guest" } else { "owner" }')
     options = {"access": "user, bypass_policies", "cell": "Teams"}
     program.add_route("PUT found_team", {**REQUEST, "team": kind}, body, **options)
     program.add_route("GET team_rows", {}, "return [«teams.keys», «chores.values»]")
