@@ -300,7 +300,7 @@ policies#declaring-a-policy
     any_caller              POLICY         it is meant to hold whoever the caller is
 
 policies#roles-and-outsiders
-    admits(Customer)        POLICY         these further roles may use the rows for which it holds
+    admits(Customer)        POLICY         it lets these roles into a slot with `roles(…)`
 
 schema-changes#renaming-with-was
     was old_name            RENAMED        the name under which its data is stored
