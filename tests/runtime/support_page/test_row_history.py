@@ -57,7 +57,9 @@ def send(app, do, **content):
 
 
 def old_values(row):
-    return [(change["by"], change["fields"][0][1]) for change in row["history"]]
+    """Return the author and the old value of each change, except of an insertion by `put`."""
+    changes = (x for x in row["history"] if (x["action"], x["via"]) != ("created", "put"))
+    return [(change["by"], change["fields"][0][1]) for change in changes]
 
 
 def undo(app, key):
@@ -156,7 +158,7 @@ def test_opening_a_row_reads_nothing_of_other_rows(edits, tmp_path):
         alone = rows_read()
         for _ in range(1 + edits // 1_000):
             call(app, "fill", 2, 1_000)
-        assert len(stored(app, "kept#changes")) == 1 + edits
+        assert len(stored(app, "kept#changes")) == 2 + 1_000 + edits
         assert rows_read() == alone > 0
 
 
@@ -178,7 +180,7 @@ def test_versions_do_not_count_towards_the_limits_of_a_transaction(backend, requ
             return await request_page(apps[0], "show", key="89")
 
     host = host_of(backend, request)
-    assert len(trio.run(check)["history"]) == 1
+    assert len(trio.run(check)["history"]) == 2
 
 
 def test_a_retention_removes_stored_versions_and_the_page_says_so(tmp_path, monkeypatch):
