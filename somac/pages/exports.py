@@ -1,8 +1,8 @@
 """Lowers the option `export` to a route of the page, which streams all matches of a table.
 
-    GET /invoices/-/export.csv?q=…     the way to the table, its query, and then
+GET /invoices/-/export.csv?q=…     the way to the table, its query, and then
 
-    stream_csv(_matches |> sort_by(…) |> map(i => { c0: export_cell(i.number, _view), … }), …)
+stream_csv(_matches |> sort_by(…) |> map(i => { c0: export_cell(i.number, _view), … }), …)
 """
 
 from dataclasses import replace

@@ -37,7 +37,9 @@ class Notice:
         for node in walk(text):
             is_read = isinstance(node, n.Name) and types.slot(node, {})
             if isinstance(node, n.Call):
-                is_read = types.handler(node.name) or self._pages.effects_of_call(node.name) & _READS
+                is_read = (
+                    types.handler(node.name) or self._pages.effects_of_call(node.name) & _READS
+                )
             if is_read:
                 message = "a notice with `result`, a row or `to` cannot read further data"
                 raise InvalidPage(message, node, "let the route return this value")

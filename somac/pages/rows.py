@@ -31,7 +31,9 @@ class RowSource:
         self._pages, self._rows = pages, rows
         self.name = n.Name(rows.row.name, span=rows.row.span)
         self.row = rows.row.name
-        self.options = options_of(rows.options, pages.report, key="(id)", all_tenants="", **examples)
+        self.options = options_of(
+            rows.options, pages.report, key="(id)", all_tenants="", **examples
+        )
         self.slot = pages.types.slot(rows.source, variables)
         self._all: n.Expr = s.field(rows.source, "values") if self.slot else rows.source
         self.type = s.item_of(pages.types.of(self._all, variables))
@@ -64,7 +66,9 @@ class RowSource:
                 if self.fields and name not in (*self.fields, *also):
                     raise unknown_field(self.type, name, [*self.fields, *also], argument)
                 if self.fields and types and self.field_type(name).name not in types:
-                    message = f"`{word}` cannot take '{name}', which is {self.field_type(name).name}"
+                    message = (
+                        f"`{word}` cannot take '{name}', which is {self.field_type(name).name}"
+                    )
                     raise InvalidPage(message, argument, f"it takes {', '.join(types)}")
                 names.append(name)
         return names

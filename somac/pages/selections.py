@@ -30,7 +30,9 @@ _HAS_CHANGED = "The selected rows have changed. Select them again."
 
 def takes_selection(scope: PageScope, button: n.Button, row: str) -> bool:
     """Return whether a button passes `selected`, and nothing else has that name."""
-    is_declared = SELECTED in (*scope.variables, row) or scope.pages.types.slot(n.Name(SELECTED), {})
+    is_declared = SELECTED in (*scope.variables, row) or scope.pages.types.slot(
+        n.Name(SELECTED), {}
+    )
     return not is_declared and any(n.Name(SELECTED) in walk(arg) for arg in button.args)
 
 
@@ -77,7 +79,9 @@ class Selection:
         cells, labels, values = self._query.cells, [s.text("Selected")], [builtin("len", SELECTED)]
         for column in self._query.columns[:1]:
             first = pipe(_CHOSEN, "take", n.Int(_MOST_NAMED))
-            names = pipe(pipe(first, "map", self.rows.function(cells.text(column))), "join", s.text(", "))
+            names = pipe(
+                pipe(first, "map", self.rows.function(cells.text(column))), "join", s.text(", ")
+            )
             has_more = s.binary(builtin("len", SELECTED), ">", n.Int(_MOST_NAMED))
             labels.append(cells.label(column))
             values.append(s.binary(names, "+", choice(has_more, s.text(", …"), s.text(""))))
@@ -92,7 +96,9 @@ class Selection:
         matches = pipe(query.local("matches"), "take", n.Int(_MOST_KEYS + 1))
         every = s.block([*query.reading(), s.do(pipe(matches, "map", as_text))])
         given = s.binary(self._parameter(KEYS_FIELD.name), "??", items(()))
-        ticked = pipe(pipe(items([given]), "flatten"), "map", n.Lambda(_KEY, builtin("to_string", _KEY)))
+        ticked = pipe(
+            pipe(items([given]), "flatten"), "map", n.Lambda(_KEY, builtin("to_string", _KEY))
+        )
         first = n.If(s.is_present(self._parameter("_all")), every, s.block([s.do(ticked)]), True)
         return self._binding(choice(s.is_present(form), _keys_in(form), first))
 
@@ -124,7 +130,9 @@ class Selection:
     def _parsed(self) -> n.Expr:
         if self._key_type == s.STRING:
             return n.Name(_KEY)
-        return _or_changed(s.field(n.Try(builtin(f"to_{self._key_type.name.lower()}", _KEY)), "value"))
+        return _or_changed(
+            s.field(n.Try(builtin(f"to_{self._key_type.name.lower()}", _KEY)), "value")
+        )
 
     def _listed(self) -> n.Expr:
         """Return the table's rows with the selected keys, whatever its filters are."""

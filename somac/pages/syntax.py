@@ -28,7 +28,9 @@ def page_error(message: str, node: n.Node, fix: str) -> Diagnostic:
     return Diagnostic("E630", Severity.ERROR, message, span, fix=fix)
 
 
-def unknown_field(record: n.TypeRef, name: str, known: Collection[str], node: n.Node) -> InvalidPage:
+def unknown_field(
+    record: n.TypeRef, name: str, known: Collection[str], node: n.Node
+) -> InvalidPage:
     near = nearest(name, known)
     fix = f"write `{near}`" if near else f"its fields are {', '.join(known)}"
     return InvalidPage(f"{record.name} has no field '{name}'", node, fix)

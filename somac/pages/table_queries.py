@@ -158,7 +158,8 @@ class TableQuery:
             # A time is entered and shown in minutes, so the range includes all of its last one.
             last = self.local(f"{name}_to")
             end = choice(s.is_absent(last), n.Unit(), s.binary(last, "+", _MINUTE))
-            lines.append(s.let(self.local(f"{name}_end"), s.field(n.Try(end), "value")))
+            end_or_last = s.binary(s.field(n.Try(end), "value"), "??", last)  # in the year 9999
+            lines.append(s.let(self.local(f"{name}_end"), end_or_last))
         return lines
 
     def _is_time(self, field: str) -> bool:

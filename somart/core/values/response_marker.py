@@ -16,6 +16,8 @@ FIRST_ERROR_STATUS = 400
 REDIRECT_STATUSES = (301, 302, 303, 307, 308)
 SET_COOKIE = "set-cookie"
 """The only header that may be repeated, in which case its value is a List."""
+NOTICE_COOKIE = "soma_notice"
+"""Carries what a page says after a post."""
 
 
 def has_marker(value: dict[str, Any], mark: str) -> bool:

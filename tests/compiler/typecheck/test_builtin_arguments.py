@@ -125,6 +125,7 @@ def test_no_builtin_silently_turns_a_lambda_into_text():
     passing_on = {
         "display",
         "display_cell",
+        "export_cell",
         "redirect_after",
         "push",
         "delegate",

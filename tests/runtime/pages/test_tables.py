@@ -37,7 +37,7 @@ class Firm:
             getattr(self, name).api("POST", "/api/login", {"name": name})
         self.ann.api("POST", "/api/orgs", {"org": self.id, "language": language})
 
-    def add(self, kind, **fields):
+    def add(self, kind, /, **fields):
         response = self.ann.api("POST", f"/api/{self.id}/{kind}", fields)
         assert response.status < 300, response.body
         return (response.json or {}).get("id")
@@ -177,7 +177,7 @@ def test_a_lookup_searches_its_whole_label(firm):
 def test_an_export_has_all_matches_with_the_labels_and_the_order_of_the_table(firm):
     firm.add("copies", copies=30)
     payer = firm.add("people", name="=1+1")
-    firm.invoice("Z <b>", payer=payer, amount="2.5", note="@a,\"b\"", sent="2027-03-01T20:00:00Z")
+    firm.invoice("Z <b>", payer=payer, amount="2.5", note='@a,"b"', sent="2027-03-01T20:00:00Z")
     firm.invoice("Other", kind="Repair")
     export = firm.page(kind="Rent", dir="desc", page=2).press("Export")
     header, first, *others = cells_of(export)
@@ -185,7 +185,7 @@ def test_an_export_has_all_matches_with_the_labels_and_the_order_of_the_table(fi
     assert header == firm.page().texts("th[scope=col]")[:-1]
     assert first == [
         *("Z <b>", "'=1+1", "Rent", "Open", "2027-01-01", "2027-03-02 05:00:00"),
-        *("'@a,\"b\"", "2.50", "0", "Z <b>"),
+        *('\'@a,"b"', "2.50", "0", "Z <b>"),
     ]
     assert [row[NUMBER] for row in others] == [f"C{at:04}" for at in reversed(range(30))]
 
@@ -268,8 +268,9 @@ def test_a_user_without_the_role_has_no_selection(firm):
 
 def test_exports_and_selections_add_no_entry_to_the_access_table():
     routes = table_of(load_text(SOURCE).program).routes
-    assert [name for name, entry in routes.items() if "/-/" in name and entry.is_recorded] == []
-    assert any(name.endswith("/-/export.csv") for name in routes)
+    own = {name: x.is_recorded for name, x in routes.items() if "invoice_list" in name}
+    assert [name for name in own if own[name]] == ["Office.invoice_list"]
+    assert own.keys() >= {"Office.invoice_list_export", "Office.invoice_list_remind_get"}
 
 
 # --- what a page says ---
@@ -287,6 +288,16 @@ def test_every_post_says_that_it_has_succeeded(firm):
     assert notices(firm.page(q="a").press("A").press("Pay").press("Pay")) == ["Done."]
     assert firm.page().texts("a.ui-danger") == ["Delete", "Delete"]
     assert notices(firm.page().press("Delete", "A").press("Delete")) == ["Deleted."]
+
+
+def test_a_notice_reaches_a_page_on_plain_http_and_is_otherwise_secure(served, firm):
+    cookies = "; ".join(f"{name}={value}" for name, value in firm.ann.cookies.items())
+    for scheme in ("http", "https"):
+        headers = {"Cookie": cookies, "Origin": f"{scheme}://shop.example"}
+        posted = served.ask(
+            "POST", f"/{firm.id}/invoices/-/pay?row_id={firm.invoice('A')}", "", headers
+        )
+        assert posted.headers["set-cookie"].endswith("; Secure") == (scheme == "https")
 
 
 def test_no_link_puts_a_text_on_a_page(firm):

@@ -101,6 +101,7 @@ ARGUMENTS = {
         "hidden_fields": '{ hidden: [{ name: "_seen", value: "a" }] }',
         "display": '[true, false], "UTC"',
         "display_cell": "true, {}",
+        "export_cell": "true, {}",
         "localize_field": '{ kind: "text", texts: [] }, {}',
         "translate": '"Tea", {} ; "One", "Some", 2, {}',
         "preferred_language": '"de-CH", ["en", "de"]',

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from itertools import filterfalse
 
 from ...values.media_types import essence
-from ...values.response_marker import SET_COOKIE
+from ...values.response_marker import NOTICE_COOKIE, SET_COOKIE
 from ..messages.browser_requests import KEY_FIELD
 from ..messages.message import JSON_TYPE, PRIVATE, Headers, Request, Response
 from ..messages.trusted_proxies import is_local_site
@@ -131,13 +131,17 @@ class ResponseHeaders:
         # An operator who reaches a node without TLS has just sent the cookie's key in the clear.
         if is_local_site(request) or (is_plain and request.path == "/__soma/login"):
             return
+        # A notice is no credential, and a page on plain HTTP shows its text in the clear anyway.
+        exempt = f"{NOTICE_COOKIE}=" if is_plain else f"{NOTICE_COOKIE}=;"
+        cookies = {x for name, x in response.headers if name.lower() == SET_COOKIE}
+        secured = {cookie for cookie in cookies if not cookie.startswith(exempt)}
         response.headers = tuple(
             (name, f"{value}; Secure")
-            if name.lower() == SET_COOKIE and not _IS_SECURE.search(value)
+            if value in secured and not _IS_SECURE.search(value)
             else (name, value)
             for name, value in response.headers
         )
-        if self._log_once and is_plain:
+        if self._log_once and is_plain and secured:
             self._log_once(_DROPPED_COOKIE)
             self._log_once = None
 

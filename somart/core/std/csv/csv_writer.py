@@ -138,7 +138,9 @@ def write_rows(
     special = _special(dialect.separator if len(names) > 1 else SEPARATORS)
     in_names = _special(SEPARATORS)
     if dialect.header and len(dialect.header) != len(names):
-        raise invalid_value(f"{name}: the header must have a title for each of {len(names)} columns")
+        raise invalid_value(
+            f"{name}: the header must have a title for each of {len(names)} columns"
+        )
     titles = [] if header else [_cell(column, in_names) for column in dialect.header or names]
     first_line = dialect.start + _line(titles, dialect) if titles else ""
     if header is not None:

@@ -8,10 +8,9 @@ from urllib.parse import quote, unquote
 from ...ops import text
 from ...values import Value
 from ...values.markup import is_markup
-from ...values.response_marker import SET_COOKIE
+from ...values.response_marker import NOTICE_COOKIE, SET_COOKIE
 from .responses import LOCAL_PATH, html
 
-_COOKIE = "soma_notice"
 _ATTRIBUTES = "Path=/; HttpOnly; SameSite=Lax"
 _SECONDS = 30
 """How long a notice waits for a page. One that is written by hand may never show it."""
@@ -32,7 +31,7 @@ def with_notice(response: Value, notice: Value = None, *_: Value) -> Value:
 
 
 def _with_cookie(response: dict[str, Value], content: str, seconds: int) -> dict[str, Value]:
-    cookie = f"{_COOKIE}={content}; Max-Age={seconds}; {_ATTRIBUTES}"
+    cookie = f"{NOTICE_COOKIE}={content}; Max-Age={seconds}; {_ATTRIBUTES}"
     name = next((name for name in response if name.lower() == SET_COOKIE), "Set-Cookie")
     if (others := response.get(name)) is None:
         return response | {name: cookie}
@@ -41,5 +40,5 @@ def _with_cookie(response: dict[str, Value], content: str, seconds: int) -> dict
 
 def notice_in(cookies: Value, *_: Value) -> Value:
     """Return the notice in the cookies of a request, or None."""
-    content = cookies.get(_COOKIE) if type(cookies) is dict else None
+    content = cookies.get(NOTICE_COOKIE) if type(cookies) is dict else None
     return unquote(text(content)) if content else None

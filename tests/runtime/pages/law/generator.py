@@ -187,11 +187,46 @@ _READ_BY_KEY = 'markup("<p>{labels[1]?.name ?? ""}</p><p>{labels[4]?.name ?? ""}
 _CONDITIONS = ("is_admin", "x.owner == req.user", "x.rank < 3", "!x.done")
 
 
-def generate(seed):
-    """Return the source of a program, and its `World`."""
+_REPORT_ROUTES = """
+    on mark$n(keys: List<$own_type>) [POST "/marks$n"] { markup("<p>{to_json(keys)}</p>") }
+    on take_out$n(org: Int, $own_key) -> Item$n [POST "/out/items$n", bypass_policies] {
+        let item = item$n($names)
+        items$n.delete($key)
+        item
+    }
+    on put_in$n(item: Item$n) [POST "/in/items$n", bypass_policies] {
+        let { $names } = item
+        items$n.set($key, item)
+    }
+"""
+_REPORT = """
+    page report$n(org: Int) [GET "/items$n"] {
+        table [$options, key($own_names), count, sum($summed), export] for x in items$n $where $link {
+            $own_names, name, tag, $summed
+            button "Mark" Work.mark$n(selected)
+        }
+    }
+"""
+_REPORT_ROWS = """
+    for n in range(1000 + 100 * $n, 1070 + 100 * $n) {
+        $new_key
+        let org = if n % 5 < 4 { 1 } else { 2 }
+        let tag = if org == 1 { [1, 3, 2, ()][n % 4] } else { [4, 6, ()][n % 3] }
+        let own = { $own_names, org, owner: ["ann", "bob", "cat"][n % 3], done: n % 2 == 0 }
+        items$n.set($key, { ...own, rank: n % 7 % 5, name: marked(n), tag, $first })
+    }
+"""
+
+
+def generate(seed, has_reports=False):
+    """Return the source of a program, and its `World`.
+
+    With `has_reports`, each kind has more rows, and one page with totals, an export and a selection.
+    """
     rng = Random(seed)
     has_tenant = rng.random() < 0.7
-    kinds = [_Kind(rng, number, has_tenant) for number in range(rng.choice([1, 1, 2]))]
+    kind_class = _ReportedKind if has_reports else _Kind
+    kinds = [kind_class(rng, number, has_tenant) for number in range(rng.choice([1, 1, 2]))]
     source = _filled(
         _PROGRAM,
         types="".join(kind.filled(_TYPES) for kind in kinds),
@@ -245,10 +280,13 @@ class _Kind:
 
     def slot(self):
         notes = ["tenant(org)"] if self._has_tenant else []
-        notes += self._some(["unique(org, name)", "references(tag -> labels)", "versioned(1d)"])
+        notes += self._slot_notes()
         kinds = ", ".join(self._key.values())
         key = f"({kinds})" if len(self._key) > 1 else kinds
         return self.filled(f"items$n: Map<{key}, Item$n> {_bracketed(notes)}")
+
+    def _slot_notes(self):
+        return self._some(["unique(org, name)", "references(tag -> labels)", "versioned(1d)"])
 
     def _some(self, choices):
         return [choice for choice in choices if self._rng.random() < 0.5]
@@ -351,6 +389,35 @@ class _Kind:
                 let own = {{ $own_names, org, owner, done: n % 5 == 2, rank: n % 5 }}
                 items$n.set($key, {{ ...own, name: marked(n), tag, {first} }})
             }}""")
+
+
+class _ReportedKind(_Kind):
+    """A kind of item whose only page is a report."""
+
+    def _slot_notes(self):
+        return ["references(tag -> labels)", *self._some(["versioned(1d)"])]
+
+    def routes(self):
+        (own_type,) = self._own_key.values()
+        return super().routes() + self.filled(_REPORT_ROUTES, own_type=own_type)
+
+    def pages(self):
+        rng = self._rng
+        tests = self._some(["x.rank < 4"]) + ([] if self._has_tenant else ["x.org == org"])
+        search = rng.choice(["name, tag.name", "name, tag.name", "tag.name", "name"])
+        orders = ", ".join(rng.sample(["name", "tag", "rank"], 2))
+        return self.filled(
+            _REPORT,
+            options=f"search({search}), filter(done), between(rank), sort({orders})",
+            summed=", ".join(["rank", *(x for x in self._fields if x in ("weight", "price"))]),
+            where=f"where {' && '.join(tests)}" if tests else "",
+            link=rng.choice(["", 'to "/{org}"']),
+        )
+
+    def seed(self):
+        first = ", ".join(f"{name}: {FIELDS[name].first}" for name in self._fields)
+        key = " ".join(f"let {name} = {_FIRST_KEY[name]}" for name in self._own_key)
+        return self.filled(_REPORT_ROWS.replace("$new_key", key).replace("$first", first))
 
 
 def _params(key):

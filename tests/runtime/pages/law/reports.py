@@ -1,0 +1,180 @@
+"""Runs the law of tables on a generated program with reports (contributing/model-tests.md).
+
+Paging through a table gives the rows that its caller can read and that match, as computed here. The
+count, the totals, the export and "all matches" agree with these, and a selection has no other row.
+"""
+
+import csv
+import json
+from collections import Counter
+from decimal import Decimal
+from random import Random
+from urllib.parse import urlencode
+
+from somac.frontend import nodes as n
+from somac.frontend.ast_walk import walk
+from somac.frontend.parser import parse
+from somac.frontend.program import slots_of
+from somac.frontend.source import Source
+from somart.core.std.csv.csv_writer import unescape_formula
+from tests.runtime.pages.law import sights
+from tests.runtime.pages.law.inputs import MARK
+from tests.runtime.pages.law.probes import LAW_CELL
+from tests.runtime.pages.law.sights import require
+from tests.runtime.pages.law.twins import Twin
+from tests.runtime.pages.visitor import Shown, fields_of
+from tests.support.programs import compile_text
+
+_HTML = {"accept": "text/html"}
+_FORM = _HTML | {"content-type": "application/x-www-form-urlencoded"}
+_FIRST_TOTAL = 3
+_SEARCHES = ("marked10", "marked80", "marked803x", "marked801x marked10", "marked1012x marked8")
+
+
+class Report:
+    """What the author has written in a table."""
+
+    def __init__(self, table):
+        options = {x.word: [arg.value for arg in x.args] for x in table.rows.options}
+        self.slot, (self.key,) = table.rows.source.name, options["key"]
+        self.searched, self.sorted = options["search"], options["sort"]
+        self._hides_high_ranks = "rank < 4" in table.rows.span.text
+
+    def keys(self, slots, org, query):
+        """Return the keys of the rows that match a query, among those in some `slots`."""
+        labels = {pair["left"]: pair["right"]["name"] for pair in slots["labels"]}
+        rows = (pair["right"] for pair in slots[self.slot] if pair["right"]["org"] == org)
+        return {str(row[self.key]) for row in rows if self._matches(row, labels, query)}
+
+    def _matches(self, row, labels, query):
+        texts = {"name": row["name"], "tag.name": labels.get(row["tag"], "")}
+        words = MARK.findall(" ".join(texts[field] for field in self.searched))
+        *whole, begun = query.get("q", "").split() or [None]
+        return (
+            set(whole) <= set(words)
+            and (begun is None or any(word.startswith(begun) for word in words))
+            and query.get("rank_from", 0) <= row["rank"] <= query.get("rank_to", 4)
+            and query.get("done") in (None, json.dumps(row["done"]))
+            and not (self._hides_high_ranks and row["rank"] == 4)
+        )
+
+
+class ReportTrial:
+    """Random queries of random users, between changes of owners and tenants. Raises Violation."""
+
+    def __init__(self, source, world, seed):
+        module = parse(Source("", source)).module
+        nodes = [*walk(cell) for cell in module.cells]
+        self._reports = [Report(node) for node in nodes if isinstance(node, n.Table)]
+        slots = [*slots_of(cell) for cell in module.cells]
+        listed = ", ".join(f"{slot}: zip({slot}.keys, {slot}.values)" for slot in slots)
+        law = LAW_CELL.replace("SLOTS", listed).replace("SEED", world.seed)
+        self._spec, self._users = compile_text(source + law), world.users
+        self._rng = Random(seed)
+        self._twin = self._user = None
+        self.counts = Counter()
+
+    async def run(self, place, steps):
+        self._twin = Twin(self._spec, place)
+        async with self._twin.running():
+            for user, roles in self._users.items():
+                login = json.dumps({"user": user, "roles": roles})
+                await self._twin.send(user, "POST", "/law/login", login)
+            seeded = await self._twin.send("ann", "POST", "/law/seed")
+            assert seeded.status == 200, seeded.body
+            for step in range(steps):
+                # Ann sees most, so her first unfiltered table has several pages.
+                self._user = self._rng.choice(["ann", "bob", "cat", "dan"]) if step else "ann"
+                report = self._rng.choice(self._reports)
+                org = self._rng.choice([1, 1, 2]) if step else 1
+                await self._step(report, org, self._query(report) if step else {})
+
+    def _query(self, report):
+        rng = self._rng
+        choices = {
+            "q": rng.choice(_SEARCHES),
+            "done": rng.choice(["true", "false"]),
+            "rank_from": rng.randint(0, 2),
+            "rank_to": rng.randint(2, 4),
+            "sort": rng.choice(report.sorted),
+            "dir": "desc",
+        }
+        return {name: value for name, value in choices.items() if rng.random() < 0.4}
+
+    async def _show(self, address, fields=None):
+        request = ("GET", address, "", _HTML)
+        if fields is not None:
+            request = ("POST", address, urlencode(fields, doseq=True), _FORM)
+        response = await self._twin.send(self._user, *request)
+        require(response.status < 500, f"{address} fails: {response.body}")
+        return Shown(None, address, response)
+
+    async def _slots(self, which):
+        return (await self._twin.send(self._user, "GET", f"/law/{which}")).json["slots"]
+
+    async def _step(self, report, org, query):
+        visible, path = await self._slots("visible"), f"/{org}/{report.slot}"
+        expected, address = report.keys(visible, org, query), f"{path}?{urlencode(query)}"
+        first = page = await self._show(address)
+        rows = _rows_of(page)
+        while link := page.document.find(rel="next"):
+            page = await self._show(link["href"])
+            rows += _rows_of(page)
+            self.counts["further pages"] += 1
+        keys = [row[0] for row in rows]
+        require(sorted(keys) == sorted(expected), f"{self._user} gets other rows at {address}")
+        export = await self._show(f"{path}/-/export.csv?{urlencode(query)}")
+        exported = [*csv.reader(export.source.splitlines())][1:] if export.status == 200 else []
+        exported = [[*map(unescape_formula, row)] for row in exported]
+        require(exported == rows, f"the export of {address} differs for {self._user}")
+        hidden = set(MARK.findall(export.source)) - sights.visible_marks(visible, str(org))
+        require(not hidden, f"the export of {address} shows the hidden texts {hidden}")
+        if rows:
+            self._check_totals(page, rows)
+            await self._check_selection(report, org, query, first, keys)
+
+    def _check_totals(self, page, rows):
+        require(f"Rows: {len(rows)}" in page.texts(".ui-pager span"), f"{page.address} miscounts")
+        columns = [*zip(*rows, strict=True)][_FIRST_TOTAL:]
+        sums = [sum(map(Decimal, column)) for column in columns]
+        totals = [Decimal(text) for text in page.texts("tfoot td") if text]
+        require(totals == sums, f"{page.address} has the totals {totals} instead of {sums}")
+        self.counts["totals"] += len(sums)
+
+    async def _check_selection(self, report, org, query, page, keys):
+        button = page.element("Mark")
+        fields = fields_of(button.find_parent("form")) | {"_all": "1"}
+        confirmation = await self._show(f"{button['formaction']}?{urlencode(fields, doseq=True)}")
+        form = confirmation.document.select_one("form.ui-form")
+        is_whole = form and sorted(fields_of(form)["_selected"]) == sorted(keys)
+        require(is_whole, f'"all matches" of {page.address} are other rows: {confirmation.errors}')
+        stored = [pair["right"] for pair in (await self._slots("stored"))[report.slot]]
+        others = [row for row in stored if str(row[report.key]) not in keys]
+        for row in self._rng.sample(others, min(3, len(others))):
+            await self._post(form, [keys[0], str(row[report.key])], keys)
+        await self._post(form, keys, keys)
+        await self._hand_over(report, next(x for x in stored if str(x[report.key]) == keys[0]))
+        await self._post(form, keys, report.keys(await self._slots("visible"), org, query))
+
+    async def _post(self, form, keys, matching):
+        response = await self._show(form["action"], fields_of(form) | {"_selected": keys})
+        reached = json.loads(response.document.text) if response.status == 200 else []
+        wanted = keys if set(keys) <= set(matching) else []
+        require([*map(str, reached)] == wanted, f"{form['action']} reaches {reached}, not {wanted}")
+        self.counts["accepted" if reached else "rejected"] += 1
+
+    async def _hand_over(self, report, row):
+        """Give a row another owner, and perhaps another tenant, which takes two transactions."""
+        key = json.dumps({report.key: row[report.key], "org": row["org"]})
+        item = (await self._twin.send("ann", "POST", f"/api/out/{report.slot}", key)).json
+        item["owner"] = self._rng.choice(["bob", "dan"])
+        if self._rng.random() < 0.5:
+            item |= {"org": 3 - item["org"], "tag": None}
+            self.counts["changes of tenant"] += 1
+        response = await self._twin.send("ann", "POST", f"/api/in/{report.slot}", json.dumps(item))
+        assert response.status == 200, response.body
+
+
+def _rows_of(page):
+    rows = page.document.select("tbody tr")
+    return [[cell.text for cell in row.select("td:not(.ui-select)")] for row in rows]

@@ -1,0 +1,86 @@
+"""A table's count, totals, export and selection agree with its pages, for each caller.
+
+`pytest -s` prints what each trial has covered.
+"""
+
+import pytest
+import trio
+
+from somac.frontend import nodes as n
+from somac.frontend.ast_walk import rewrite
+from somac.pages import selections, table_queries, tables, ways
+from somac.pages.syntax import annotated
+from tests.runtime.pages.law.generator import generate
+from tests.runtime.pages.law.reports import ReportTrial
+from tests.runtime.pages.law.sights import Violation
+from tests.support.soak_cases import soak_count
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
+
+STEPS = 8
+
+
+def run_trial(seed, place=None):
+    trial = ReportTrial(*generate(seed, has_reports=True), seed)
+    trio.run(trial.run, place, STEPS)
+    print(f"seed {seed}:", dict(trial.counts))
+    assert trial.counts.keys() >= {"totals", "accepted", "rejected"}
+
+
+@pytest.mark.parametrize("count", [2, soak_count(40)])
+def test_generated_reports(tmp_path, count):
+    for seed in range(count):
+        run_trial(seed, tmp_path / str(seed))
+
+
+@pytest.mark.parametrize("count", [1, soak_count(8)])
+def test_generated_reports_on_postgres(postgres_server, count):
+    for seed in range(100, 100 + count):
+        with postgres_server.database() as url:
+            run_trial(seed, url)
+
+
+def without_filters(lines, query):
+    def unfiltered(node):
+        return query.rows.query() if node == n.Name("_matches") else node
+
+    return [rewrite(line, unfiltered) for line in lines]
+
+
+def totals_of_all_rows(scope, query, totals_of=tables.totals_of):
+    lines, totals = totals_of(scope, query)
+    return without_filters(lines, query), totals
+
+
+def all_rows_as_matches(selection, form, asked=selections.Selection.asked):
+    return without_filters(asked(selection, form), selection._query)
+
+
+def export_as_the_system(way, name, *rest, route=ways.Way.route):
+    notes = [n.Annotation("bypass_policies", ())] if name.endswith("export") else []
+    return annotated(route(way, name, *rest), notes)
+
+
+def any_key(_query, listed):
+    return listed
+
+
+PLANTED_BUGS = {
+    "totals ignore the filters": (tables, "totals_of", totals_of_all_rows, "totals"),
+    "all matches ignore them": (selections.Selection, "asked", all_rows_as_matches, "all matches"),
+    "an export ignores the policies": (ways.Way, "route", export_as_the_system, "export"),
+    "keys need not match": (table_queries.TableQuery, "matches_among", any_key, "reaches"),
+}
+
+
+@pytest.mark.parametrize("bug", PLANTED_BUGS)
+def test_the_law_finds_a_planted_bug(monkeypatch, bug):
+    *patch, message = PLANTED_BUGS[bug]
+    monkeypatch.setattr(*patch)
+
+    def search():
+        for seed in range(1, 9):
+            run_trial(seed)
+
+    with pytest.raises(Violation, match=message):
+        search()
