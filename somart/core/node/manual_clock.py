@@ -23,7 +23,14 @@ from .job_errors import JobErrors
 lazy from ..backends.sqlite.engine import StandaloneEngine
 lazy from ..executor.app import App
 lazy from ..jobs.dispatcher import JobDispatcher
-lazy from ..jobs.timers import TimerSchedule, apply_decision, begin, decide_timer, schedule_of
+lazy from ..jobs.timers import (
+    Timer,
+    TimerSchedule,
+    apply_decision,
+    begin,
+    decide_timer,
+    schedule_of,
+)
 lazy from ..model.program_spec import TimerInfo
 lazy from ..txn.program import ProgramSpec
 lazy from .event_loop_thread import LoopPortal
@@ -183,6 +190,10 @@ class TestClock:
             self._calls = JobDispatcher(app, self._complaints.append)
             self._calls.watch()
 
+    @property
+    def _timers(self) -> list[Timer]:
+        return [] if self._schedule is None else self._schedule.timers
+
     def _wall(self) -> int:
         return self._milliseconds
 
@@ -220,7 +231,7 @@ class TestClock:
 
     def _announce_many_ticks(self, end: int) -> None:
         """Say at once that a test is about to run a timer very often, since it may seem to hang."""
-        for timer in self._schedule.timers if self._schedule is not None else ():
+        for timer in self._timers:
             if timer.info.kind == "every" and _has_many_ticks(timer.info, self._milliseconds, end):
                 way_out = "`set_clock(time)`" if UNDER_TEST.get() else "`clock.set(instant)`"
                 schedule = timer.info.calendar or format_duration(timer.info.milliseconds)
@@ -254,7 +265,7 @@ class TestClock:
 
     async def _skip_to(self, instant: int) -> None:
         await self._jump(instant)
-        for timer in self._schedule.timers if self._schedule is not None else ():
+        for timer in self._timers:
             if timer.info.calendar is not None:
                 timer.due_times.skip_missed(timer)
 

@@ -99,6 +99,11 @@ def test_records_of_format_2_have_no_creator_and_may_lie_between_newer_ones():
         call(app, "put", 1, 2)
         put_as_old_node(3)
         assert changes(app) == [("changed", 2, 3), ("changed", 1, 2), ("changed", 0, 1), GAP]
+        with app.transaction():
+            app.Shop.kept.local.delete(1)
+        call(app, "put", 1, 4)
+        put_as_old_node(5)
+        assert changes(app) == [("changed", 4, 5), ("created", None, 4)]
 
 
 def test_expired_versions_are_a_gap_and_an_expired_row_is_not_inherited():
@@ -286,3 +291,38 @@ def test_the_verifier_proves_a_policy_and_finds_a_leak_through_a_history(soma_on
     assert "✗ policy" in soma_on(leaking, "verify").out
     assert "return notes: text" in soma_on(leaking, "access").out
     assert "at most 33 rows" in soma_on(leaking, "explain").out
+
+
+@pytest.mark.slow
+def test_every_kind_of_key_and_row_has_a_history(soma_on):
+    source = """cell type Plan { variants { Free Paid(Int) } }
+    cell type Doc { file: File, price: Decimal }
+    cell A [public] {
+        memory {
+            pairs: Map<(Int, String), Plan> [versioned]
+            names: Map<String, String> [versioned, encrypted]
+            days: Map<Date, Float> [versioned]
+            docs: Map<Int, Doc> [versioned]
+        }
+        on upload(file: File) [POST "/docs", max_body("8MiB")] {
+            docs.set(1, { file, price: decimal("1.50") })
+        }
+        on edited() [GET "/edited", scan] { docs.keys |> filter(k => len(docs.history(k)) > 1) }
+    }
+    test "keys and rows" {
+        for n in [1, 2] {
+            pairs.set((1, "a b"), Paid(n))
+            names.set("__x", "[{n}]")
+            days.set(date(2030, 1, 1), 0.5 * n)
+            let content = bytes(join(range(0, n * 200000) |> map(i => "{i}"), ","))
+            let file = { name: "a", content_type: "text/plain", content }
+            assert send_request("POST", "/docs", { files: { file } }).status < 300
+        }
+        assert (pairs.history((1, "a b")) |> map(c => c.new)) == [Paid(2), Paid(1)]
+        assert (names.history("__x") |> map(c => c.new)) == ["[2]", "[1]"]
+        assert (days.history(date(2030, 1, 1)) |> map(c => c.new)) == [1.0, 0.5]
+        assert (docs.history(1) |> map(c => c.action)) == ["changed", "created"]
+        assert edited() == [1]
+    }"""
+    result = soma_on(source, "test")
+    assert "1 passed" in result.out, result

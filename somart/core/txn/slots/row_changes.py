@@ -89,7 +89,7 @@ class RowChanges:
         if row is None and policy is not None and policy.hides_rows():
             return []
         stored = CURRENT.get().get(self._history.rows, key)
-        now = _State(row, stored and row_digest(stored.value), self._history.form)
+        now = _State(row, row_digest(stored.value) if stored else None, self._history.form)
         records = list(self._records(key, now, limit))
         if policy is not None:
             records = _until_hidden(records, key, policy)
@@ -202,7 +202,8 @@ def _newest_first(versions: list[Version], digest: str | None) -> Iterator[Versi
                 position = candidate
                 break
         version = versions.pop(position)
-        digest = version.get("replaced")
+        # No record has stored "", so after one of format 2 the next is taken as it comes.
+        digest = version.get("replaced", "") if has_old_value(version) else None
         yield version
 
 

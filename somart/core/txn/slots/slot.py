@@ -352,7 +352,7 @@ class Slot:
             if error.kind in TRANSIENT:
                 raise
             return []  # no row can have such a key
-        row = None if key is None else self.view().get(self._table, stored)
+        row = self.view().get(self._table, stored)
         if row is not None and self._parses:
             row = TableEntry(self.get(key))
         return self._row_changes.of(stored, row, limit, self.policy)
@@ -361,9 +361,11 @@ class Slot:
     def _row_changes(self) -> RowChanges:
         if self.history is None:
             raise type_error(f"slot '{self.name}' keeps no history: declare it `versioned`")
-        return RowChanges(self.name, self.history, self._typed, self._spec.types, self._row_type)
+        return RowChanges(
+            self.name, self.history, self._version_as_read, self._spec.types, self._row_type
+        )
 
-    def _typed(self, stored: Value) -> Value:
+    def _version_as_read(self, stored: Value) -> Value:
         """Return an old version as `get` would. Raises SomaError if it has another type."""
         is_parsed = self._parses and type(stored) is str and stored
         value = self.read(looks_like_json(stored) if is_parsed else stored)
