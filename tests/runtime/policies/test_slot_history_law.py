@@ -13,7 +13,7 @@ from somart.core.policies.slot_policy import SlotPolicy
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.slots import row_changes, slot_history
 from somart.core.txn.transaction import CURRENT, fetched
-from tests.backends.stores.engine_hosts import BACKENDS, host_of, on_disk
+from tests.backends.stores.engine_hosts import BACKENDS, host_of, of_three, on_disk
 from tests.support.programs import compile_text
 
 pytestmark = pytest.mark.slow
@@ -148,7 +148,7 @@ def program(scale):
     return compile_text(PROGRAM.replace("SCALE", scale.replace("brief, ", "")))
 
 
-def run_across_a_restart(host, scale, seed, steps):
+def run_across_a_restart(host, scale, seed, steps, starts=2):
     trial = Trial(seed)
 
     async def run():
@@ -156,7 +156,7 @@ def run_across_a_restart(host, scale, seed, steps):
             # A replica that lags may lack the newest changes, as it may lack the row.
             await trial.run(apps if "strong" in scale else apps[:1], steps)
 
-    for _ in range(2):
+    for _ in range(starts):
         trio.run(run)
     return trial
 
@@ -164,9 +164,16 @@ def run_across_a_restart(host, scale, seed, steps):
 @pytest.mark.parametrize(
     "seed", [1, *(pytest.param(x, marks=pytest.mark.soak) for x in range(2, 9))]
 )
-@pytest.mark.parametrize("backend", ["sqlite", "raft-3", "eventual", "postgres", "postgres-shards"])
+@pytest.mark.parametrize(
+    "backend", ["sqlite", "raft-1", "raft-3", "eventual", "postgres", "postgres-shards"]
+)
 def test_a_history_equals_that_of_the_model(backend, seed, request):
-    trial = run_across_a_restart(host_of(backend, request), BACKENDS[backend][1], seed, 40)
+    host, scale = host_of(backend, request), BACKENDS[backend][1]
+    if backend == "raft-1":  # that host has no disk
+        host = of_three(request.getfixturevalue("tmp_path"), 1)
+    # The harness starts one node at a time, so it cannot restart a group that needs a quorum.
+    starts = 1 if backend == "raft-3" else 2
+    trial = run_across_a_restart(host, scale, seed, 80 // starts, starts)
     assert trial.actions == {"created", "changed", "deleted", "gap"}
 
 
