@@ -265,6 +265,7 @@ class _Search:
     def run(self, budget: SearchBudget) -> None:
         """Alternate between random walks and the guard search until the budget is spent."""
         meter = self._world.meter
+        self._try_each_exposure(budget)
         focuses = cycle(self._focuses)
         end = limit = meter.seconds() + budget.seconds
         for entry, trace in self.probes.probes(self._traces):
@@ -287,6 +288,45 @@ class _Search:
                 credit += min(self._paths.search.share, 1) * (meter.work - work)
             if self._violations() > known and not budget.is_deep:
                 end = min(limit, meter.seconds() + SECONDS_AFTER_VIOLATION)
+
+    def _try_each_exposure(self, budget: SearchBudget) -> None:
+        """Let the stranger ask each exposing handler for a test's row, whatever the budget is."""
+        meter = self._world.meter
+        work = meter.work
+        marked: dict[int, list[AccessStep]] = {}
+        for entry, trace in self.probes.on_stored_rows():
+            if budget.monitor.stopped:
+                break
+            if id(trace) not in marked:
+                marked[id(trace)] = [*trace[:-1], self._with_secret(trace[-1], len(trace) - 1)]
+            trace = marked[id(trace)]
+            last = trace[-1]
+            args = self._sampler.arguments(entry, last.after, USERS, last.after - last.before)
+            self._sampler.forget()
+            if (event := self._event(entry, args)) is None:
+                continue
+            for caller in self._strangers_after(trace):
+                call = Call(event, caller, entry)
+                self._detect_faults([*trace, self._model.step(last.after, call)])
+                self._try_with_newest_keys(trace, call)
+        meter.work += OVERHEAD * (meter.work - work)
+
+    def _strangers_after(self, trace: list[AccessStep]) -> list[Identity]:
+        """Return the stranger, and an account of the test that has made none of its calls."""
+        users = {step.call.caller.user for step in trace}
+        accounts = self._detector.knowledge.plain_accounts(rows_of_test(trace))
+        idle = [self._model.user(name) for name in accounts if name not in users]
+        return [self._stranger, *idle[:1]]
+
+    def _event(self, entry: EntryPoint, args: Sequence[object]) -> TraceEvent | None:
+        """Return the call with `args`, which include the requests, or None if they are invalid."""
+        info = entry.info
+        named = dict(zip(info.params, args, strict=True))
+        given = tuple(named[name] for name in info.given.params)
+        if not _accepts(entry, given):
+            return None
+        to_wire = self._world.app.codecs.to_wire
+        return TraceEvent("", entry.cell.soma_path, info.name, given, to_wire=to_wire)
 
     def _probe(self, entry: EntryPoint, trace: list[AccessStep]) -> None:
         """Try a few calls after a trace, on the rows that its last step has stored."""
@@ -431,11 +471,8 @@ class _Search:
         info = entry.info
         args = self._sampler.arguments(entry, state, USERS, rows)
         named: dict[str, Any] = dict(zip(info.params, args, strict=True))
-        given = tuple(named[name] for name in info.given.params)
-        if not _accepts(entry, given):
+        if (event := self._event(entry, args)) is None:
             return
-        to_wire = self._world.app.codecs.to_wire
-        event = TraceEvent("", entry.cell.soma_path, info.name, given, to_wire=to_wire)
         earlier = [step.call.caller.user for step in trace if step.call.caller.user]
         # The latest caller, and a random earlier one.
         earlier = earlier[-1:] + rng.sample(earlier, len(earlier[:1]))

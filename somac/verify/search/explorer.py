@@ -483,8 +483,12 @@ class ProgramExplorer:
     def _assumed_user(self, violation: Violation) -> str:
         """Return a user whose roles or claims the rule's own data may rule out, or "".
 
-        The search does not log in, so it cannot tell what a login would make of that data.
+        The search does not log in, so it cannot tell what a login would make of that data. Nor
+        can it tell whether computed roles exclude each other.
         """
+        combining = [step.user for step in violation.steps if len(step.roles) > 1]
+        if combining and self._logins.computes_roles:
+            return combining[0]
         if self._logins.slots.isdisjoint(self._slices[violation.prop.name].slots):
             return ""
         has_fixed_roles = not self._logins.has_session_roles

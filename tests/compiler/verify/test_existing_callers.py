@@ -71,6 +71,37 @@ def test_a_role_that_follows_from_a_name_goes_to_the_user_of_a_test():
     assert (result.status, result.trace[-1].user) == ("fail", "ann@corp.example")
 
 
+def test_a_user_keeps_the_roles_of_a_test_unless_a_rule_reads_their_rows():
+    parts = APPROVE, PLAIN_LOGIN, SESSION_ROLES.replace("managers.has(caller.user)", "is_boss()")
+    boss = 'on is_boss() { managers.has("nobody can store this") && managers.len < 0 }'
+    test = 'test "logs in" { as_user("ann", ["manager"])  login("ann") }\n'
+    assert finding(NO_APPROVALS, *parts, boss).status == "pass"
+    assert finding(NO_APPROVALS, *parts, boss, types=test).status == "fail"
+    assert finding(ONLY_MANAGERS, *parts, boss, types=test).status == "pass"
+
+
+EITHER = 'if name == "a" { ["manager"] } else { ["clerk"] }'
+
+
+@pytest.mark.parametrize(
+    ("identifying", "status"),
+    [
+        (login(f"sign_in(name, {EITHER})"), "pass"),
+        (
+            f"on who(name: String [bearer]) [authenticate] {{ {{ user: name, roles: {EITHER} }} }}",
+            "pass",
+        ),
+        (login('sign_in(name, ["manager", "clerk"])'), "fail"),
+        (login("sign_in(name, [name])"), "warning"),
+    ],
+)
+def test_a_caller_has_no_roles_that_exclude_each_other(identifying, status):
+    clerks = APPROVE.replace("approvals.set(req.user, true)", "BODY").replace(
+        "BODY", 'if contains(req.roles, "clerk") { approvals.set(req.user, true) }'
+    )
+    assert finding(NO_APPROVALS, clerks, identifying).status == status
+
+
 def test_a_session_has_all_the_roles_that_its_handler_gives():
     note = """on note(req: Request) [POST "/notes", user] {
         if managers.has(req.user) && !contains(req.roles, "manager") { approvals.set("x", true) }
@@ -195,3 +226,10 @@ def test_a_role_of_all_users_excuses_a_leak_only_if_it_is_needed(logins, access,
     program = load_program(NOTES % (access, guard, logins))
     [(result, _)] = policy_verdicts(program, manifest_of(""), SearchBudget(0.1)).results
     assert result.verdict == verdict
+
+
+def test_each_bypass_is_tried_on_the_rows_of_tests_whatever_the_budget():
+    test = '\ntest "adds" { as_user("ann")  add("private words") }'
+    program = load_program(NOTES % ("user", "", PLAIN_LOGIN) + test)
+    [(result, _)] = policy_verdicts(program, manifest_of(""), SearchBudget(0)).results
+    assert result.verdict == "violated"

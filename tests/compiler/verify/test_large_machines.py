@@ -50,7 +50,7 @@ def test_too_many_terminal_states_are_reported_as_unchecked() -> None:
 
 
 def verified(folder: Path, name: str = "app.cell") -> Done:
-    return run_soma("verify", name, cwd=folder)
+    return run_soma("verify", name, "--full", cwd=folder)
 
 
 @pytest.mark.soak

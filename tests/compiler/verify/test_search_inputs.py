@@ -109,3 +109,18 @@ def test_the_texts_of_a_form_agree_with_its_value(condition, status):
         cash.set("k", -1)
     }}"""
     assert explore(bank(pay), Manifest(), SearchBudget(0.2, 0)).findings[0].status == status
+
+
+@pytest.mark.parametrize(
+    ("condition", "status"),
+    [
+        ('req.method != "DELETE" || req.ip == "" || !starts_with(req.path, "/cash/")', "pass"),
+        ('name == ""', "pass"),
+        ('req.method == "DELETE"', "fail"),
+    ],
+)
+def test_a_request_is_one_that_reaches_its_route(condition, status):
+    drop = f"""on drop(req: Request, name: String) [DELETE "/cash/{{name}}"] {{
+        if {condition} {{ cash.set("k", -1) }}
+    }}"""
+    assert explore(bank(drop), Manifest(), SearchBudget(0.1, 0)).findings[0].status == status

@@ -13,7 +13,7 @@ from types import MethodType
 from typing import Any
 
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.context.call_context import SYSTEM, call_scope, fields_of
+from somart.core.context.call_context import SYSTEM, call_scope
 from somart.core.context.external_effects import begin_effect
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
@@ -30,10 +30,9 @@ from somart.core.txn.outcomes.error_responses import with_error_rollback
 from somart.core.txn.program import ProgramSpec, served_cell
 from somart.core.txn.transaction import CURRENT, Transaction
 from somart.core.validation.handler_signature import start_hook
-from somart.core.validation.request_type import request_value
 from somart.core.values.each_steps import Steps
 
-from ..model.actions import VIA
+from ..model.actions import VIA, request_of
 from ..model.drawn_settings import DrawnSettings
 from ..model.external_stubs import ReplayStubs
 from ..model.rejections import rejecting_rule, watch_aborted_runs
@@ -174,7 +173,7 @@ class ReplayNode:
         cell = self.app.cells[step.event.cell]
         info = cell.soma_handlers[event.handler]
         given = iter(event.args)
-        request = request_value(VIA, {"method": "POST", **fields_of(step.caller)})
+        request = request_of(info, step.caller)
         args = [request if name in info.requests else next(given) for name in info.params]
         caller = SYSTEM if info.runs_as == "system" else step.caller
         error = None

@@ -129,10 +129,7 @@ class FieldSampler:
         """Return the name of a caller. A user who is named after a role has that role."""
         if self._roles and self._rng.random() < PRIVILEGED:
             return self._rng.choice(self._roles)
-        stored = self._columns[str].values()
-        known = list(self._world.test_users)
-        if not self._world.logins.goes_by_name:
-            known = [user for user in known if any(user in names for names in stored)]
+        known = [user for user in self._world.test_users if self._may_have_rights(user)]
         if known and self._rng.random() < OF_TEST:
             return self._rng.choice(known)
         user = str(self._value((entry, parameter, "user_id"), _CALLER) or self._ids[0])
@@ -143,6 +140,14 @@ class FieldSampler:
         self._world.load_state(self._state or frozenset())
         candidates = (user, *self._rng.sample(keys, min(len(keys), ACCOUNTS_MAX)))
         return next(filter(self._world.sessions.admits, candidates), user)
+
+    def _may_have_rights(self, test_user: str) -> bool:
+        """Return whether a user of the tests may be more than any other in the current state."""
+        logins = self._world.logins
+        has_stated_roles = bool(self._world.test_users[test_user].roles)
+        if logins.goes_by_name or (logins.has_session_roles and has_stated_roles):
+            return True
+        return any(test_user in names for names in self._columns[str].values())
 
     def forget(self) -> None:
         """Discard the latest arguments, so that `learn` does not credit them with a success."""

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from somart.core.context.call_context import SYSTEM, Identity, call_scope, fields_of
+from somart.core.context.call_context import SYSTEM, Identity, call_scope
 from somart.core.errors import SomaError
 from somart.core.ops import rejected
 from somart.core.policies.slot_policy import Denial
@@ -14,13 +14,12 @@ from somart.core.storage.rows import Key, TableEntry
 from somart.core.txn.outbox.job_outbox import Job
 from somart.core.txn.outcomes.caught_failures import unless_failed
 from somart.core.txn.transaction import CURRENT, drive
-from somart.core.validation.request_type import request_value
 
 from ....frontend import nodes as n
 from ....frontend.program import Program
 from ....resolve.code.bodies import Body
 from ....resolve.code.name_resolution import FoundSlot
-from .actions import VIA, EntryPoint
+from .actions import EntryPoint, request_of
 from .callers import may_call
 from .program_state import Action, ActionResult, ModelWorld, State, is_bookkeeping
 from .slicing import slot_of_table
@@ -125,6 +124,9 @@ class AccessModel:
             return AccessStep(call, state, after, None, None, frozenset(), ())
         if entry := call.entry:
             call = call._replace(event=replace(call.event, args=entry.as_sent(call.event.args)))
+            if not entry.is_routed(call.event.args):
+                error = rejected(404, "no route has this path")
+                return AccessStep(call, state, state, error, None, frozenset(), ())
         if entry and call.caller.user is not None:
             caller = self._existing(state, entry, call.caller)
             is_plain = call.has_login_roles or not call.caller.roles
@@ -173,7 +175,7 @@ class AccessModel:
         def invoke(entry: EntryPoint) -> Any:
             info = entry.info
             given = iter(call.event.args)
-            request = request_value(VIA, {"method": "POST", **fields_of(call.caller)})
+            request = request_of(info, call.caller)
             args = [request if name in info.requests else next(given) for name in info.params]
             responses.append(unless_failed(drive(entry.body(*args), "the explored program")))
             return responses[-1]

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from somart.core.context.call_context import OPERATOR_ROLE, Identity, call_scope, fields_of
-from somart.core.model.program_spec import HandlerInfo
+from somart.core.model.program_spec import HandlerInfo, HttpRoute
 from somart.core.ops import rejected
 from somart.core.txn.outcomes.error_responses import with_error_rollback
 from somart.core.txn.program import served_cell
@@ -23,6 +23,7 @@ lazy from somart.core.validation.form_values import filled_form, form_record
 lazy from somart.core.validation.forms import Form
 
 from ....frontend import nodes as n
+from ....frontend.declarations.route_paths import PLACEHOLDER
 from ....frontend.program import Program, handlers_of, per_program, slots_of
 from ....resolve import resolve
 from .callers import Logins, may_call
@@ -71,6 +72,7 @@ class EntryPoint:
         self.name = cell.soma_name, info.name
         self.domains = domains
         self.param_types = param_types
+        self._in_path = PLACEHOLDER.findall(info.route.path) if info.route else []
         self._known: dict[tuple[str, ...], list[Action]] = {}
         self.is_truncated = False
         """Whether some argument combinations were skipped because of the limit."""
@@ -116,6 +118,11 @@ class EntryPoint:
         pairs = zip(self.info.given.params, given, strict=True)
         return tuple(_as_sent(types[name], arg) for name, arg in pairs)
 
+    def is_routed(self, given: Sequence[object]) -> bool:
+        """Return whether a client's arguments leave no segment of the route's path empty."""
+        pairs = zip(self.info.given.params, given, strict=True)
+        return not any(arg == "" and name in self._in_path for name, arg in pairs)
+
     def ids_among(self, given: Sequence[object]) -> list[object]:
         """Return those of a client's arguments that are passed as ids."""
         domains = dict(zip(self.info.params, self.domains, strict=True))
@@ -146,12 +153,14 @@ class EntryPoint:
         memo: CallMemo | None = None if self.cell.soma_stores or has_session else {}
 
         def do(inspect: Inspector | None) -> ActionResult:
+            if self._in_path and not self.is_routed(event.args):
+                return ActionResult(world.state, rejected(404, "no route has this path"))
             caller, passed = login, args
             if has_session:
                 caller = world.sessions.caller(login)
             if caller != login:
                 world.last_caller = caller
-                current = _request_of(caller)
+                current = request_of(info, caller)
                 passed = tuple(current if name in info.requests else named[name] for name in named)
             return self._run(world, caller, passed, inspect, memo)
 
@@ -186,18 +195,22 @@ def request_from(world: ModelWorld, info: HandlerInfo, user: str) -> object:
     there, so the name suffices to replay the call. The user "" is anonymous.
     """
     if not user:
-        return _request_of(Identity())
+        return request_of(info, Identity())
     roles = [*group for group in info.access.role_groups] if info.access else []
     if user in world.tested_roles:
         roles.append(user)
     if user in world.test_users:
         roles += world.test_users[user].roles
     wanted = Identity(user, list(dict.fromkeys(roles)), world.claims_of(user))
-    return _request_of(world.logins.closest(info, wanted))
+    return request_of(info, world.logins.closest(info, wanted))
 
 
-def _request_of(caller: Identity) -> object:
-    return request_value(VIA, {"method": "POST", **fields_of(caller)})
+def request_of(info: HandlerInfo, caller: Identity) -> object:
+    """Return a request to a handler's route. Each parameter in its path reads "1"."""
+    route = info.route or HttpRoute("POST", f"/{info.name}")
+    path = PLACEHOLDER.sub("1", route.path)
+    address = {"method": route.method, "path": path, "url": f"http://localhost{path}"}
+    return request_value(VIA, {**address, "ip": "127.0.0.1", **fields_of(caller)})
 
 
 class ActionGenerator:

@@ -6,7 +6,7 @@ API keys and identity providers can state any roles and claims. So can the deplo
 that has no login of its own.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from somart.core.context.call_context import OPERATOR_ROLE, Identity
@@ -24,6 +24,7 @@ from ....frontend.declarations.settings import setting_read
 from ....frontend.program import Program, per_program
 from ....manifest import Manifest
 from ....resolve import resolve
+from ....resolve.access.policies import policies_of
 from ....resolve.code.bodies import Body, handler_body
 from ....resolve.code.call_syntax import literal_string, written_fields
 from ....resolve.code.effects import Operation, effects_of
@@ -45,7 +46,8 @@ class Logins(NamedTuple):
     If it `has_session_roles`, that handler replaces the roles of a login. It also rejects users,
     unless the program `has_tokens` for an `[authenticate]` handler. `slots` may decide who gets
     which roles and claims at a login. A setting may give any user the `configured_roles`. The
-    `[session_roles]` handler `goes_by_name` if it reads no slot.
+    `[session_roles]` handler `goes_by_name` if it reads no slot. A test's user keeps the roles that
+    the test states if the search `trusts_tests`.
     """
 
     ways: Sequence[Login] = (Login(),)
@@ -54,6 +56,9 @@ class Logins(NamedTuple):
     slots: frozenset[str] = frozenset()
     configured_roles: frozenset[str] = frozenset()
     goes_by_name: bool = False
+    trusts_tests: bool = False
+    computes_roles: bool = False
+    """Whether the program gives roles in combinations that the search does not know."""
 
     @property
     def give_claims(self) -> bool:
@@ -92,11 +97,11 @@ def logins_of(program: Program, manifest: Manifest) -> Logins:
     if manifest.auth.keys or manifest.oidc or manifest.login:
         return Logins()
     effects = effects_of(program)
-    sessions = [(use.body, _login_by(use)) for use in _login_calls(program)]
+    sessions = [(use.body, login) for use in _login_calls(program) for login in _logins_by(use)]
     identifying = (handler_body(*handler) for handler in identity_handlers(program, AUTHENTICATE))
-    tokens = [(body, _login_through(program, body)) for body in identifying]
+    tokens = [(body, login) for body in identifying for login in _logins_through(program, body)]
     has_session_roles = bool(identity_handlers(program, SESSION_ROLES))
-    if any(login.roles is None for _, login in tokens):
+    if any(login.roles != () for _, login in tokens):
         has_session_roles = False  # It does not apply to these callers.
     granting = [
         body
@@ -107,13 +112,27 @@ def logins_of(program: Program, manifest: Manifest) -> Logins:
     giving = [handler_body(*x) for x in identity_handlers(program, SESSION_ROLES)]
     configured = _configured_roles(program, giving) if has_session_roles else frozenset()
     granting += giving if configured else ()
-    code = effects.graph.reachable(effects.graph.reaching(granting))
-    slots = (use.slot for use in effects.in_bodies(code, Effect.READ_SLOT) if use.slot)
-    ways = list(dict.fromkeys(login for _, login in (*sessions, *tokens))) or [Login()]
-    names = frozenset(slot.name for _, slot in slots)
-    reads = effects.in_bodies(effects.graph.reachable(giving), Effect.READ_SLOT)
-    goes_by_name = has_session_roles and not reads
-    return Logins(ways, has_session_roles, bool(tokens), names, configured, goes_by_name)
+    ways = list(dict.fromkeys(login for _, login in (*sessions, *tokens)))
+    deciding = _slots_read(program, giving)
+    checks = [body for body in effects.graph.bodies if body.kind == "rule"]
+    checks += (policy.body for policy in policies_of(program))
+    return Logins(
+        ways or [Login()],
+        has_session_roles,
+        has_tokens=bool(tokens),
+        slots=_slots_read(program, effects.graph.reaching(granting)),
+        configured_roles=configured,
+        goes_by_name=has_session_roles and not deciding,
+        # Otherwise a role without its row could violate a rule or a policy.
+        trusts_tests=deciding.isdisjoint(_slots_read(program, checks)),
+        computes_roles=not has_session_roles and any(login.roles is None for login in ways),
+    )
+
+
+def _slots_read(program: Program, bodies: Iterable[Body]) -> frozenset[str]:
+    effects = effects_of(program)
+    reads = effects.in_bodies(effects.graph.reachable(bodies), Effect.READ_SLOT)
+    return frozenset(use.slot[1].name for use in reads if use.slot)
 
 
 def _configured_roles(program: Program, handlers: Sequence[Body]) -> frozenset[str]:
@@ -144,31 +163,49 @@ def _login_calls(program: Program) -> list[Operation]:
     return [use for use in uses if use.name in _LOGINS and use.args and use.slot is None]
 
 
-def _login_by(call: Operation) -> Login:
-    """Return what a call of `sign_in` or `issue_token` gives."""
+def _logins_by(call: Operation) -> list[Login]:
+    """Return what a call of `sign_in` or `issue_token` can give."""
     user, roles, claims = (*call.args, n.Unit(), n.Unit())[:3]
+    has_claims = not isinstance(claims, n.Unit)
+    return [Login(literal_string(user), names, has_claims) for names in _role_lists(roles)]
+
+
+def _role_lists(roles: n.Node | None) -> list[tuple[str, ...] | None]:
+    """Return the Lists that an expression chooses from. None stands for a computed one."""
+    match roles:
+        case n.If(_, then, otherwise):
+            return _role_lists(then) + _role_lists(otherwise)
+        case n.Match(_, arms):
+            return [*_role_lists(arm.body) for arm in arms]
+        case n.Block((*_, last)) | n.ExprStmt(last):
+            return _role_lists(last)
+        case n.Unit() | None:
+            return [()]
     items = roles.items if isinstance(roles, n.ListLit) else (roles,)
-    names = [literal_string(item) for item in items if not isinstance(item, n.Unit)]
-    known_roles = None if None in names else tuple(filter(None, names))
-    return Login(literal_string(user), known_roles, not isinstance(claims, n.Unit))
+    names = [literal_string(item) for item in items]
+    return [None if None in names else tuple(filter(None, names))]
 
 
-def _login_through(program: Program, authenticator: Body) -> Login:
+def _logins_through(program: Program, authenticator: Body) -> list[Login]:
     """Return what an `[authenticate]` handler may give, by the fields that its code can produce."""
     effects = effects_of(program)
     code = effects.graph.reachable([authenticator])
     nodes = (*effects.resolution.nodes(body) for body in code)
-    fields = {*written_fields(node) for node in nodes}
+    records = [fields for node in nodes if (fields := written_fields(node))]
+    stored = set[str]()
     for use in effects.in_bodies(code):
         if use.effects & (Effect.PYTHON | Effect.NETWORK) or use.name == "from_json":
-            return Login()
+            return [Login()]
         if use.slot and use.slot[1].type.args:
             row = use.slot[1].type.args[-1].name
             if row in ("Any", "Map"):
-                return Login()
+                return [Login()]
             if row in program.records:
-                fields.update(field.name for field in program.records[row].fields)
-    return Login(roles=None if "roles" in fields else (), has_claims="claims" in fields)
+                stored.update(field.name for field in program.records[row].fields)
+    callers = [fields for fields in records if "user" in fields or "roles" in fields]
+    lists = [*_role_lists(fields.get("roles")) for fields in callers] or [()]
+    has_claims = "claims" in stored.union(*records)
+    return [Login(None, None if "roles" in stored else names, has_claims) for names in lists]
 
 
 @per_program

@@ -60,6 +60,10 @@ class AccessProbes:
             for name in self._slicer.writers_of(slot[1].name):
                 if name in self._entries and not self._first_row(slot):
                     yield self._entries[name], self._best_prepared(tests, name)
+        yield from self.on_stored_rows()
+
+    def on_stored_rows(self) -> Iterator[Probe]:
+        """Yield a probe for each handler and each slot that it exposes, if that has a row."""
         probed = set()
         for name, slot in self._exposed():
             trace = self._first_row(slot)
@@ -73,7 +77,11 @@ class AccessProbes:
         routes = {(id(x.bypass.root), id(x.entry.root)) for x in self._gaps.exposures}
         sharing = Counter(bypass for bypass, _ in routes)
         ranked = [
-            (sharing[id(x.bypass.root)], (x.entry.cell.name, x.entry.name), x.slot)
+            (
+                1 if x.bypass.root is x.entry.root else sharing[id(x.bypass.root)],
+                (x.entry.cell.name, x.entry.name),
+                x.slot,
+            )
             for x in self._gaps.exposures
         ]
         for slot in self._gaps.copies:
