@@ -816,7 +816,7 @@ class Page(Handler):
 
 
 class PageOption(Node):
-    """`sort(id desc)`, `search(person.name)` or `notice("Sent.")`. A field is a `Str` without parts."""
+    """`search(person.name)` or `notice("Sent.")`. A field is a `Str` without parts."""
 
     word: str
     args: tuple[Str, ...]

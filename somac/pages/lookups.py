@@ -152,7 +152,7 @@ class _Choices:
         if not self._searched:
             text, words = builtin("lowercase", self._text), builtin("lowercase", _WORDS)
             return [s.do(self._first(rows.where(rows.query(), builtin("contains", text, words))))]
-        lines, matches = self._search().indexed(rows.query(), _WORDS, "_found")
+        lines, matches = self._search().indexed(_WORDS, "_found")
         if order is None:
             return [*lines, s.do(self._first(matches))]
         # Labels that begin with the words come first. Otherwise "Li" could hide behind "Ann Li".

@@ -113,7 +113,7 @@ class PageScope:
         return s.let(VIEW, self.pages.ui("view", self.request, self.frame))
 
     def link_up(self) -> list[n.Expr]:
-        """Return the link from a record's page, such as `/leases/{id}`, to the list at `/leases`."""
+        """Return the link from a page such as `/leases/{id}` to the list at `/leases`."""
         above, _, last = self.path.rpartition("/")
         if not PLACEHOLDER.fullmatch(last):
             return []

@@ -35,8 +35,8 @@ class RowSource:
             rows.options, pages.report, key="(id)", all_tenants="", **examples
         )
         self.slot = pages.types.slot(rows.source, variables)
-        self._all: n.Expr = s.field(rows.source, "values") if self.slot else rows.source
-        self.type = s.item_of(pages.types.of(self._all, variables))
+        self.all: n.Expr = s.field(rows.source, "values") if self.slot else rows.source
+        self.type = s.item_of(pages.types.of(self.all, variables))
         self.fields = pages.types.fields(self.type)
         self.holders = [self.slot] if self.slot else pages.types.slots_with(self.type)
         """The slots that the rows may come from."""
@@ -87,7 +87,7 @@ class RowSource:
 
     def query(self, among: n.Expr | None = None) -> n.Expr:
         """Return the rows of the page's tenant that meet the condition, or those `among` some."""
-        return reduce(self.where, self._tests, among or self._all)
+        return reduce(self.where, self._tests, among or self.all)
 
     def without_condition(self) -> RowSource:
         """Return the same rows, whether or not they meet the `where`."""
@@ -175,7 +175,7 @@ class RowSource:
         The page hides other rows anyway. This test selects the index, and also applies to the
         rows of a helper that leaves the tenant.
         """
-        read = self._all
+        read = self.all
         while type(read) is n.Call and read.args and not pages.types.handler(read.name):
             read = read.args[0]
         slot = pages.types.slot(read.target, variables) if isinstance(read, n.Field) else None
@@ -204,10 +204,10 @@ class RowSource:
             fix = f"add the field `{pages.tenant}`, or list them with a handler"
             raise InvalidPage(message, self._rows.source, fix)
         test = s.equal(reduce(s.field, names or [pages.tenant], s.expr(self.row)), pages.tenant)
-        if read is self._all:
+        if read is self.all:
             self._tests.insert(0, test)
         else:
-            self._all = self._filtered_first(self._all, read, test)
+            self.all = self._filtered_first(self.all, read, test)
 
     def _require_selection(self, pages: CellPages, page: n.Page | None) -> None:
         """Reject rows of a tenant's slot that depend on neither the tenant nor the page's path."""

@@ -1,11 +1,11 @@
 """Lowers the option `search`, whose fields may be those of a row that a foreign key refers to.
 
 No index has words from two slots. So for `search(number, person.name)`, a helper looks up each term
-of the query among the people. If it finds any, it also lists the keys of all matching invoices:
+of the query among the people. If their invoices match, it lists those and all other matches:
 
     let _found = _invoice_search(org, _q)
-    rows |> filter(i => !_found.is_listed || contains(_found.listed, i.id))
-        |> text_search(_found.words, "number")
+    if _found.is_listed { _found.listed } else { invoices.values }
+        |> filter(…) |> text_search(_found.words, "number")
 """
 
 from collections.abc import Callable, Iterable
@@ -98,22 +98,14 @@ class Search:
         return choice(s.is_absent(key), n.Unit(), value) if is_optional else value
 
     def indexed(
-        self,
-        listed: n.Expr,
-        words: s.Operand,
-        found: str,
-        filtered: Callable[[n.Expr], n.Expr] = lambda rows: rows,
+        self, words: s.Operand, found: str, filtered: Callable[[n.Expr], n.Expr] = lambda x: x
     ) -> tuple[s.Lines, n.Expr]:
-        """Return the code that binds the variable `found`, and then the `filtered` rows that match.
-
-        The test of the keys comes first, since only a query's first conditions get indexes.
-        """
+        """Return the code that binds the variable `found`, and then the `filtered` matches."""
         rows, targets = self._rows, [target for target, _ in self._referred.values()]
-        if not (targets and all(each.has_key_of_slot for each in (rows, *targets))):
-            return [], self.tested(filtered(listed), words)
-        is_among = builtin("contains", s.field(found, "listed"), rows.field(rows.keys[0]))
-        is_found = s.either(s.negated(s.field(found, "is_listed")), is_among)
-        listed = filtered(rows.where(listed, is_found))
+        if not (targets and rows.slot and rows.has_key and all(x.has_key_of_slot for x in targets)):
+            return [], self.tested(filtered(rows.query()), words)
+        source = choice(s.field(found, "is_listed"), s.field(found, "listed"), rows.all)
+        listed = filtered(rows.query(source))
         if self._own:
             listed = pipe(listed, "text_search", s.field(found, "words"), *self._own)
         self._helper = self._helper or self._add_helper()
@@ -131,21 +123,21 @@ class Search:
             keys = pipe(_TERMS, "map", n.Lambda("_term", _keys_of(target, matches)))
             key_type = s.list_of(target.field_type(target.keys[0]))
             lines.append(s.let(variable, pipe(pipe(keys, "flatten"), "distinct"), key_type))
-        key_type = s.list_of(rows.field_type(rows.keys[0]))
-        lines.append(s.let(_LISTED, none, key_type))
+        lines.append(s.let(_LISTED, none, s.list_of(s.plain(rows.type))))
         # The index has already decided a query of one term.
         rest = choice(s.equal(_TERMS, items([_WORDS])), blank, _WORDS)
         for variable, name in partners.items():
             referring = whole.where(whole.query(), builtin("contains", variable, rows.field(name)))
-            adding = n.Assign(_LISTED, "+=", _keys_of(rows, self.tested(referring, rest)))
+            adding = n.Assign(_LISTED, "+=", self.tested(referring, rest))
             lines.append(s.when(s.binary(variable, "!=", none), [adding]))
         is_listed = s.binary(_LISTED if self._own else _TERMS, "!=", none)
         lines.append(s.let("_is_listed", is_listed))
         if self._own:
-            own = _keys_of(rows, pipe(whole.query(), "text_search", _WORDS, *self._own))
+            own = pipe(whole.query(), "text_search", _WORDS, *self._own)
             lines.append(s.when("_is_listed", [n.Assign(_LISTED, "+=", own)]))
         words = choice("_is_listed", blank, _WORDS)
-        lines.append(s.do(s.map_of({"is_listed": "_is_listed", "listed": _LISTED, "words": words})))
+        once = pipe(_LISTED, "distinct")
+        lines.append(s.do(s.map_of({"is_listed": "_is_listed", "listed": once, "words": words})))
         params = tuple(n.Param(x, kind) for x, kind in {**self._scope, _WORDS: s.STRING}.items())
         name = f"_{rows.type.name.lower()}_search"
         return self._pages.add(n.Handler(name, params, (), s.block(lines)), rows.name.span)

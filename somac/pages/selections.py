@@ -90,7 +90,7 @@ class Selection:
     # --- the keys ---
 
     def asked(self, form: str) -> s.Lines:
-        """Return the code that binds `selected` for the confirmation, or for its rejected `form`."""
+        """Return the code that binds `selected` for the confirmation or its rejected `form`."""
         rows, query = self.rows, self._query
         as_text = rows.function(builtin("to_string", rows.field(rows.keys[0])))
         matches = pipe(query.local("matches"), "take", n.Int(_MOST_KEYS + 1))

@@ -188,11 +188,11 @@ class TableQuery:
 
     def reading(self) -> s.Lines:
         """Return the code that binds all matches, after the `bindings`. They are read when used."""
-        variable, listed = self.local("matches"), self.rows.query()
+        variable = self.local("matches")
         if not self.search:
-            return [s.let(variable, self._narrowed(listed))]
+            return [s.let(variable, self._narrowed(self.rows.query()))]
         words, found = self.local("q"), self.local("found")
-        lines, matches = self.search.indexed(listed, words, found, self._narrowed)
+        lines, matches = self.search.indexed(words, found, self._narrowed)
         return [*lines, s.let(variable, matches)]
 
     def matches_among(self, listed: n.Expr) -> n.Expr:

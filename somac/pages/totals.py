@@ -1,6 +1,6 @@
 """Lowers the option `sum` to the footer of a table.
 
-    let _sums = _matches |> agg(i => 0, "amount:sum", "paid:sum")
+    let _sums = _matches |> agg(i => ({}), "amount:sum", "paid:sum")
     _sums |> map(g => display_cell(AmountTotal { amount: decimal(g.amount_sum) }.amount, _view))
 
 One report has all totals, and the store adds them up. Each becomes a field with the notes of its
@@ -39,7 +39,7 @@ def totals_of(scope: PageScope, query: TableQuery) -> tuple[s.Lines, n.ListLit]:
     lines: s.Lines = []
     totals: dict[str, n.Expr] = {}
     for code, fields in by_currency.items():
-        key = s.text(code) if code else rows.function(n.Int(0))
+        key = s.text(code) if code else rows.function(s.map_of({}))
         groups = pipe(query.local("matches"), "agg", key, *(s.text(f"{x}:sum") for x in fields))
         variable = query.local(f"{code}_sums".lstrip("_"))
         lines.append(s.let(variable, pipe(groups, "sort_by", key) if code else groups))

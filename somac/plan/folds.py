@@ -86,6 +86,8 @@ class FoldReader:
             value = self._value(arg)
             if (name := literal_string(arg)) is not None:
                 values[name] = value if name in self._fields else None
+            elif isinstance(value, Term) and value.node == n.MapLit(()):
+                continue  # all rows form one group
             elif isinstance(value, Term) and (members := self._columns.members(value)):
                 values |= members
             else:

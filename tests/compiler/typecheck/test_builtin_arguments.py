@@ -127,6 +127,7 @@ def test_no_builtin_silently_turns_a_lambda_into_text():
         "display_cell",
         "export_cell",
         "redirect_after",
+        "with_notice",
         "push",
         "delegate",
         "stub",

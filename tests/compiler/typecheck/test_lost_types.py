@@ -201,6 +201,7 @@ REMAINING = {
     "display": "it returns a String, or else its argument, which may be markup",
     "display_cell": "the same, for the cell of a table",
     "export_cell": "the same, for the cell of an export",
+    "with_notice": "it returns a page or a response as it has got it",
     "regex_find": "a group that has not matched is `()`, and the library `ui` reads two of them",
     "an index into a Shape": "the library `ui` looks up a title by a computed status",
     "http_request": "another service decides what it responds",

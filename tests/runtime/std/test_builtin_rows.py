@@ -102,6 +102,8 @@ ARGUMENTS = {
         "display": '[true, false], "UTC"',
         "display_cell": "true, {}",
         "export_cell": "true, {}",
+        "notice_in": '{ soma_notice: "tea" }',
+        "with_notice": 'redirect("/"), "tea"',
         "localize_field": '{ kind: "text", texts: [] }, {}',
         "translate": '"Tea", {} ; "One", "Some", 2, {}',
         "preferred_language": '"de-CH", ["en", "de"]',

@@ -201,7 +201,8 @@ _REPORT_ROUTES = """
 """
 _REPORT = """
     page report$n(org: Int) [GET "/items$n"] {
-        table [$options, key($own_names), count, sum($summed), export] for x in items$n $where $link {
+        table [$options, key($own_names), count, sum($summed), export]
+        for x in items$n $where $link {
             $own_names, name, tag, $summed
             button "Mark" Work.mark$n(selected)
         }
@@ -221,7 +222,7 @@ _REPORT_ROWS = """
 def generate(seed, has_reports=False):
     """Return the source of a program, and its `World`.
 
-    With `has_reports`, each kind has more rows, and one page with totals, an export and a selection.
+    With `has_reports`, each kind has more rows, and a page with totals, export and selection.
     """
     rng = Random(seed)
     has_tenant = rng.random() < 0.7
