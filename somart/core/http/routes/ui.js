@@ -489,6 +489,7 @@
       const labels = [...table.tHead.rows[0].cells].map(heading => heading.textContent);
       for (const cell of all(":scope > :not(thead) > tr > td:not(.ui-actions, .ui-select)", table)) {
         cell.dataset.label = labels[cell.cellIndex];
+        cell.classList.toggle("ui-word", cell.textContent.length <= 12); // such as a date or a number with a hyphen
       }
       for (const box of all("[name=_selected]", table)) box.ariaLabel += ` ${box.parentNode.nextElementSibling.textContent.slice(0, 80)}`;
     }
@@ -569,6 +570,13 @@
     if (previous.origin === link.origin && previous.pathname === link.pathname) link.href = placeOf(previous).replace(/\?$/, "");
   }
 
+  /** Give a long value of a record the whole width. */
+  function widenValues() {
+    for (const value of all("main > dl > dd")) {
+      value.classList.toggle("ui-block", value.textContent.length > 60 || has(value, "table, dl, ul, img"));
+    }
+  }
+
   function hideOwnZones() {
     for (const time of all("time:has(abbr)")) {
       const [, sign, hours, minutes] = time.dateTime.match(/([+-])(\d\d):(\d\d)$/) ?? [];
@@ -616,6 +624,7 @@
   watchForms();
   labelCells();
   hideOwnZones();
+  widenValues();
   foldFilters();
   pointUp();
   all(".ui-selection").forEach(showSelection);

@@ -14,6 +14,7 @@ from ..access.idempotency import has_key
 from ..access.session_confirmation import CallSessions
 from ..messages.message import Response
 from ..routes.site_routing import NO_HANDLER
+from ..routes.page_files import wanted_file
 from .call_runner import CALL_HEADER, CAUSAL_TOKEN
 lazy from ...executor.app import BoundHandler
 lazy from ...executor.transaction_loop import Ended
@@ -42,7 +43,7 @@ class InlineCalls:
         headers = request.headers
         if request.method == "HEAD" or CALL_HEADER in headers or CAUSAL_TOKEN in headers:
             return None
-        if has_key(request):
+        if has_key(request) or wanted_file(request):
             return None
         try:
             if not passes_at_once(exchange, site.admission.routing_steps):

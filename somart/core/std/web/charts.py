@@ -203,11 +203,12 @@ def _sideways(categories: list[_Category], axis: _Axis) -> str:
     """Return a plot in which each category has a line for its name, and then its bars."""
     band = _LINE_HEIGHT + len(categories[0].numbers) * _BAR_HEIGHT + 8
     end = band * len(categories)
+    is_crowded = any(len(axis.label(tick)) > 4 for tick in axis.ticks)
     parts = []
     for at, tick in enumerate(axis.ticks):
         x = _percent(axis.share(tick))
         anchor = {0: "start", len(axis.ticks) - 1: "end"}.get(at, "middle")
-        is_minor = bool(tick) and anchor == "middle" and len(axis.label(tick)) > 4
+        is_minor = is_crowded and anchor == "middle" and at != len(axis.ticks) // 2
         parts.append(f"<line class='{_grid(tick)}' x1='{x}' x2='{x}' y2='{end}'/>")
         parts.append(
             f"<text class='{'ui-minor' if is_minor else 'ui-major'}' x='{x}' y='{end + 16}'"
