@@ -18,11 +18,12 @@ QUIET = [
     "--disable-component-update",
     "--disable-sync",
 ]
-HIDDEN_BUTTONS = """() => [...document.querySelectorAll("main :is(button, .ui-button)")].filter(button => {
-    const { left, right, width } = button.getBoundingClientRect();
-    const box = (button.closest(".ui-table") ?? document.body).getBoundingClientRect();
-    return width > 0 && (left < box.left || right > box.right);
-}).map(button => button.textContent)"""
+HIDDEN_BUTTONS = """() => [...document.querySelectorAll("main :is(button, .ui-button)")]
+    .filter(button => {
+        const { left, right, width } = button.getBoundingClientRect();
+        const box = (button.closest(".ui-table") ?? document.body).getBoundingClientRect();
+        return width > 0 && (left < box.left || right > box.right);
+    }).map(button => button.textContent)"""
 """A script that lists the buttons to which one would have to scroll sideways."""
 
 

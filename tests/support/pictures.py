@@ -8,7 +8,9 @@ def png(red: int, green: int, blue: int, size: int = 96) -> bytes:
     """Return a square image that gets darker towards its bottom."""
 
     def chunk(kind: bytes, data: bytes) -> bytes:
-        return struct.pack(">I", len(data)) + kind + data + struct.pack(">I", zlib.crc32(kind + data))
+        return (
+            struct.pack(">I", len(data)) + kind + data + struct.pack(">I", zlib.crc32(kind + data))
+        )
 
     shades = (1 - row / size / 2 for row in range(size))
     rows = (b"\0" + bytes(int(x * shade) for x in (red, green, blue)) * size for shade in shades)

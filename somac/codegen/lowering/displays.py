@@ -64,7 +64,7 @@ def _description(lowering: Lowering, value: n.Expr) -> str:
 def _told(kind: Type) -> str:
     """Return a type if it decides how its values are shown, and otherwise ""."""
     if kind.kind == "Map":
-        key = kind.key.name if kind.key else ""
+        key = kind.key_ref.name if kind.key_ref else ""
         return f"Map<{key or 'String'}, {_told(_innermost(kind.element)) or 'Any'}>"
     if kind.kind == "Shape":
         return "_"

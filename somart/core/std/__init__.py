@@ -241,9 +241,9 @@ from .times.dates import datetime_ as datetime
 from .times.time_format import format_time, parse_time
 from .typed_json import typed_from_json
 from .web.authentication import check_password, hash_password, sign_in, sign_out
-from .web.connections import link, subscribe, ws_connect, ws_send
 from .web.cell_markup import display_cell, typed_display_cell
 from .web.charts import draw_chart
+from .web.connections import link, subscribe, ws_connect, ws_send
 from .web.display import (
     currency_in,
     display,

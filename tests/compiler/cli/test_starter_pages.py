@@ -123,7 +123,7 @@ def test_a_list_keeps_its_place(ann):
     press(ann, "Next")
     press(ann, "Delete")
     press(ann, "Delete")
-    expect(ann.locator(".ui-pager span")).to_have_text(["Total: 50", "Page 2"])
+    expect(ann.locator(".ui-pager span")).to_have_text(["Rows: 50", "Page 2"])
     expect(ann.locator("tbody tr")).to_have_count(25)
 
 
@@ -156,7 +156,7 @@ def test_a_search_finds_symbols_and_new_colleagues(ann, bob):
     for words, title in (matches | {"Hello, world!": "Hello world", "🎉": "Shipped 🎉"}).items():
         search(ann, words)
         expect_titles(ann, title)
-        expect(ann.locator(".ui-pager")).to_have_text("Total: 1")
+        expect(ann.locator(".ui-pager")).to_have_text("Rows: 1")
     expect(ann.locator("tbody tr")).to_contain_text(BOB)
 
 

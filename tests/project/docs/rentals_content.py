@@ -36,7 +36,11 @@ def fill(api: Api, org: int, is_long: bool) -> None:
     payments = []
     for number, (unit, name) in enumerate(zip(units, names, strict=False)):
         mailbox = name.encode("ascii", "ignore").decode().lower().replace(",", "").replace(" ", ".")
-        draft = {"name": name, "email": f"{mailbox[:60]}@example.com", "phone": f"030 55501{number}"}
+        draft = {
+            "name": name,
+            "email": f"{mailbox[:60]}@example.com",
+            "phone": f"030 55501{number}",
+        }
         person = api("POST", f"/orgs/{org}/people", draft)["id"]
         for age, invoice in _lease(api, org, unit, person, number):
             if (number + age) % 9 and (age or number % 3):
@@ -97,7 +101,9 @@ def _repairs(api: Api, org: int, units: list[int], is_long: bool) -> None:
     contractor = api("POST", f"/orgs/{org}/people", draft)["id"]
     for at, title in enumerate([*REPAIRS, LONG_LINK[:120]] if is_long else REPAIRS):
         text = f"It began on Monday.\n{LONG_LINK}\n" * 20 if is_long else "It began on Monday."
-        photos = [_file(f"photo-{x}.png", "image/png", png(90 + 50 * x, 150, 210)) for x in range(at)]
+        photos = [
+            _file(f"photo-{x}.png", "image/png", png(90 + 50 * x, 150, 210)) for x in range(at)
+        ]
         draft = {"title": title, "description": text, "is_urgent": at == 0, "photos": photos}
         repair = api("POST", f"/units/{units[at]}/repairs", draft)["id"]
         if at == 1:

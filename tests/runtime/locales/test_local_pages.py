@@ -163,7 +163,7 @@ def test_a_page_translates_its_texts_and_escapes_them(served):
     page = visitor_in(served, "de").get("/")
     assert page.texts("nav li") == ["Rechnungen & <mehr>", "<a href='/'>Rent</a>"]
     assert page.texts("h1") == ["1 Rechnungen"]
-    assert page.texts("main > a") == ["New", "Miete"]
+    assert page.texts("main > a, .ui-title > a") == ["New", "Miete"]
     assert page.document.html["lang"] == "de"
     assert visitor_in(served, "ar").get("/").document.html["dir"] == "rtl"
 

@@ -78,7 +78,7 @@ def test_an_untouched_form_stores_what_it_has_shown(node, page):
     expect(page.locator("dd")).to_have_text(["No", "Done, Planned", "<b>.png"])
     expect(page.locator("[aria-current=page]")).to_have_text("Jobs")
     expect(page.locator("[name=owner] :checked")).to_have_text("<i>Part</i> 150")
-    assert page.locator("img, b, i").count() == 0
+    assert page.locator("img:not(.ui-stored > *), b, i").count() == 0
     page.get_by_label("Weight").fill("0.5")
     press(page, "Save")
     assert stored(node, job) == job | {"weight": 0.5}

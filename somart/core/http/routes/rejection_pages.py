@@ -165,7 +165,9 @@ def error_page(
             content.append(f"<dt>{' › '.join(map(word, entry.labels))}</dt><dd>{shown}</dd>")
         content.append("</dl>")
     if not login:
-        content.append(f'<a class="ui-button" href="{escaped(root)}/">{word("To the start page")}</a>')
+        content.append(
+            f'<a class="ui-button" href="{escaped(root)}/">{word("To the start page")}</a>'
+        )
     page = _PAGE.format(
         language=escaped(wording.language),
         message=word(message),

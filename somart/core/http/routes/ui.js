@@ -296,7 +296,8 @@
   const isRejected = form => has(form, "[aria-invalid], .ui-errors, .ui-error") && has(form, CONTROLS);
   const asksForPassword = form => has(form, "[autocomplete=current-password]");
   const isLogin = form => asksForPassword(form) && !has(form, "textarea") && all(CONTROLS, form).length <= 2;
-  const draftForms = () => all("form[data-unsaved]:not([data-fragment])").filter(form => !isLogin(form));
+  const typedForms = () => all("form[data-unsaved]:not([data-fragment])");
+  const draftForms = () => typedForms().filter(form => !isLogin(form));
 
   /** Return an address without its transient parameters, such as `_back`. */
   function placeOf({ pathname, search }) {
@@ -368,7 +369,7 @@
     remember("ui-sent", null);
     if (!sent) return;
     const isResponse = method === "POST" && placeOf(location) === sent.action;
-    const redrawn = draftForms().find(form => placeOf(actionOf(form)) === sent.action && isRejected(form));
+    const redrawn = typedForms().find(form => placeOf(actionOf(form)) === sent.action && isRejected(form));
     if (isResponse && redrawn) {
       if (sent.page) takeAddress(sent.page);
     } else if (isResponse ? arrival?.responseStatus < 300 : arrival?.redirectCount > 0 && document.referrer) {
@@ -450,7 +451,7 @@
     if (loadedContent.has(form)) keepInHistory(form);
     const page = isRevisitable ? location.href : null;
     leaveConfirmation(form);
-    remember("ui-sent", loadedContent.has(form) ? { key: draftKey(form), action: placeOf(actionOf(form)), page } : null);
+    remember("ui-sent", typedForms().includes(form) ? { key: draftKey(form), action: placeOf(actionOf(form)), page } : null);
   });
 
   addEventListener("beforeunload", event => {

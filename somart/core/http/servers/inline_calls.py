@@ -13,8 +13,8 @@ from ..access.evidence import Confirmation
 from ..access.idempotency import has_key
 from ..access.session_confirmation import CallSessions
 from ..messages.message import Response
-from ..routes.site_routing import NO_HANDLER
 from ..routes.page_files import wanted_file
+from ..routes.site_routing import NO_HANDLER
 from .call_runner import CALL_HEADER, CAUSAL_TOKEN
 lazy from ...executor.app import BoundHandler
 lazy from ...executor.transaction_loop import Ended
