@@ -171,10 +171,12 @@ def control(page, name, row=None):
     """Return the link or the button with a name, in the row that has a text."""
     scope = page.locator("tr", has_text=row) if row else page
     link, button = (scope.get_by_role(role, name=name, exact=True) for role in ("link", "button"))
-    return link.or_(button)
+    return link.or_(button).and_(page.locator(":not(.ui-up)"))
 
 
 def press(page, name, row=None):
+    if page.locator("nav a", has_text=name).count() and control(page, name).count() == 0:
+        control(page, "Menu").click()  # on a phone
     with page.expect_navigation():
         control(page, name, row).click()
 
