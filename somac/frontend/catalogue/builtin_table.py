@@ -365,7 +365,7 @@ display(value: Any, locale: Map) -> Any
     -     ----- --- late localizes passes-files polls-on-items
 display_cell(value: Any, locale: Map) -> Any
     -     ----- --- late localizes passes-files polls-on-items
-draw_chart(kind: String, labels: List, rows: List, shown: List, locale: Map) -> Any
+draw_chart(kind: PlainString, labels: List, rows: List<List>, shown: List<List>, locale: Map) -> Any
     -     ----- --- late localizes escapes prints polls-on-items
 localize_field(field: Map, locale: Map) -> Map
     -     ----- --- late localizes picks

@@ -198,6 +198,7 @@ REMAINING = {
     "markup": "markup is no String at run time, and has no type that a program can name",
     "trusted_html": "it returns markup",
     "hidden_fields": "it returns markup",
+    "draw_chart": "it returns markup",
     "display": "it returns a String, or else its argument, which may be markup",
     "display_cell": "the same, for the cell of a table",
     "regex_find": "a group that has not matched is `()`, and the library `ui` reads two of them",

@@ -68,8 +68,9 @@ def problems_of(page: Page, uses_axe: bool) -> Iterator[str]:
         yield "it is wider than the screen"
     if hidden := page.evaluate(HIDDEN_BUTTONS):
         yield f"it hides the buttons {sorted(set(hidden))}"
-    for violation in Axe().run(page).response["violations"] if uses_axe else ():
-        yield f"{violation['id']} at {violation['nodes'][0]['html'][:200]}"
+    if uses_axe:
+        for violation in Axe().run(page).response["violations"]:
+            yield f"{violation['id']} at {violation['nodes'][0]['html'][:200]}"
 
 
 def photograph(page: Page, group: str, address: str, options: argparse.Namespace) -> Iterator[str]:

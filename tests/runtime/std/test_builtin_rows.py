@@ -101,6 +101,7 @@ ARGUMENTS = {
         "hidden_fields": '{ hidden: [{ name: "_seen", value: "a" }] }',
         "display": '[true, false], "UTC"',
         "display_cell": "true, {}",
+        "draw_chart": '"bars", ["a", "b"], [["x", 1]], [["x", "1"]], {}',
         "localize_field": '{ kind: "text", texts: [] }, {}',
         "translate": '"Tea", {} ; "One", "Some", 2, {}',
         "preferred_language": '"de-CH", ["en", "de"]',

@@ -183,3 +183,18 @@ def test_bars_are_proportional_from_zero():
 def test_a_chart_rejects_what_it_cannot_draw(kind, rows):
     with pytest.raises(SomaError, match="a chart"):
         draw_chart(kind, ["", "n"], rows, rows, {})
+
+
+def test_verify_finds_inputs_with_an_accepted_file_and_a_zone(tmp_path):
+    main = tmp_path / "main.cell"
+    main.write_text("""
+cell Album {
+    memory { zones: Map<String, String> }
+    rule "the album stays empty" for zone in zones { zone == "" }
+    on add(photo: File [accept("image/*")], zone: String [time_zone]) [POST "/photos"] {
+        zones.set(photo.name, zone)
+    }
+}""")
+    result = call_soma("verify", main)
+    assert result.code == 1
+    assert "image/example" in result.out

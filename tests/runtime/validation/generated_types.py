@@ -15,6 +15,7 @@ SCALARS = {
     "DateTime": ["2028-02-29T09:30:00.250Z"],
     "String [min_length(2), max_length(3)]": ["ab", "😀😀😀"],
     'String [pattern("^[a-c]{2}=(x|y)$")]': ["ab=x"],
+    "String [time_zone]": ["Europe/Berlin", "UTC"],
     "String [email]": ["ann+x@mail.example"],
     "Int [ge(1), lt(5)]": [1, 4],
     "Float [gt(0), le(1.5)]": [0.25, 1.5],

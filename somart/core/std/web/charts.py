@@ -103,7 +103,7 @@ def _has_shape(labels: Value, rows: Value, shown: Value) -> bool:
     if any(type(given) is not list for given in (labels, rows, shown)):
         return False
     are_whole = all(type(row) is list and len(row) == len(labels) for row in (*rows, *shown))
-    return len(labels) > 1 and len(rows) == len(shown) and are_whole
+    return (len(labels) > 1 or not rows) and len(rows) == len(shown) and are_whole
 
 
 def _category(series: list[str], row: list[Value], shown: list[Value]) -> _Category:
