@@ -104,6 +104,7 @@ ARGUMENTS = {
         "export_cell": "true, {}",
         "notice_in": '{ soma_notice: "tea" }',
         "with_notice": 'redirect("/"), "tea"',
+        "draw_chart": '"bars", ["a", "b"], [["x", 1]], [["x", "1"]], {}',
         "localize_field": '{ kind: "text", texts: [] }, {}',
         "translate": '"Tea", {} ; "One", "Some", 2, {}',
         "preferred_language": '"de-CH", ["en", "de"]',

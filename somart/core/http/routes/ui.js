@@ -296,7 +296,8 @@
   const isRejected = form => has(form, "[aria-invalid], .ui-errors, .ui-error") && has(form, CONTROLS);
   const asksForPassword = form => has(form, "[autocomplete=current-password]");
   const isLogin = form => asksForPassword(form) && !has(form, "textarea") && all(CONTROLS, form).length <= 2;
-  const draftForms = () => all("form[data-unsaved]:not([data-fragment])").filter(form => !isLogin(form));
+  const typedForms = () => all("form[data-unsaved]:not([data-fragment])");
+  const draftForms = () => typedForms().filter(form => !isLogin(form));
 
   /** Return an address without its transient parameters, such as `_back`. */
   function placeOf({ pathname, search }) {
@@ -368,7 +369,7 @@
     remember("ui-sent", null);
     if (!sent) return;
     const isResponse = method === "POST" && placeOf(location) === sent.action;
-    const redrawn = draftForms().find(form => placeOf(actionOf(form)) === sent.action && isRejected(form));
+    const redrawn = typedForms().find(form => placeOf(actionOf(form)) === sent.action && isRejected(form));
     if (isResponse && redrawn) {
       if (sent.page) takeAddress(sent.page);
     } else if (isResponse ? arrival?.responseStatus < 300 : arrival?.redirectCount > 0 && document.referrer) {
@@ -450,7 +451,7 @@
     if (loadedContent.has(form)) keepInHistory(form);
     const page = isRevisitable ? location.href : null;
     leaveConfirmation(form);
-    remember("ui-sent", loadedContent.has(form) ? { key: draftKey(form), action: placeOf(actionOf(form)), page } : null);
+    remember("ui-sent", typedForms().includes(form) ? { key: draftKey(form), action: placeOf(actionOf(form)), page } : null);
   });
 
   addEventListener("beforeunload", event => {
@@ -489,6 +490,7 @@
       const labels = [...table.tHead.rows[0].cells].map(heading => heading.textContent);
       for (const cell of all(":scope > :not(thead) > tr > td:not(.ui-actions, .ui-select)", table)) {
         cell.dataset.label = labels[cell.cellIndex];
+        cell.classList.toggle("ui-word", cell.textContent.length <= 12); // such as a date or a number with a hyphen
       }
       for (const box of all("[name=_selected]", table)) box.ariaLabel += ` ${box.parentNode.nextElementSibling.textContent.slice(0, 80)}`;
     }
@@ -569,6 +571,13 @@
     if (previous.origin === link.origin && previous.pathname === link.pathname) link.href = placeOf(previous).replace(/\?$/, "");
   }
 
+  /** Give a long value of a record the whole width. */
+  function widenValues() {
+    for (const value of all("main > dl > dd")) {
+      value.classList.toggle("ui-block", value.textContent.length > 60 || has(value, "table, dl, ul, img"));
+    }
+  }
+
   function hideOwnZones() {
     for (const time of all("time:has(abbr)")) {
       const [, sign, hours, minutes] = time.dateTime.match(/([+-])(\d\d):(\d\d)$/) ?? [];
@@ -616,6 +625,7 @@
   watchForms();
   labelCells();
   hideOwnZones();
+  widenValues();
   foldFilters();
   pointUp();
   all(".ui-selection").forEach(showSelection);
