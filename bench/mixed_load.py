@@ -36,6 +36,10 @@ async def _exchange(link, request):
     head = (await reader.readuntil(b"\r\n\r\n")).lower()
     length = re.search(rb"content-length: (\d+)", head)
     body = await reader.readexactly(int(length[1])) if length else b""
+    if b"transfer-encoding: chunked" in head:
+        while size := int(await reader.readline(), 16):
+            body += (await reader.readexactly(size + 2))[:size]
+        await reader.readline()
     if int(head[9:12]) >= 300:
         raise OSError(f"{request[:60]}: {head[9:12]} {body}")
     return body, time.monotonic() - began

@@ -196,13 +196,14 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=9, help="the turns of each service")
     parser.add_argument("--small", action="store_true", help="leave out the large organisation")
+    parser.add_argument("--only", default="", help="a pattern for the titles of the requests")
     parser.add_argument("--port", type=int, default=26600, help="the first port to try")
     options = parser.parse_args()
     sizes = SIZES[:-1] if options.small else SIZES
     with running_rig(options.port) as rig, TemporaryDirectory() as folder:
         contenders = list(start_contenders(rig, sizes, write_german_program(Path(folder))))
         print_row("Request", "Parts", *(each.service.title for each in contenders), header=True)
-        for kind in KINDS:
+        for kind in (kind for kind in KINDS if re.search(options.only, kind.title)):
             taking_part = [x for x in contenders if kind.has_german or x.service.title != GERMAN]
             for size in (size for size in sizes if size in kind.sizes):
                 paths = [f"/orgs/{sizes.index(size) + 1}/{path}" for path in kind.paths]
