@@ -46,11 +46,12 @@ Role = n.Name | n.Str
 
 def with_admitted_roles(program: Program) -> tuple[Program, list[Diagnostic]]:
     """Return the program with the policies of its slots' roles, or else with errors."""
-    errors = [*_errors(cell) for cell in program.all_cells]
+    tenants = tenant_declarations(program)
+    errors = [*_errors(cell, bool(tenants)) for cell in program.all_cells]
     slots = (*slots_of(cell).values() for cell in program.all_cells)
     if errors or not any(map(_roles_of, slots)):
         return program, errors
-    ((owner, tenant),) = tenant_declarations(program)
+    ((owner, tenant),) = tenants
     role_handler = f"{owner.name}.{tenant.role}"
     return with_each_cell(program, partial(_with_role_policies, program, role_handler)), []
 
@@ -59,14 +60,17 @@ def _roles_of(slot: n.Slot) -> tuple[Role, ...]:
     return slot.tenant.roles if slot.tenant else ()
 
 
-def _errors(cell: n.Cell) -> Iterator[Diagnostic]:
+def _errors(cell: n.Cell, has_tenant: bool) -> Iterator[Diagnostic]:
     for slot in slots_of(cell).values():
         if slot.tenant and _roles_of(slot) and CUSTOM_POLICIES in tenant_options(slot):
             problem = f"with `{CUSTOM_POLICIES}`, only the policies of '{slot.name}' decide"
             yield tenant_error(slot.tenant, problem, "remove `roles(…)`, or that option")
     for policy in (policy for policy in sections(cell, n.Policy) if policy.admits):
         slot, operations = slots_of(cell)[policy.slot], named_operations(policy)
-        if not _roles_of(slot):
+        if not has_tenant:
+            fix = "declare it, as in `tenant org in orgs { members[(org, caller.user)]?.role }`"
+            yield tenant_error(policy.admits[0], "the program has no tenant, and so no roles", fix)
+        elif not _roles_of(slot):
             problem = f"'{slot.name}' is not limited to some roles, so there is none to admit"
             fix = "name the roles that use all its rows, as in `tenant(org, roles(Admin, Member))`"
             yield tenant_error(policy.admits[0], problem, fix)
@@ -149,7 +153,8 @@ class _SlotRoles:
         if fields_of(self._path) is None:
             key = condition_param(policy, n.Name(key.name, span=key.span), self._slot.type.args[0])
         row = rows[0] if "delete" in operations else rows[-1]  # a row keeps its tenant
-        start = Span(policy.span.source, policy.span.start, policy.span.start)
+        # At the brace, an editor finds no word that it could take for a use of the row's name.
+        start = Span(policy.span.source, handler.body.span.start, handler.body.span.start)
 
         def has_role(roles: Iterable[Role]) -> n.Expr:
             return at_span(start, self._has_role(roles, n.Name(key.name), n.Name(row.name)))

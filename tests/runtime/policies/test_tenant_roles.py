@@ -1,5 +1,6 @@
 """`tenant(org, roles(…))` and `admits(…)`: who may do what, the plans, and the diagnostics."""
 
+import re
 from itertools import product
 
 import pytest
@@ -7,6 +8,7 @@ import trio
 
 from somac.formatter import format_text
 from somac.load import load_text
+from somac.lsp.indexer import build_symbol_index
 from somac.reports.query_plans import plans_text
 from somart import SomaError
 from somart.core.context.call_context import SYSTEM, Identity
@@ -105,6 +107,14 @@ def test_an_outsider_reads_by_an_index_of_their_own():
     assert "customer == caller.user" in plans_text(program)
 
 
+def test_an_editor_finds_exactly_the_written_names():
+    source = CHECKABLE.replace("price in prices { price > 0 }", "p in prices { p > 0 }")
+    mentions = build_symbol_index(load_text(source, "a.cell").program).mentions
+    for name in ("Member", "Customer", "p"):
+        starts = {x.start for symbol in mentions if symbol.name == name for x in mentions[symbol]}
+        assert starts == {word.start() for word in re.finditer(rf"\b{name}\b", source)}
+
+
 def test_roles_are_formatted_like_other_arguments():
     formatted = format_text(CHECKABLE.replace("roles(Admin, Member)", "roles (Admin,Member)")).text
     assert "[tenant(org, roles(Admin, Member))]" in formatted
@@ -121,6 +131,7 @@ def test_roles_are_formatted_like_other_arguments():
         ("[read, admits(Contractor)]", "[admits(Contractor)]", "does not say what"),
         ("[read, admits(Contractor)]", "[read, admits]", "names no role"),
         ("[read, admits(Contractor)]", "[read, admits(Member)]", "Member already uses all rows"),
+        ("tenant org in orgs { members[(org, caller.user)] }", "", "has no tenant"),
         ("[update, admits", "[write, admits", "an old or a new row"),
         ("{ members[(org, caller.user)] }", "{ members.has((org, caller.user)) }", "Bool"),
         ('"assigned" [write]', '"assigned" [write, admits(Guest)]', "its roles could write"),
