@@ -71,13 +71,11 @@ def test_a_role_that_follows_from_a_name_goes_to_the_user_of_a_test():
     assert (result.status, result.trace[-1].user) == ("fail", "ann@corp.example")
 
 
-def test_a_user_keeps_the_roles_of_a_test_unless_a_rule_reads_their_rows():
-    parts = APPROVE, PLAIN_LOGIN, SESSION_ROLES.replace("managers.has(caller.user)", "is_boss()")
-    boss = 'on is_boss() { managers.has("nobody can store this") && managers.len < 0 }'
+def test_a_role_that_a_test_states_does_not_replace_the_row_that_gives_it():
+    unlisted = APPROVE.replace("true)", "managers.has(req.user))")
     test = 'test "logs in" { as_user("ann", ["manager"])  login("ann") }\n'
-    assert finding(NO_APPROVALS, *parts, boss).status == "pass"
-    assert finding(NO_APPROVALS, *parts, boss, types=test).status == "fail"
-    assert finding(ONLY_MANAGERS, *parts, boss, types=test).status == "pass"
+    rule = 'rule "r" for is_listed in approvals { is_listed }'
+    assert finding(rule, unlisted, PLAIN_LOGIN, SESSION_ROLES, types=test).status == "pass"
 
 
 EITHER = 'if name == "a" { ["manager"] } else { ["clerk"] }'

@@ -116,6 +116,7 @@ def test_the_texts_of_a_form_agree_with_its_value(condition, status):
     [
         ('req.method != "DELETE" || req.ip == "" || !starts_with(req.path, "/cash/")', "pass"),
         ('name == ""', "pass"),
+        ('req.path != "/cash/" + name || req.ip == "127.0.0.1"', "pass"),
         ('req.method == "DELETE"', "fail"),
     ],
 )

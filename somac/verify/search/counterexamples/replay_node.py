@@ -173,7 +173,7 @@ class ReplayNode:
         cell = self.app.cells[step.event.cell]
         info = cell.soma_handlers[event.handler]
         given = iter(event.args)
-        request = request_of(info, step.caller)
+        request = request_of(info, step.caller, event.args)
         args = [request if name in info.requests else next(given) for name in info.params]
         caller = SYSTEM if info.runs_as == "system" else step.caller
         error = None

@@ -143,9 +143,7 @@ class FieldSampler:
 
     def _may_have_rights(self, test_user: str) -> bool:
         """Return whether a user of the tests may be more than any other in the current state."""
-        logins = self._world.logins
-        has_stated_roles = bool(self._world.test_users[test_user].roles)
-        if logins.goes_by_name or (logins.has_session_roles and has_stated_roles):
+        if self._world.logins.goes_by_name:
             return True
         return any(test_user in names for names in self._columns[str].values())
 

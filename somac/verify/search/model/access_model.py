@@ -175,7 +175,7 @@ class AccessModel:
         def invoke(entry: EntryPoint) -> Any:
             info = entry.info
             given = iter(call.event.args)
-            request = request_of(info, call.caller)
+            request = request_of(info, call.caller, call.event.args)
             args = [request if name in info.requests else next(given) for name in info.params]
             responses.append(unless_failed(drive(entry.body(*args), "the explored program")))
             return responses[-1]

@@ -17,6 +17,7 @@ from somart.core.validation.declared_types import StringType, Type
 from somart.core.validation.handler_signature import start_hook
 from somart.core.validation.mismatch import TypeMismatch
 from somart.core.validation.request_type import request_value
+from somart.core.values import text
 lazy from somart.core.txn.cell import Cell
 lazy from somart.core.validation.form_submission import submitted_form
 lazy from somart.core.validation.form_values import filled_form, form_record
@@ -33,6 +34,7 @@ from .timer_actions import TimeActions
 from .trace_step import TraceEvent
 
 VIA = "http"
+HOST, CLIENT_ADDRESS = "example.com", "192.0.2.1"  # Both are reserved for documentation.
 IDS_MAX = 3
 """Maximum number of program-generated ids that clients pass as arguments."""
 CALLS_MAX = 120
@@ -160,7 +162,8 @@ class EntryPoint:
                 caller = world.sessions.caller(login)
             if caller != login:
                 world.last_caller = caller
-                current = request_of(info, caller)
+            if caller != login or (self._in_path and info.requests):
+                current = request_of(info, caller, event.args)
                 passed = tuple(current if name in info.requests else named[name] for name in named)
             return self._run(world, caller, passed, inspect, memo)
 
@@ -205,12 +208,14 @@ def request_from(world: ModelWorld, info: HandlerInfo, user: str) -> object:
     return request_of(info, world.logins.closest(info, wanted))
 
 
-def request_of(info: HandlerInfo, caller: Identity) -> object:
-    """Return a request to a handler's route. Each parameter in its path reads "1"."""
+def request_of(info: HandlerInfo, caller: Identity, given: Sequence[object] = ()) -> object:
+    """Return a request to a handler's route, with the client's arguments `given` in its path."""
     route = info.route or HttpRoute("POST", f"/{info.name}")
-    path = PLACEHOLDER.sub("1", route.path)
-    address = {"method": route.method, "path": path, "url": f"http://localhost{path}"}
-    return request_value(VIA, {**address, "ip": "127.0.0.1", **fields_of(caller)})
+    named = dict(zip(info.given.params, given, strict=False))
+    path = PLACEHOLDER.sub(lambda match: text(named.get(match[1], "")), route.path)
+    address = {"method": route.method, "path": path, "url": f"https://{HOST}{path}"}
+    client = {"ip": CLIENT_ADDRESS, "headers": {"host": HOST}}
+    return request_value(VIA, {**address, **client, **fields_of(caller)})
 
 
 class ActionGenerator:

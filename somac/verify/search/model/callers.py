@@ -24,7 +24,6 @@ from ....frontend.declarations.settings import setting_read
 from ....frontend.program import Program, per_program
 from ....manifest import Manifest
 from ....resolve import resolve
-from ....resolve.access.policies import policies_of
 from ....resolve.code.bodies import Body, handler_body
 from ....resolve.code.call_syntax import literal_string, written_fields
 from ....resolve.code.effects import Operation, effects_of
@@ -46,8 +45,7 @@ class Logins(NamedTuple):
     If it `has_session_roles`, that handler replaces the roles of a login. It also rejects users,
     unless the program `has_tokens` for an `[authenticate]` handler. `slots` may decide who gets
     which roles and claims at a login. A setting may give any user the `configured_roles`. The
-    `[session_roles]` handler `goes_by_name` if it reads no slot. A test's user keeps the roles that
-    the test states if the search `trusts_tests`.
+    `[session_roles]` handler `goes_by_name` if it reads no slot.
     """
 
     ways: Sequence[Login] = (Login(),)
@@ -56,7 +54,6 @@ class Logins(NamedTuple):
     slots: frozenset[str] = frozenset()
     configured_roles: frozenset[str] = frozenset()
     goes_by_name: bool = False
-    trusts_tests: bool = False
     computes_roles: bool = False
     """Whether the program gives roles in combinations that the search does not know."""
 
@@ -113,18 +110,13 @@ def logins_of(program: Program, manifest: Manifest) -> Logins:
     configured = _configured_roles(program, giving) if has_session_roles else frozenset()
     granting += giving if configured else ()
     ways = list(dict.fromkeys(login for _, login in (*sessions, *tokens)))
-    deciding = _slots_read(program, giving)
-    checks = [body for body in effects.graph.bodies if body.kind == "rule"]
-    checks += (policy.body for policy in policies_of(program))
     return Logins(
         ways or [Login()],
         has_session_roles,
         has_tokens=bool(tokens),
         slots=_slots_read(program, effects.graph.reaching(granting)),
         configured_roles=configured,
-        goes_by_name=has_session_roles and not deciding,
-        # Otherwise a role without its row could violate a rule or a policy.
-        trusts_tests=deciding.isdisjoint(_slots_read(program, checks)),
+        goes_by_name=has_session_roles and not _slots_read(program, giving),
         computes_roles=not has_session_roles and any(login.roles is None for login in ways),
     )
 

@@ -30,7 +30,6 @@ class World(Protocol):
     meter: WorkMeter
     guard_log: GuardLog
     stubs: StubEnvironment
-    test_users: dict[str, Identity]
 
     def claims_of(self, user: str) -> dict[str, Any]: ...
     def keys(self, state: frozenset[int]) -> list[str]: ...
@@ -65,8 +64,6 @@ class Sessions:
             exists = is_newcomer or world.logins.has_tokens
             return login._replace(roles=()) if exists else Identity()
         added = [role for role in login.roles if role in world.logins.operator_roles]
-        if world.logins.trusts_tests and login.user in world.test_users:
-            added += world.test_users[login.user].roles
         roles = tuple(dict.fromkeys((*roles, *added)))
         return login if {*roles} == {*login.roles} else login._replace(roles=roles)
 
