@@ -329,9 +329,9 @@ redirect(address: String = "/", fallback_or_status: as String | Int?, status: In
 redirect_after(result: Any, redirect: Map) -> Response
     -     --C-- --- late
 with_notice(response: Any, text: String | ()) -> Any
-    -     ----- --- late
+    -     --C-- --- late
 notice_in(cookies: Map) -> String?
-    -     ----- --- late
+    -     --C-- --- late
 sse(event: as Text…) -> Response
     -     --C-- ---
 markup(page: as String) -> Any
