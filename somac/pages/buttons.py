@@ -159,7 +159,8 @@ class LoweredButton:
         """Return a List with the button, which is empty for a user who lacks the route's role."""
         if self._selection:
             text, address = self._button.text, self._scope.address(self._suffix)
-            shown = self._pages.draw("selection_button", text, address, n.Bool(self.is_dangerous))
+            is_red = n.Bool(self.is_dangerous)
+            shown: n.Expr = self._pages.draw("selection_button", text, address, is_red)
         else:
             shown = self._link(self._obstacle(), is_main)
         return placed(self._for_roles(items([shown])), keyword_span(self._button))
@@ -317,7 +318,8 @@ class LoweredButton:
             keys = (n.Param(name, kind) for name, kind in self._keys.items())
             sent = n.Param(_FORM, s.optional(form_of(self._record)))
             params = (*map(plain_param, scope.params), *keys, sent)
-            name = self._add(n.Handler("_" + self._handler_name("form"), params, (), s.block(body)))
+            drawing = n.Handler("_" + self._handler_name("form"), params, (), s.block(body))
+            name = self._add(annotated(drawing, annotations_of(scope.page, "scan")))
             body = [s.do(s.call(name, *(param.name for param in params[:-1]), n.Unit()))]
             redraw = n.Annotation(REJECTED_TO, (name,))
         self._add(scope.with_error_page(self._route("GET", [], body)))
@@ -349,8 +351,10 @@ class LoweredButton:
             tables = (node for node in walk(self._scope.page) if isinstance(node, n.Table))
             table = next(filter(self._way.leads_into, tables))
             first = next((x for x in walk(table.columns) if isinstance(x, n.Column)), None)
-            name = first and Cells.of_rows(self._scope, self._rows).text(first)
-            if first and name and first.field in self._target.inputs:
+            if first is None:
+                return None
+            name = Cells.of_rows(self._scope, self._rows).text(first)
+            if first.field in self._target.inputs:
                 # A rejected form skips the route's checks, and so shows no stored input.
                 return choice(s.is_absent(_FORM), name, s.text(""))
             return name
@@ -430,7 +434,7 @@ class LoweredButton:
         return self._way.route(name, method, self._suffix, [*keys, *params], lines, target)
 
     def _with_way(self, first: s.Lines, goal: s.Lines) -> s.Lines:
-        return self._way.to(first, goal, self._rows and self._row(self._rows))
+        return self._way.to(first, goal, self._row(self._rows) if self._rows else [])
 
     def _row(self, rows: RowSource) -> s.Lines:
         """Return the code that binds the button's row. All buttons of a table share its handler."""

@@ -33,16 +33,16 @@ class Notice:
 
     def _reject_reads(self, text: n.Str) -> None:
         """Neither the access table nor the proofs would cover them, since both skip posts."""
-        types = self._pages.types
         for node in walk(text):
-            is_read = isinstance(node, n.Name) and types.slot(node, {})
-            if isinstance(node, n.Call):
-                is_read = (
-                    types.handler(node.name) or self._pages.effects_of_call(node.name) & _READS
-                )
-            if is_read:
+            if self._reads(node):
                 message = "a notice with `result`, a row or `to` cannot read further data"
                 raise InvalidPage(message, node, "let the route return this value")
+
+    def _reads(self, node: n.Node) -> bool:
+        pages = self._pages
+        if isinstance(node, n.Call):
+            return bool(pages.types.handler(node.name) or pages.effects_of_call(node.name) & _READS)
+        return isinstance(node, n.Name) and pages.types.slot(node, {}) is not None
 
     def on_page(self, name: str) -> list[n.Expr]:
         """Return the part of the page that shows it after the button with a `name`."""

@@ -140,7 +140,8 @@ class Search:
         lines.append(s.do(s.map_of({"is_listed": "_is_listed", "listed": once, "words": words})))
         params = tuple(n.Param(x, kind) for x, kind in {**self._scope, _WORDS: s.STRING}.items())
         name = f"_{rows.type.name.lower()}_search"
-        return self._pages.add(n.Handler(name, params, (), s.block(lines)), rows.name.span)
+        # The planner cannot tell that no term is blank, and would warn of a scan.
+        return self._pages.add(n.Handler(name, params, ("scan",), s.block(lines)), rows.name.span)
 
 
 def referred_slot(pages: CellPages, rows: RowSource, field: str) -> n.Slot | None:

@@ -51,7 +51,7 @@ class Selection:
 
     def bar(self, buttons: s.Operand, count: s.Operand) -> n.Expr:
         """Return the form that sends the ticked keys to one of some buttons."""
-        values: n.Expr = s.map_of({QUERY: builtin("to_json", QUERY)})
+        values = s.map_of({QUERY: builtin("to_json", QUERY)})
         if own := {param.name: param.name for param in self._scope.queried}:
             sent = builtin("from_json", builtin("to_json", s.map_of(own)))  # with wire names
             values = n.Update((sent, *values.args))
@@ -76,7 +76,9 @@ class Selection:
 
     def summary(self) -> n.Expr:
         """Return the number of the selected rows, and the first column of the first ones."""
-        cells, labels, values = self._query.cells, [s.text("Selected")], [builtin("len", SELECTED)]
+        cells = self._query.cells
+        labels: list[n.Expr] = [s.text("Selected")]
+        values: list[n.Expr] = [builtin("len", SELECTED)]
         for column in self._query.columns[:1]:
             first = pipe(_CHOSEN, "take", n.Int(_MOST_NAMED))
             names = pipe(
@@ -113,6 +115,8 @@ class Selection:
         back = ui("back", scope.request, scope.address())
         nothing = builtin("with_notice", back, s.text("Nothing is selected."))
         is_few = s.binary(builtin("len", _TEXTS), "<=", n.Int(_MOST_KEYS))
+        # As one literal, it would be a text for the program's catalogue. Soma's has its template.
+        too_many = s.binary(s.text("Select at most "), "+", s.text(f"{_MOST_KEYS} rows."))
         parsed = pipe(_TEXTS, "map", n.Lambda(_KEY, self._parsed()))
         found = pipe(_CHOSEN, "map", rows.function(rows.field(rows.keys[0])))
         is_same = s.equal(builtin("sort", found), builtin("sort", SELECTED))
@@ -121,7 +125,7 @@ class Selection:
             *self._query.bindings(),
             s.let(_TEXTS, keys, s.list_of(s.STRING)),
             s.when(s.equal(_TEXTS, items(())), [s.returning(nothing)]),
-            s.require(is_few, 422, s.text(f"Select at most {_MOST_KEYS} rows.")),
+            s.require(is_few, 422, too_many),
             s.let(SELECTED, builtin("distinct", parsed), s.list_of(self._key_type)),
             s.let(_CHOSEN, self._query.matches_among(self._listed())),
             s.require(is_same, 409, s.text(_HAS_CHANGED)),

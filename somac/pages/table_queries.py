@@ -177,8 +177,8 @@ class TableQuery:
         for name in self._ranges:
             upper = ("<", "end") if self._is_time(name) else ("<=", "to")
             for op, end in ((">=", "from"), upper):
-                bound, stored = self.local(f"{name}_{end}"), rows.field(name)
-                is_within = s.binary(stored, op, bound)
+                bound, stored = self.local(f"{name}_{end}"), self.cells.stored(name)
+                is_within: n.Expr = s.binary(stored, op, bound)
                 if rows.field_type(name).optional:
                     is_within = s.both(s.is_present(stored), is_within)
                 tests.append((bound, is_within))

@@ -49,9 +49,9 @@ class Way:
             notes += annotations_of(page, "scan", REVEALS)
         return annotated(self._scope.route(name, method, suffix, params, lines), notes)
 
-    def to(self, first: s.Lines, last: s.Lines, row: s.Lines | None = None) -> s.Lines:
+    def to(self, first: s.Lines, last: s.Lines, row: Sequence[n.Stmt] = ()) -> s.Lines:
         """Return `first`, the way, and at its end `last`. `row` binds the row of a table."""
-        lines = [*first, *self._through(self._scope.page.body.statements, last, row or [])]
+        lines = [*first, *self._through(self._scope.page.body.statements, last, [*row])]
         if not isinstance(lines[-1], n.Return):
             lines.append(s.reject(409, s.text(_IS_GONE)))
         return with_discards(lines)
