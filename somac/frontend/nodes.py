@@ -816,7 +816,7 @@ class Page(Handler):
 
 
 class PageOption(Node):
-    """`sort(name, id desc)` or `notice("Sent.")`. A field is a `Str` without parts."""
+    """`search(person.name)` or `notice("Sent.")`. A field is a `Str` without parts."""
 
     word: str
     args: tuple[Str, ...]
@@ -854,8 +854,11 @@ class PageRows(Node):
 
 
 class Table(Node):
+    """`table rows to address { columns }`."""
+
     rows: PageRows
     columns: Block
+    address: Expr | None = None
 
 
 class Button(Node):
