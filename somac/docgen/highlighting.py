@@ -16,6 +16,7 @@ _SOFT_KEYWORDS = (
     *("rule", "policy", "migrate", "convert", "into", "drop", "forall", "ensures", "setting"),
     *("revert", "backfill", "workflow", "step", "until", "undo", "abort", "tenant"),
     *("page", "lookup", "title", "heading", "show", "table", "button", "form"),
+    *("history", "figure", "chart"),
 )
 
 

@@ -21,7 +21,7 @@ _LEVELS = {"else": -1, **PRECEDENCE}  # `else` is that of a `require`.
 _TIGHTER = 3  # From this precedence on, prefer to expand the last operand's brackets.
 _LEADING = frozenset(["return", "require", "assert", "invariant", "promise"])
 _ASSIGNING = frozenset(["=", "+=", "-=", "*=", "/="])
-_HEADS = frozenset(["if", "while", "match", "show"])
+_HEADS = frozenset(["if", "while", "match", "show", "history"])
 _OPEN = OPENERS.keys() | {"|>"}  # Tokens that may have to stay expanded.
 _FEW = 2  # Maximum number of items before a last item that expands on their line.
 

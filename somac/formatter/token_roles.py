@@ -106,6 +106,9 @@ class _RoleAssigner:
             n.Undo: self.construct,
             n.Heading: self.head,
             n.Show: self.show,
+            n.History: self.show,
+            n.Figure: self.figure,
+            n.Chart: self.table,
             n.Table: self.table,
             n.Lookup: self.lookup,
             n.Button: self.button,
@@ -340,11 +343,14 @@ class _RoleAssigner:
         if node.kind != "call":
             self.marks.words.add(self.word_before(node.value))
 
-    def show(self, node: n.Show) -> None:
+    def figure(self, node: n.Figure) -> None:
+        self.marks.words.add(self.word_before(node.value))
+
+    def show(self, node: n.Show | n.History) -> None:
         self.head(node)
         self.construct(node)
 
-    def table(self, node: n.Table | n.Lookup) -> None:
+    def table(self, node: n.Table | n.Chart | n.Lookup) -> None:
         start, end = self.at[node.span.start], self.after[node.span.end]
         word_for = self.at[node.rows.row.span.start] - 1
         self.marks.constructs[word_for] = end

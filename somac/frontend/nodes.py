@@ -810,8 +810,7 @@ class End(Node):
 class Page(Handler):
     """`page name(org: Int) [GET "/parts"] { … }` (design/web-pages.md).
 
-    Only its blocks contain `Heading`, `Show`, `Table` and `Button`. Loading replaces it by ordinary
-    handlers.
+    Only its blocks contain the nodes below. Loading replaces it by ordinary handlers.
     """
 
 
@@ -844,8 +843,22 @@ class Show(Node):
     columns: Block
 
 
+class History(Node):
+    """`history slot[key] { fields }`."""
+
+    subject: Expr
+    columns: Block
+
+
+class Figure(Node):
+    """`figure "Label" value`."""
+
+    label: Str
+    value: Expr
+
+
 class PageRows(Node):
-    """`[options] for row in source where condition`, in a table or a lookup."""
+    """`[options] for row in source where condition`, in a table, a chart or a lookup."""
 
     options: tuple[PageOption, ...]
     row: Binding
@@ -859,6 +872,13 @@ class Table(Node):
     rows: PageRows
     columns: Block
     address: Expr | None = None
+
+
+class Chart(Node):
+    """`chart rows { columns }`. The first column is the category."""
+
+    rows: PageRows
+    columns: Block
 
 
 class Button(Node):

@@ -60,7 +60,7 @@ STATEMENTS = (
 )
 _FURTHER_WORDS = {
     "workflow": ("step", "until", "undo", "abort", "end"),
-    "page": ("title", "heading", "show", "table", "button", "form"),
+    "page": ("title", "heading", "show", "history", "figure", "chart", "table", "button", "form"),
 }
 _STEP = re.compile(r"\bstep\s+\w+\s*:\s*\w*$")
 _STATE = re.compile(

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Any
 
 from ..frontend import nodes as n
 from ..frontend.expansion.wire_notes import label_of
@@ -10,7 +11,16 @@ from ..workflows import syntax as s
 from .page_scope import PageScope
 from .rows import RowSource
 from .states import state_fields
-from .syntax import VIEW, builtin, displayed, items, placed, texts
+from .syntax import VIEW, InvalidPage, builtin, displayed, items, placed, texts
+
+
+def columns_in(block: n.Block, word: str) -> list[n.Column]:
+    """Return the columns of a statement that cannot have buttons. Raises InvalidPage."""
+    written: Sequence[Any] = block.statements
+    for item in written:
+        if not isinstance(item, n.Column):
+            raise InvalidPage(f"`{word}` only has columns", item, f"move this below the `{word}`")
+    return list(written)
 
 
 class Cells:

@@ -40,6 +40,9 @@ def localized(pages: CellPages, page: n.Page) -> n.Page:
                 return replace(node, args=tuple(map(_as_template, texts)))
             case n.Column(value=value) if value is not None:
                 return rewrite(replace(node, value=_with_local_values(value)), shown)
+            case n.Figure(label, value):
+                figure = replace(node, label=_as_template(label), value=_with_local_values(value))
+                return rewrite(figure, shown)
             case n.Heading():
                 return rewrite(node, shown)
         return node

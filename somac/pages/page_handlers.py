@@ -22,8 +22,10 @@ from ..frontend.ast_walk import walk
 from ..frontend.expansion.wire_notes import SOURCES, label_of
 from ..workflows import syntax as s
 from .buttons import LoweredButton
-from .columns import Cells
+from .columns import Cells, columns_in
+from .histories import history_of
 from .notices import document
+from .overviews import chart_of, figure_of
 from .page_scope import PageScope
 from .rows import RowSource
 from .selections import Selection
@@ -122,6 +124,13 @@ class LoweredPage:
                 return [_adding(items([self._pages.draw("heading", s.call("to_string", value))]))]
             case n.Show():
                 return self._show(part)
+            case n.History():
+                return [_adding(items([history_of(self._scope, part)]))]
+            case n.Figure():
+                return [_adding(items([figure_of(self._scope, part)]))]
+            case n.Chart():
+                lines, chart = chart_of(self._scope, part)
+                return [*lines, _adding(items([chart]))]
             case n.Table():
                 return self._table(part)
             case n.Button(is_form=True):
@@ -137,10 +146,7 @@ class LoweredPage:
         return variable in names_in(buttons)
 
     def _show(self, show: n.Show) -> s.Lines:
-        written: Sequence[Any] = show.columns.statements
-        for item in written:
-            if not isinstance(item, n.Column):
-                raise InvalidPage("`show` only has columns", item, "move this below the `show`")
+        written = columns_in(show.columns, "show")
         declared = self._pages.types.of(show.subject, self._scope.variables)
         lines: s.Lines = []
         name = show.subject.name if isinstance(show.subject, n.Name) else "_subject"

@@ -23,7 +23,7 @@ class InvalidPage(Exception):
 
 def page_error(message: str, node: n.Node, fix: str) -> Diagnostic:
     """Return the diagnostic for the arguments of an `InvalidPage`."""
-    is_large = isinstance(node, n.Page | n.Lookup | n.If | n.Table)
+    is_large = isinstance(node, n.Page | n.Lookup | n.If | n.Table | n.Chart)
     span = keyword_span(node) if is_large else node.span
     return Diagnostic("E630", Severity.ERROR, message, span, fix=fix)
 

@@ -119,7 +119,7 @@ def _parts_of_all_tenants(body: n.Block) -> Iterator[n.Node]:
     sources: list[n.Node] = []
     for node in reversed(nodes):
         match node:
-            case n.Table(rows) if any(option.word == ALL_TENANTS for option in rows.options):
+            case n.Table(rows) | n.Chart(rows) if any(x.word == ALL_TENANTS for x in rows.options):
                 sources.append(rows.source)
                 yield node
             case n.Let(name, value) | n.Assign(name, _, value) if name in names_in(sources):

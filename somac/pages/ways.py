@@ -100,7 +100,14 @@ class Way:
         lines: s.Lines = []
         for part in parts:
             match part:
-                case n.ExprStmt(value) | n.Heading(value) | n.Show(value):
+                case (
+                    n.ExprStmt(value)
+                    | n.Heading(value)
+                    | n.Show(value)
+                    | n.History(value)
+                    | n.Figure(_, value)
+                    | n.Chart(n.PageRows(source=value))
+                ):
                     lines += [s.do(value)] if pages.may_reject(value) else []
                 case n.If(condition, then, otherwise):
                     branches = self._guards(then.statements), self._guards(branch_of(otherwise))

@@ -321,6 +321,12 @@ def _page_part(part: n.Node, indent: int) -> str:
             return f"{'title' if is_title else 'heading'} {printer.expr(value)}"
         case n.Show(subject, columns):
             return _page_block(f"show {printer.header(subject)}", columns, indent)
+        case n.History(subject, columns):
+            return _page_block(f"history {printer.header(subject)}", columns, indent)
+        case n.Figure(label, value):
+            return f"figure {printer.expr(label)} {printer.expr(value)}"
+        case n.Chart(rows, columns):
+            return _page_block(f"chart {_page_rows(rows)}", columns, indent)
         case n.Table(rows, columns, address):
             link = f" to {printer.header(address)}" if address else ""
             return _page_block(f"table {_page_rows(rows)}{link}", columns, indent)

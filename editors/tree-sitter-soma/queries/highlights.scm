@@ -9,9 +9,9 @@
     "const" "setting" "test" "policy" "migrate" "convert" "into" "drop" "backfill"
     "workflow" "step" "until" "undo" "abort" "tenant"))
 ((identifier) @keyword . [(call) (identifier) (list) (string)]
-  (#any-of? @keyword "page" "lookup" "title" "heading" "show" "table" "button" "form" "from"))
+  (#any-of? @keyword "page" "lookup" "title" "heading" "show" "history" "figure" "chart" "table" "button" "form" "from"))
 ((identifier) @keyword . [(call) (identifier) (list) (string)]
-  (#any-of? @keyword "page" "lookup" "title" "heading" "show" "table" "button" "form" "from"))
+  (#any-of? @keyword "page" "lookup" "title" "heading" "show" "history" "figure" "chart" "table" "button" "form" "from"))
 
 (program (identifier) @keyword (#any-of? @keyword "type" "as"))
 (program (identifier) @keyword (#any-of? @keyword "type" "as"))

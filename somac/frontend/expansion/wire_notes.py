@@ -90,6 +90,8 @@ def with_notes(program: Program) -> tuple[Program, list[Diagnostic]]:
         return tuple(replace(param, type=noted(param.type, words)) for param in params)
 
     def section(node: n.Section) -> n.Section:
+        if isinstance(node, n.Handler) and node.returns:  # A page may show it as a figure.
+            node = replace(node, returns=noted(node.returns, (CURRENCY,)))
         match node:
             case n.Handler(params=params) if node.routes:
                 return replace(node, params=members(params, OF_PARAMETERS))

@@ -642,7 +642,7 @@ class AstBuilder:
         return pages.VISITORS[tree.name](self, tree)
 
     visit_heading = visit_show = visit_page_rows = visit_lookup = visit_table
-    visit_column = visit_button = visit_table
+    visit_column = visit_button = visit_history = visit_figure = visit_chart = visit_table
 
     def visit_drop(self, tree: ParseTree) -> n.Drop:
         name, *properties = tree.kids

@@ -1,6 +1,7 @@
 """Builds the nodes of pages from their parse trees."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from .. import nodes as n
@@ -34,8 +35,9 @@ def _heading(builder: Builder, tree: ParseTree) -> n.Heading:
     return n.Heading(builder.build(value), word.text == "title", span=builder.span(tree))
 
 
-def _show(builder: Builder, tree: ParseTree) -> n.Show:
-    return n.Show(*map(builder.build, tree.kids), span=builder.span(tree))
+def _plain(kind: Callable[..., n.Node], builder: Builder, tree: ParseTree) -> n.Node:
+    """Return a node whose fields are the parts of its rule."""
+    return kind(*map(builder.build, tree.kids), span=builder.span(tree))
 
 
 def _table(builder: Builder, tree: ParseTree) -> n.Table:
@@ -106,7 +108,10 @@ def _target(builder: Builder, names: list[ParseTree], arguments: ParseTree) -> n
 
 VISITORS: dict[str, Callable[[Builder, ParseTree], n.Node]] = {
     "heading": _heading,
-    "show": _show,
+    "show": partial(_plain, n.Show),
+    "history": partial(_plain, n.History),
+    "figure": partial(_plain, n.Figure),
+    "chart": partial(_plain, n.Chart),
     "table": _table,
     "page_rows": _rows,
     "lookup": _lookup,

@@ -136,7 +136,8 @@ class CopyFinder:
         return False
 
     def _exposes(self, sink: Sink, source: Row, name: str, is_key: bool, in_tenant: bool) -> bool:
-        if any(is_same_row(source, x) or source.value is x.value for x in sink.rows):
+        same_slot = (x for x in sink.rows if x.name == source.name)
+        if any(is_same_row(source, x) or source.value is x.value for x in same_slot):
             return False
         readers = set[Alternatives]().union(*map(self._readers, sink.rows))
         if (readers or is_key) and self._refers(source, name):

@@ -35,7 +35,7 @@ CLAUSES_MAX = 16
 Clause = tuple[Value, ...]
 FALSE = v.negation(v.TRUE)
 _NUMBERS = ("Int", "Float", "Decimal")
-_PAGE_KEYWORDS = ("page", "table", "show", "form", "button")
+_PAGE_KEYWORDS = ("page", "table", "show", "history", "figure", "chart", "form", "button")
 
 
 class NormalEvaluator(Evaluator):

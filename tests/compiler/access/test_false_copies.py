@@ -16,6 +16,7 @@ cell A [user] {
         members: Map<(Int, String), Role> [tenant(_key[0])]
         bills: Map<Int, Bill> [tenant(org)]
         log: Map<Int, Entry> [tenant(org)]
+        drafts: Map<Int, Entry> [tenant(org)]
         memos: Map<(Int, Int), String> [tenant(_key[0])]
         board: Map<Int, String> [public]
     }
@@ -59,6 +60,7 @@ COPIES = {
         let entry = log[other] ?? fail(404, "None.")
         bills.set(id, { ...bill, title: «title»«entry.text» })""",
     ),
+    "as a whole row": ("log to drafts: text", "«»«drafts.set(id, log[other] ?? fail(404, 0))»"),
     "to another tenant's staff": ("bills to log: title", "note(«bill.org»«other», 0, bill.title)"),
     "after a sentence has stored it": ("log to bills: row, text", f"{MENTION}«»«{RETITLE}»"),
     "beside a field that has it too": (

@@ -17,7 +17,7 @@ from somart.core.validation.declared_types import StringType, Type
 from somart.core.validation.handler_signature import start_hook
 from somart.core.validation.mismatch import TypeMismatch
 from somart.core.validation.request_type import request_value
-from somart.core.values import text
+from somart.core.values import Value, text
 lazy from somart.core.txn.cell import Cell
 lazy from somart.core.validation.form_submission import submitted_form
 lazy from somart.core.validation.form_values import filled_form, form_record
@@ -208,7 +208,7 @@ def request_from(world: ModelWorld, info: HandlerInfo, user: str) -> object:
     return request_of(info, world.logins.closest(info, wanted))
 
 
-def request_of(info: HandlerInfo, caller: Identity, given: Sequence[object] = ()) -> object:
+def request_of(info: HandlerInfo, caller: Identity, given: Sequence[object] = ()) -> Value:
     """Return a request to a handler's route, with the client's arguments `given` in its path."""
     route = info.route or HttpRoute("POST", f"/{info.name}")
     named = dict(zip(info.given.params, given, strict=False))

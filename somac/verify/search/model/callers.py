@@ -28,8 +28,6 @@ from ....resolve.code.bodies import Body, handler_body
 from ....resolve.code.call_syntax import literal_string, written_fields
 from ....resolve.code.effects import Operation, effects_of
 
-_LOGINS = ("sign_in", "issue_token")
-
 
 class Login(NamedTuple):
     """A way to become a `user` with some `roles`. None stands for whatever the program computes."""
@@ -152,7 +150,8 @@ def _login_calls(program: Program) -> list[Operation]:
     effects = effects_of(program)
     served = (body for body in effects.graph.bodies if body.cell.kind != "test")
     uses = effects.in_bodies(served)
-    return [use for use in uses if use.name in _LOGINS and use.args and use.slot is None]
+    logins = (use for use in uses if use.name in ("sign_in", "issue_token"))
+    return [use for use in logins if use.args and use.slot is None]
 
 
 def _logins_by(call: Operation) -> list[Login]:
