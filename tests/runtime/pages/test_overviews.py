@@ -13,7 +13,9 @@ SOURCE = """type Euros = Decimal [places(2), currency("EUR")]
 cell type Kind { variants { Flat Garage } }
 cell type Person { id: Int, org: Int, name: String }
 cell type Member { org: Int, user: String, email: String }
-cell type Lease { id: Int, org: Int, owner: String, person: Int, kind: Kind, rent: Euros, note: String? }
+cell type Lease {
+    id: Int, org: Int, owner: String, person: Int, kind: Kind, rent: Euros, note: String?
+}
 
 cell Office [user, frame(german)] {
     memory {
