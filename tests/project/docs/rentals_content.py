@@ -29,11 +29,11 @@ REPAIRS = ("The heating stays cold", "The tap in the kitchen drips", "The door s
 MONTHS = 6
 
 
-def fill(api: Api, org: int, is_long: bool) -> None:
-    """Add buildings, tenants, half a year of invoices and payments, and repairs."""
+def fill(api: Api, org: int, is_long: bool) -> dict[str, int]:
+    """Add half a year of business. Return a person for each role that logs in to the portal."""
     units = _units(api, org, is_long)
     names = [LONG_NAME, *TENANTS] if is_long else TENANTS
-    payments = []
+    payments, people = [], []
     for number, (unit, name) in enumerate(zip(units, names, strict=False)):
         mailbox = name.encode("ascii", "ignore").decode().lower().replace(",", "").replace(" ", ".")
         draft = {
@@ -42,11 +42,12 @@ def fill(api: Api, org: int, is_long: bool) -> None:
             "phone": f"030 55501{number}",
         }
         person = api("POST", f"/orgs/{org}/people", draft)["id"]
+        people.append(person)
         for age, invoice in _lease(api, org, unit, person, number):
             if (number + age) % 9 and (age or number % 3):
                 payments.append((name, invoice))
     _statement(api, org, payments, is_long)
-    _repairs(api, org, units, is_long)
+    return {"tenant": people[0], "contractor": _repairs(api, org, units, is_long)}
 
 
 def _units(api: Api, org: int, is_long: bool) -> list[int]:
@@ -96,7 +97,8 @@ def _statement(api: Api, org: int, payments: list[tuple[str, Any]], is_long: boo
     api("POST", f"/orgs/{org}/statements", {"file": file})
 
 
-def _repairs(api: Api, org: int, units: list[int], is_long: bool) -> None:
+def _repairs(api: Api, org: int, units: list[int], is_long: bool) -> int:
+    """Add repairs with photos, and return their contractor."""
     draft = {"name": "Sanitär Brandt", "is_contractor": True}
     contractor = api("POST", f"/orgs/{org}/people", draft)["id"]
     for at, title in enumerate([*REPAIRS, LONG_LINK[:120]] if is_long else REPAIRS):
@@ -108,3 +110,4 @@ def _repairs(api: Api, org: int, units: list[int], is_long: bool) -> None:
         repair = api("POST", f"/units/{units[at]}/repairs", draft)["id"]
         if at == 1:
             api("PUT", f"/repairs/{repair}/contractor", {"contractor": contractor})
+    return contractor

@@ -2,10 +2,10 @@
 
     python -m tests.project.docs.rentals_pictures OUT [--match REGEX] [--no-axe]
 
-It follows the links of three firms: an empty one, a realistic one, and one with very long texts.
-A file such as `OUT/long/orgs-N-invoices.phone.dark.png` shows one address of each kind. `--match`
-selects among these names. The exit status is 1 if a page has a violation, is wider than its
-screen, or hides a button.
+It follows the links of three firms: an empty one, a realistic one, and one with very long texts,
+which a tenant and a contractor visit too. A file such as `OUT/long/orgs-N-invoices.phone.dark.png`
+shows one address of each kind, and `--match` selects among these names. The exit status is 1 if a
+page has a violation, is wider than its screen, or hides a button.
 """
 
 import argparse
@@ -88,23 +88,40 @@ def photograph(page: Page, group: str, address: str, options: argparse.Namespace
             yield from (f"{name}: {problem}" for problem in problems_of(page, options.axe))
 
 
+def sign_up(node: ServedNode, context: BrowserContext, email: str) -> None:
+    call(context, node.url, "POST", "/password-links", {"email": email})
+    mailed = dict(parse_qsl(node.wait_for_log(rf"Mail to {email}: .*/password#(\S+)")[1]))
+    check = partial(context.request.post, "/api/password-links/check", data=mailed)
+    wait_until(lambda: check().ok, "the link works")
+    call(context, node.url, "POST", "/password", mailed | {"password": PASSWORD})
+
+
 def tour(node: ServedNode, context: BrowserContext) -> Iterator[tuple[str, str]]:
     """Yield each address with its group, while the context is in the state to open it."""
     api = partial(call, context, node.url)
-    yield from (("visitor", address) for address in pages_from(context, "/login", "/"))
+
+    def pages(group: str, start: str, within: str) -> Iterator[tuple[str, str]]:
+        return ((group, address) for address in pages_from(context, start, within))
+
+    yield from pages("visitor", "/login", "/")
     yield "visitor", "/no-such-page"
-    api("POST", "/password-links", {"email": EMAIL})
-    mailed = dict(parse_qsl(node.wait_for_log(r"/password#(\S+)")[1]))
-    check = partial(context.request.post, "/api/password-links/check", data=mailed)
-    wait_until(lambda: check().ok, "the link works")
-    api("POST", "/password", mailed | {"password": PASSWORD})
+    sign_up(node, context, EMAIL)
     for group, name in FIRMS.items():
         org = api("POST", "/orgs", {"name": name})["id"]
-        if group != "empty":
-            fill(api, org, is_long=group == "long")
+        outsiders = fill(api, org, is_long=group == "long") if group != "empty" else {}
         within = rf"/orgs/{org}\b|/api/(?!orgs)"
-        yield from ((group, address) for address in pages_from(context, f"/orgs/{org}", within))
-    yield from (("account", address) for address in pages_from(context, "/", "/(?!orgs|api)"))
+        yield from pages(group, f"/orgs/{org}", within)
+    yield from pages("account", "/", "/(?!orgs|api)")
+    for role, person in outsiders.items():  # those of the last firm
+        email = f"{role}@example.com"
+        api("POST", f"/orgs/{org}/invitations", {"email": email, "role": role})
+        sign_up(node, context, email)
+        api("POST", f"/orgs/{org}/members", {})
+        api("POST", "/login", {"email": EMAIL, "password": PASSWORD})
+        api("PUT", f"/orgs/{org}/members/{email}/person", {"person": person})
+        api("POST", "/login", {"email": email, "password": PASSWORD})
+        yield from pages(role, f"/orgs/{org}", within)
+        api("POST", "/login", {"email": EMAIL, "password": PASSWORD})
 
 
 def main() -> int:
