@@ -1,6 +1,7 @@
 """Pages draw nested values, files, charts and groups of fields, and serve only what they draw."""
 
 import re
+import shutil
 from decimal import Decimal
 from hashlib import sha256
 
@@ -198,3 +199,10 @@ cell Album {
     result = call_soma("verify", main)
     assert result.code == 1
     assert "image/example" in result.out
+
+
+def test_words_finds_help_groups_and_menus(tmp_path):
+    call_soma("words", shutil.copy(GALLERY, tmp_path), "de").check()
+    catalogue = (tmp_path / "locale/de.po").read_text()
+    for text in ("Without tax", "Place", "Work", "Leave", "Billed", "Occupancy"):
+        assert f'msgid "{text}"' in catalogue
