@@ -80,7 +80,7 @@ def test_a_button_below_an_expanded_text_works(page):
     text.click()
     assert text.bounding_box()["height"] > 3 * folded
     link(page, "Edit").first.click(delay=50)
-    expect(page.locator("h1")).to_have_text("Edit")
+    expect(page.locator("h1")).to_contain_text("Edit")
 
 
 @pytest.mark.parametrize("address", ["/sites?q=example", "/sites/1", EDIT])

@@ -69,7 +69,7 @@ def type_into(page, **texts):
 
 def follow(page, text):
     with page.expect_navigation():
-        page.locator("a, button").get_by_text(text, exact=True).click()
+        page.locator("a:not(.ui-up), button").get_by_text(text, exact=True).click()
 
 
 def save(page):
