@@ -32,7 +32,7 @@ EDITS = {
     "a field": ("stock.cell", "counted: Int = 0", "counted: Int = 0, size: Int?", ALL),
     "a label": ("stock.cell", "maker: Int", 'maker: Int [label("Made by")]', ALL),
     "the spelling of an option": ("main.cell", "search(name)", 'search("name")', ALL),
-    "an invalid page": ("main.cell", "sort(name)", "sort(nane)", ["Shelf", "Desk"]),
+    "an invalid page": ("main.cell", "sort(name)", "sort(nane)", ["Shelf"]),
 }
 """The file, a text in it with its replacement, and the cells whose pages are lowered again."""
 
