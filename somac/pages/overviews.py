@@ -36,6 +36,8 @@ def chart_of(scope: PageScope, chart: n.Chart) -> tuple[s.Lines, n.Expr]:
     cells = Cells.of_rows(scope, rows)
     values = [placed(x.value or cells.stored(x.field), x.span) for x in columns]
     shown = [_shown(cells, column, value) for column, value in zip(columns, values, strict=True)]
+    if columns[0].field in rows.fields:  # Its type decides how the axis is drawn.
+        values[0] = placed(cells.stored(columns[0].field), columns[0].span)
     points = pipe(rows.query(), "map", rows.function(s.pair(items(values), items(shown))))
     parts = (
         pipe(_POINTS, "map", n.Lambda(_POINT, s.method(_POINT, n.INDEX, n.Int(position))))
