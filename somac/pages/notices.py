@@ -9,10 +9,9 @@ from ..frontend.ast_walk import walk
 from ..frontend.catalogue.builtins import Effect
 from ..workflows import syntax as s
 from .page_scope import PageScope
-from .syntax import VIEW, InvalidPage, builtin, choice, items, names_in
+from .syntax import VIEW, InvalidPage, builtin, choice, items, names_in, pipe
 
 RESULT = "result"
-_NOTICE, _PAGE = "_notice", "_document"
 _READS = Effect.READ_SLOT | Effect.READ_STATE | Effect.READ_JOBS
 
 
@@ -65,11 +64,13 @@ class Notice:
 
 
 def document(scope: PageScope, title: s.Operand, first: list[n.Expr], rest: s.Operand) -> s.Lines:
-    """Return the code that ends a page. It shows the notice of a cookie once, after `first`."""
-    draw, lacks_notice = scope.pages.draw, s.is_absent(_NOTICE)
-    notice = choice(lacks_notice, n.Unit(), draw("notice", _NOTICE))
-    return [
-        s.let(_NOTICE, builtin("notice_in", s.field(scope.request, "cookies"))),
-        s.let(_PAGE, draw("page", title, s.binary(items([*first, notice]), "+", rest))),
-        s.do(choice(lacks_notice, _PAGE, builtin("with_notice", _PAGE, n.Unit()))),
-    ]
+    """Return the code that ends a page. It shows the notice of a cookie once, after `first`.
+
+    It has no `if`, which the access table would record as a decision about the caller.
+    """
+    draw, cookies = scope.pages.draw, s.field(scope.request, "cookies")
+    shown = n.Lambda("_notice", draw("notice", builtin("to_string", "_notice")))
+    notices = pipe(builtin("notices_in", cookies), "map", shown)
+    leading = s.binary(items(first), "+", notices) if first else notices
+    page = draw("page", title, s.binary(leading, "+", rest))
+    return [s.do(builtin("without_notice", page, cookies))]

@@ -328,9 +328,11 @@ redirect(address: String = "/", fallback_or_status: as String | Int?, status: In
     -     --C-- ---
 redirect_after(result: Any, redirect: Map) -> Response
     -     --C-- --- late
-with_notice(response: Any, text: String | ()) -> Any
+with_notice(response: Any, text: String) -> Any
     -     --C-- --- late
-notice_in(cookies: Map) -> String?
+notices_in(cookies: Map) -> List
+    -     --C-- --- late
+without_notice(page: Any, cookies: Map) -> Any
     -     --C-- --- late
 sse(event: as Text…) -> Response
     -     --C-- ---

@@ -478,7 +478,8 @@ def _agg(call: Call) -> Type:
             call.named_column(column, measure)
         if function:
             fields[f"{column}_{function}"] = _measured(function, typed.get(column, t.ANY))
-    is_known = all(names) and all(keys)
+    is_total = all(isinstance(x, n.Lambda) and x.body == n.MapLit(()) for x in call.args[1:end])
+    is_known = all(names) and (all(keys) or is_total)
     return t.list_of(t.shape(fields, call.node.site)) if is_known else t.LIST
 
 

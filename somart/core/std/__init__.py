@@ -260,7 +260,7 @@ from .web.forms import (
     typed_new_form,
     with_error,
 )
-from .web.notices import notice_in, with_notice
+from .web.notices import notices_in, with_notice, without_notice
 from .web.rate_limits import reset_rate_limit
 from .web.responses import html, redirect, redirect_after, response, sse
 from .web.tokens import issue_token

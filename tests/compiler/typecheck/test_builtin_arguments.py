@@ -128,6 +128,7 @@ def test_no_builtin_silently_turns_a_lambda_into_text():
         "export_cell",
         "redirect_after",
         "with_notice",
+        "without_notice",
         "push",
         "delegate",
         "stub",

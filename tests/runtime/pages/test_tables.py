@@ -193,7 +193,7 @@ def test_an_export_has_all_matches_with_the_labels_and_the_order_of_the_table(fi
 def test_an_export_is_in_the_dialect_of_the_page_and_keeps_its_header_without_rows(served):
     firm = Firm(served, "de")
     firm.invoice("A", amount="2.5")
-    assert cells_of(firm.page().press("Export"), ";")[1][7] == "2,50"
+    assert cells_of(firm.ann.get(f"/{firm.id}/invoices/-/export.csv"), ";")[1][7] == "2,50"
     empty = firm.ann.get(f"/{firm.id}/invoices/-/export.csv?least=1")
     assert [row[NUMBER] for row in cells_of(empty, ";")] == ["Number"]
 
@@ -324,6 +324,11 @@ cell Pantry [public] {
 
 def errors_of(options, columns):
     return [(x.code, x.span.text) for x in diagnostics(SMALL % (options, columns))]
+
+
+def test_a_notice_is_no_decision_for_the_access_table():
+    program = load_text(SMALL % ("", "size")).program
+    assert not table_of(program).routes["Pantry.shelf"].is_recorded
 
 
 def test_all_errors_of_a_page_are_reported_at_their_options():

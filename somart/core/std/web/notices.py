@@ -18,11 +18,8 @@ _LONGEST = 300
 """A character takes up to 12 bytes when it is encoded, and browsers store 4,096."""
 
 
-def with_notice(response: Value, notice: Value = None, *_: Value) -> Value:
-    """Return a local redirect that carries a notice, or for `()` a page that deletes it."""
-    if notice is None:
-        page = html(response) if is_markup(response) else response
-        return _with_cookie(page, "", 0) if type(page) is dict else page
+def with_notice(response: Value, notice: Value, *_: Value) -> Value:
+    """Return a local redirect that carries a notice, and any other response as it is."""
     if type(response) is not dict or not LOCAL_PATH.fullmatch(text(response.get("Location", ""))):
         return response
     whole = text(notice)
@@ -38,7 +35,15 @@ def _with_cookie(response: dict[str, Value], content: str, seconds: int) -> dict
     return response | {name: [*others, cookie] if type(others) is list else [others, cookie]}
 
 
-def notice_in(cookies: Value, *_: Value) -> Value:
-    """Return the notice in the cookies of a request, or None."""
+def notices_in(cookies: Value, *_: Value) -> list[Value]:
+    """Return a List with the notice in the cookies of a request, if there is one."""
     content = cookies.get(NOTICE_COOKIE) if type(cookies) is dict else None
-    return unquote(text(content)) if content else None
+    return [unquote(text(content))] if content else []
+
+
+def without_notice(page: Value, cookies: Value, *_: Value) -> Value:
+    """Return a page, as a response that deletes the notice if the cookies have one."""
+    if not notices_in(cookies):
+        return page
+    response = html(page) if is_markup(page) else page
+    return _with_cookie(response, "", 0) if type(response) is dict else response
