@@ -22,6 +22,7 @@ from uuid import UUID
 
 lazy import trio  # a dependency of the package, but not of the blocking client
 
+from .core.base.tls_clients import client_context
 from .core.model.parameter_sources import (
     BODY,
     COOKIE,
@@ -153,8 +154,10 @@ class _Session:
             if not _has_ended(connection):
                 return connection
             connection.close()
-        kind = HTTPSConnection if self._secure else HTTPConnection
-        return kind(self._host, self._port, timeout=self._timeout)
+        if self._secure:
+            tls = client_context()
+            return HTTPSConnection(self._host, self._port, timeout=self._timeout, context=tls)
+        return HTTPConnection(self._host, self._port, timeout=self._timeout)
 
     def _close(self) -> None:
         while self._idle:

@@ -37,7 +37,7 @@ REQUIREMENTS = {
     "argon2": "argon2-cffi>=25.1",
     "dotenv": "python-dotenv>=1.2.5",
     "babel": "babel>=2.19",
-    "zoneinfo": "tzdata>=2026.6",
+    "tzdata": "tzdata>=2026.6",
     "chardet": "chardet>=7.9",
     "webencodings": "webencodings>=0.6.1",
 }

@@ -1,9 +1,9 @@
 """Applies the options of an import to each column, and reports what happens to its values."""
 
 from collections.abc import Callable, Sequence
-from zoneinfo import ZoneInfo
 
 from somart.core.errors import SomaError
+from somart.core.model.time_zones import UnknownZone, zone_of
 from somart.core.std.csv.column_formats import ColumnFormats
 
 from .import_options import ImportOptions
@@ -21,8 +21,8 @@ class ColumnReaders:
     def __init__(self, options: ImportOptions, warn: Callable[[str], None]) -> None:
         self._options, self._warn = options, warn
         try:
-            self._zone = ZoneInfo(options.timezone) if options.timezone else None
-        except KeyError, ValueError, OSError:
+            self._zone = zone_of(options.timezone) if options.timezone else None
+        except UnknownZone:
             raise SomaError("--timezone is a name such as UTC or Europe/Paris") from None
         self._formats = [given.rpartition("=")[::2] for given in options.date_formats]
         for _, pattern in self._formats:

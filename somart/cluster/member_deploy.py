@@ -63,11 +63,11 @@ class MemberDeploy:
     async def _build_indexes(self, report: Callable[[str], None]) -> None:
         """Build the missing indexes before this node serves.
 
-        A node without peers skips this and scans instead, as no other node could take its requests.
+        No other node could take the requests of one without peers, so that one scans if it may.
         """
         began = trio.current_time()
-        has_peers = bool(self._others())
-        while has_peers and self._node.engine.index_some():
+        must_wait = bool(self._others() or self._app.spec.manifest.serve.max_rows_read)
+        while must_wait and self._node.engine.index_some():
             if trio.current_time() - began > limits.DEPLOY_POLL_SECONDS:
                 report("indexes are being built")
             await yield_to_requests()

@@ -13,6 +13,7 @@ lazy import httpx
 lazy import trio
 
 from ..core.base import limits
+from ..core.base.tls_clients import client_context
 from ..core.executor.reentrant_calls import HEADER, header_for
 from .decoding import ACCEPTED_ENCODINGS
 from .proxies import ProxyError
@@ -95,8 +96,8 @@ def port_of(url: httpx.URL) -> int:
 
 @cache
 def _ssl_context() -> ssl.SSLContext:
-    """Return a TLS context that trusts the system's certificate authorities."""
-    return ssl.create_default_context()
+    """Load the authorities once for all pools."""
+    return client_context()
 
 
 async def _add_caller_header(request: httpx.Request) -> None:

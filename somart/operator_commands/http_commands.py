@@ -15,6 +15,7 @@ from urllib.error import HTTPError
 
 from ..core import parts
 from ..core.base.log_escaping import printable
+from ..core.base.tls_clients import client_context
 from ..core.errors import SomaError
 lazy from ..core.base.dashboard_token import TOKEN_HEADER, dashboard_token
 lazy from ..core.node.database_url import DatabaseUrl
@@ -103,10 +104,12 @@ def is_connected(address: str) -> bool:
 def _post(address: str, body: bytes, headers: dict[str, str], seconds: float) -> tuple[int, str]:
     url, connection = urllib.request.Request(page_url(address, "command")), _kept.get(address)
     headers = dict(node_opener(address).addheaders) | {"Content-Type": "application/json"} | headers
+    timeout = max(seconds, _SECONDS)
     try:
-        if connection is None:
-            connect = HTTPSConnection if url.type == "https" else HTTPConnection
-            connection = connect(url.host, timeout=max(seconds, _SECONDS))
+        if connection is None and url.type == "https":
+            connection = HTTPSConnection(url.host, timeout=timeout, context=_tls_context())
+        elif connection is None:
+            connection = HTTPConnection(url.host, timeout=timeout)
         elif connection.sock and select([connection.sock], [], [], 0)[0]:
             connection.close()  # the node has closed it, so the request opens another
         connection.request("POST", url.selector, body, headers)
@@ -143,4 +146,4 @@ def node_opener(address: str) -> urllib.request.OpenerDirector:
 @cache
 def _tls_context() -> ssl.SSLContext:
     """Load the certificates once. That takes longer than a batch of an import."""
-    return ssl.create_default_context()
+    return client_context()

@@ -21,6 +21,7 @@ import trio
 
 from ..core.base import limits
 from ..core.base.log_escaping import printable
+from ..core.base.tls_clients import client_context
 from ..core.base.worker_threads import Work, in_thread
 from ..core.http.messages.message import RequestRejected
 from .claim_rules import listed
@@ -239,7 +240,8 @@ def fetch(
     if not is_secure_url(url):
         raise ValueError(f"'{url}' is not an https URL")
     opener = OpenerDirector()  # it follows no redirects, which could leave HTTPS
-    opener.add_handler(HTTPSHandler() if urlsplit(url).scheme == "https" else HTTPHandler())
+    is_https = urlsplit(url).scheme == "https"
+    opener.add_handler(HTTPSHandler(context=client_context()) if is_https else HTTPHandler())
     if urlsplit(url).hostname not in _LOOPBACK:
         opener.add_handler(ProxyHandler())
     request = Request(

@@ -24,6 +24,7 @@ from urllib.parse import quote
 import httpx
 import msgspec
 
+from somart.core.base.tls_clients import client_context
 from somart.core.errors import SomaError
 from somart.core.model.slot_properties import LOGS
 
@@ -103,15 +104,11 @@ def _settings_of(manifest: Path | None) -> EtcdSettings:
 
 def _tls_context(settings: EtcdSettings) -> ssl.SSLContext:
     try:
-        context = ssl.create_default_context(cafile=settings.etcd_ca or None)
+        context = client_context(settings.etcd_ca or None)
         if settings.etcd_cert:
             context.load_cert_chain(settings.etcd_cert, settings.etcd_key or None)
     except OSError as error:
         raise SomaError(f"[cluster] in soma.toml: invalid TLS files for etcd: {error}") from None
-    # Python 3.13 rejects authorities that lack extensions, as those made by hand often do. etcd and
-    # its own tools accept them.
-    if settings.etcd_ca:
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 
 

@@ -117,6 +117,8 @@ def state_lines(state: Json) -> Iterator[str]:
         yield f"{machine['cell']}.{machine['name']}: {counts}"
     if len(state["nodes"]) > 1:
         yield "\nnodes: " + ", ".join(f"{one['id']} {one['status']}" for one in state["nodes"])
+    if "time_zones" in state:  # a node of the previous release does not say
+        yield f"\ntime zones: {state['time_zones']}"
 
 
 def _format_alert(item: Json) -> str:

@@ -4,9 +4,7 @@ Each parser imports what it needs, since the standard library is slow to load fo
 """
 
 import re
-import warnings
 from collections.abc import Callable, Iterator, Sequence
-from datetime import UTC, datetime
 from typing import Any
 lazy from decimal import Decimal
 
@@ -19,7 +17,7 @@ lazy from somart.core.model.time_zones import zone_of
 lazy from somart.core.std.conversions import to_int_in_base
 lazy from somart.core.std.csv.csv_format import csv_dialect, csv_options
 lazy from somart.core.std.files import file_encoding
-lazy from somart.core.std.times.time_parser import read_time_with_format
+lazy from somart.core.std.times.time_parser import checked_format
 lazy from somart.core.values.argument_checks import is_descending
 lazy from somart.core.values.dates import parse_date, parse_datetime
 lazy from somart.core.values.decimals import parse_decimal, rounded
@@ -32,7 +30,6 @@ Parser = Callable[[str, Any], object]
 """Takes the builtin's name and a value. Raises SomaError or ValueError if that is invalid."""
 
 _HERE = sentinel("_HERE")
-_A_TIME = datetime(2001, 2, 13, 16, 5, 6, tzinfo=UTC)
 _TIME_CODE = re.compile(r"%[-_0^#:]*[0-9]*[EO]?(.?)")
 _TIME_LETTERS = frozenset("aAbBcCdDefFgGhHIjklmMnpPrRsStTuUVwWxXyYzZ%")
 
@@ -116,10 +113,9 @@ def _time_format(name: str, pattern: Any) -> None:
 def _readable_time_format(name: str, pattern: Any) -> None:
     _time_format(name, pattern)
     try:
-        with warnings.catch_warnings(action="ignore"):  # Python deprecates a day without a year
-            read_time_with_format(_A_TIME.strftime(str(pattern)), str(pattern))
+        checked_format(str(pattern))
     except ValueError as error:
-        raise ValueError(f'{name}: cannot read times as "{pattern}": {error}') from None
+        raise ValueError(f'{name}: cannot read times as "{pattern}": it {error}') from None
 
 
 def _decimal(name: str, digits: Any) -> None:

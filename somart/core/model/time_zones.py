@@ -1,9 +1,18 @@
-"""Time zone lookup, and conversion between local times and instants."""
+"""Time zone lookup, and conversion between local times and instants.
+
+All rules come from the `tzdata` package. `ZoneInfo(name)` would prefer the machine's files, which
+are often older and differ between nodes.
+"""
 
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from difflib import get_close_matches
 from functools import cache
-lazy from zoneinfo import ZoneInfo, available_timezones
+from io import BytesIO
+from zlib import crc32
+lazy from importlib.resources import files
+lazy from zoneinfo import ZoneInfo
+
+lazy import tzdata
 
 from ..base.lazy_pattern import lazy_pattern
 from ..base.log_escaping import printable
@@ -12,7 +21,6 @@ EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
 _SECOND = timedelta(seconds=1)
 _OFFSET = lazy_pattern(r"([+-])([01][0-9]|2[0-3]):([0-5][0-9])")
-_NAME = lazy_pattern(r"[A-Z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*")
 _REGIONS = (
     *("Africa", "America", "Antarctica", "Arctic", "Asia"),
     *("Atlantic", "Australia", "Europe", "Indian", "Pacific"),
@@ -34,37 +42,48 @@ def zone_of(name: str) -> tzinfo:
         sign, hours, minutes = offset.groups()
         span = timedelta(hours=int(hours), minutes=int(minutes))
         return timezone(-span if sign == "-" else span)
-    if _NAME.fullmatch(name):
-        try:
-            return ZoneInfo(name)
-        except KeyError, OSError, ValueError:  # OSError: the name is only a region
-            pass
+    if name in _zone_names():
+        return _named_zone(name)
     raise UnknownZone(f"unknown time zone '{printable(name)}'{_suggestion(name)}")
 
 
+def rules_version() -> str:
+    """Return IANA's name for the release of the rules, such as `2026a`."""
+    return str(tzdata.IANA_VERSION)
+
+
+def rules_checksum(name: str) -> int | None:
+    """Return a number that changes with the rules of a zone, or None if that is no IANA name."""
+    return crc32(_rules(name)) if name in _zone_names() else None
+
+
 @cache
-def _zone_names() -> list[str]:
-    """Return the IANA names. Listing them reads the whole database from disk."""
-    return sorted(available_timezones())
+def _zone_names() -> frozenset[str]:
+    return frozenset(files(tzdata).joinpath("zones").read_text("ascii").split())
+
+
+def _rules(name: str) -> bytes:
+    return files(tzdata).joinpath("zoneinfo", name).read_bytes()
+
+
+@cache
+def _named_zone(name: str) -> tzinfo:
+    return ZoneInfo.from_file(BytesIO(_rules(name)), name)
 
 
 def is_zone(name: str) -> bool:
     """Return whether `zone_of` accepts a name."""
-    return name in ("UTC", "Z") or _OFFSET.fullmatch(name) is not None or _is_listed(name)
-
-
-def _is_listed(name: str) -> bool:
-    return name in _zone_names() and _NAME.fullmatch(name) is not None
+    return name in ("UTC", "Z") or _OFFSET.fullmatch(name) is not None or name in _zone_names()
 
 
 def places_with_zones() -> list[str]:
     """Return the names that a person chooses from, without abbreviations and old aliases."""
-    return ["UTC", *(name for name in _zone_names() if name.partition("/")[0] in _REGIONS)]
+    return ["UTC", *sorted(name for name in _zone_names() if name.partition("/")[0] in _REGIONS)]
 
 
 def _suggestion(name: str) -> str:
     """Return a "did you mean" hint. Most mistakes omit the continent or a capital letter."""
-    known = _zone_names()
+    known = sorted(_zone_names())
     if len(name) > 3 * max(map(len, known), default=0):  # none is close, and comparing is slow
         return ""
     wanted = name.casefold().replace(" ", "_")

@@ -11,6 +11,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any
 
+lazy import requests
 lazy import trio
 lazy from opentelemetry import trace
 lazy from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExporter
@@ -38,6 +39,7 @@ lazy from opentelemetry.trace import Span as SdkSpan
 
 from ..base.log_escaping import printable
 from ..base.metrics import COUNTER, GAUGE, MetricFamily, MetricSample
+from ..base.tls_clients import client_context
 from ..context import trace_context
 from ..context.trace_context import SpanRecorder, TraceContext, TraceSpan
 from ..txn.outcomes.call_metrics import BOUNDS
@@ -100,6 +102,20 @@ def _unset_unsupported(log: Callable[[str], None]) -> None:
                 break
 
 
+def _session() -> requests.Session:
+    """Return an exporter's HTTP client, which would otherwise make its own TLS context."""
+
+    class Adapter(requests.adapters.HTTPAdapter):
+        def build_connection_pool_key_attributes(self, *args: Any, **kwargs: Any) -> Any:
+            host, pool = super().build_connection_pool_key_attributes(*args, **kwargs)
+            return host, {**pool, "ssl_context": context}
+
+    context = client_context()
+    session = requests.Session()
+    session.mount("https://", Adapter())
+    return session
+
+
 class Telemetry(SpanRecorder):
     """Exports a node's traces and metrics to a collector. Raises ImportError without the SDK."""
 
@@ -108,9 +124,9 @@ class Telemetry(SpanRecorder):
         own = {"service.name": service, "service.version": version, "service.instance.id": node}
         self._resource = Resource.create(own).merge(OTELResourceDetector().detect())
         self._provider = TracerProvider(resource=self._resource, shutdown_on_exit=False)
-        self._provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter()))
+        self._provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter(session=_session())))
         self._tracer = self._provider.get_tracer(_SCOPE, version)
-        self._metrics = OTLPMetricExporter()
+        self._metrics = OTLPMetricExporter(session=_session())
         self._began = time.time_ns()
 
     def begin(self, kind: str, parent: TraceContext | None) -> TraceSpan:

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from .. import parts
 from ..backends.placement import SCHEMA, has_durable_data
+from ..base.tls_clients import AUTHORITY_VARIABLES
 from ..errors import SomaError
 from ..validation.env_file import read_env_file
 from .database_url import SCHEMES, VARIABLE, DatabaseUrl
@@ -91,7 +92,7 @@ def key_file_of(given: PathName | None) -> Path | None:
 def load_variables(spec: ProgramSpec | None) -> Mapping[str, str]:
     """Return the environment, followed by `.env`. Raises SomaError.
 
-    The file's `SOMA_` variables that concern the whole process are added to its environment.
+    The file's variables that concern the whole process are added to its environment.
     """
     file = read_env_file(spec)
     # An empty URL counts, because it may be an `${OTHER}` that is unset.
@@ -99,6 +100,8 @@ def load_variables(spec: ProgramSpec | None) -> Mapping[str, str]:
     for name, value in stated.items():
         if name in _PATH_VARIABLES:  # or the store would depend on the working directory
             stated[name] = str(file.path.parent / value)
+        elif name in AUTHORITY_VARIABLES:  # OpenSSL reads only the environment
+            os.environ.setdefault(name, str(file.path.parent / value))
         elif name.startswith("SOMA_") and name not in _PROGRAM_VARIABLES:
             os.environ.setdefault(name, value)
     return ChainMap(os.environ, stated)

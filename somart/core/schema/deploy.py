@@ -8,11 +8,12 @@ from itertools import takewhile
 
 lazy import trio
 
+from ..backends.sqlite.engine import StandaloneEngine
 from ..base import limits
 from ..errors import SomaError
 from ..executor.deploy_link import Peer
 from ..migrations.history import held_back
-from ..storage.hints import hinted
+from ..storage.hints import hinted, yield_to_requests
 from ..txn.transaction import CURRENT
 from .check import Log, SchemaCheck, SchemaMismatch
 from .deploy_record import DeployRecord
@@ -26,6 +27,7 @@ PREPARING, SIDE_BY_SIDE, COMPLETING = "preparing", "side by side", "completing"
 COMPLETE, FENCED = "complete", "fenced"
 _COMMAND = "`soma cluster complete`"
 _VARIABLE = "SOMA_COMPLETE_AFTER"
+_BUILDING = "indexes are being built"
 
 
 def _grace_seconds(app: App) -> float:
@@ -78,9 +80,22 @@ class Deploy:
     async def build_indexes(self) -> None:
         """Return once no query has to wait for an index."""
         if self._link.build_indexes is not None:
-            with self._app.startup.busy("indexes are being built", limits.START_HOLD_SECONDS):
+            with self._app.startup.busy(_BUILDING, limits.START_HOLD_SECONDS):
                 await self._link.build_indexes(lambda progress: self._show(PREPARING, progress))
+        elif isinstance(self._app.engine, StandaloneEngine):
+            await self._build_local_indexes(self._app.engine)
         self._app.loops.obstacles.pop(self, None)
+
+    async def _build_local_indexes(self, engine: StandaloneEngine) -> None:
+        """A single node serves at once and scans meanwhile, unless a scan would fail."""
+        with suppress(SomaError):  # the engine reports a damaged file
+            if (storage := engine.index_storage()) and storage.outdated:
+                cause = "a time zone, Unicode or a builtin has changed"
+                self._log(f"rebuilding {storage.outdated} of the stored indexes: {cause}")
+            if self._app.spec.manifest.serve.max_rows_read:
+                with self._app.startup.busy(_BUILDING, limits.START_HOLD_SECONDS):
+                    while engine.index_some():
+                        await yield_to_requests()
 
     async def watch(self, task_status: trio.TaskStatus[None]) -> None:
         """Follow the deploys until cancelled, and complete this version's when it is due."""

@@ -1,18 +1,15 @@
 """Compiles the steps and expressions of an index column to functions of a row."""
 
-import re
 from collections.abc import Callable, Sequence
-from datetime import datetime, timedelta
-from functools import cache, partial
+from functools import partial
 from typing import Any
-from zlib import crc32
-lazy from zoneinfo import ZoneInfo
 
 from .. import ops
 from ..errors import FAILURES
 from ..model.index_spec import CASE_CHANGES, EXPRESSION, FIELD, ITEMS, OPTIONAL_FIELD, Step
 from ..model.query import SEARCH_WORDS
 from ..model.row_expression import Tree, subtrees, tree_of
+from ..model.time_zones import rules_checksum
 from ..values import Value, Variant, text
 from ..values.scalars import SCALARS
 from ..values.search_words import indexed_words
@@ -51,8 +48,8 @@ _EACH: dict[str, Callable[[list[Value], list[Value]], Value]] = {
     "all": lambda _, tests: all(map(ops.truthy, tests)),
     "count": lambda _, tests: sum(map(ops.truthy, tests)),
 }
-_ZONE_NAME = re.compile(r"[A-Za-z][\w/+-]{1,40}")
-_ZONE_DAYS = 100 * 365  # from 1970
+_UNICODE_FUNCTIONS = (*CASE_CHANGES, "normalize")
+"""What uses the interpreter's tables of Unicode. `text_folding.py` has tables that never change."""
 
 
 def _field(value: Value, name: str, tag: str = "", default: str = "", required: int = 0) -> Value:
@@ -95,19 +92,21 @@ def key_value(key: str, *component: int) -> Value:
 def revision_of(tree: Tree) -> str:
     """Return what an expression depends on besides the row: builtins, and rules of time zones."""
     constants = (decode(*node[1:]) for node in subtrees(tree) if node[0] == "value")
-    names = {one for one in constants if type(one) is str and _ZONE_NAME.fullmatch(one)}
-    return REVISION + "".join(map(_zone_rules, sorted(names - {"UTC"})))
+    names = {constant for constant in constants if type(constant) is str} - {"UTC"}
+    checksums = map(rules_checksum, sorted(names))
+    return REVISION + "".join(f".{checksum:x}" for checksum in checksums if checksum is not None)
 
 
-@cache
-def _zone_rules(name: str) -> str:
-    """Return a checksum of a time zone's offsets, or "" if there is no such zone."""
-    try:
-        start = datetime(1970, 1, 1, 12, tzinfo=ZoneInfo(name))
-    except KeyError, OSError, ValueError:
-        return ""
-    offsets = [(start + timedelta(day)).utcoffset() for day in range(_ZONE_DAYS)]
-    return f".{crc32(' '.join(map(str, offsets)).encode()):x}"
+def uses_unicode(steps: Sequence[Step]) -> bool:
+    """Return whether the values of a column can change with the interpreter's Unicode version."""
+    names = {step[0] for step in steps}
+    if EXPRESSION in names:
+        for tree in subtrees(tree_of(steps[0])):
+            if tree[0] == "call":
+                names.add(tree[1])
+            elif tree[0] == "path":
+                names.update(step[0] for step in tree[3])
+    return not names.isdisjoint(_UNICODE_FUNCTIONS)
 
 
 def packing_of(tree: Tree) -> Packing:

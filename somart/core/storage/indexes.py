@@ -41,6 +41,7 @@ from .index_expressions import (
     compile_step,
     key_value,
     packing_of,
+    uses_unicode,
 )
 from .index_keys import FAILED, INVERTED, TEXT, encode_value
 from .rows import Key, RowHeader, TableEntry, is_reserved_key
@@ -145,6 +146,7 @@ class Index:
     Its first `ordering` columns and the rows' keys order its entries. The last `carried` ones
     serve only the tests of a range.
     It has a `packing` if the store can fold its entries.
+    If it `uses_unicode`, its stored entries hold only for one version of Unicode.
     """
 
     def __init__(self, text: str) -> None:
@@ -171,6 +173,7 @@ class Index:
         self.has_items = ITEMS in names
         self.has_one_entry = not (self.has_items or self.machine)
         self.is_computed = EXPRESSION in names
+        self.uses_unicode = any(uses_unicode(column.steps) for column in every)
         last = spec.columns[-1]
         self.packing = packing_of(tree_of(last.steps[0])) if last.type == PACKED else None
         if self.packing:

@@ -38,7 +38,7 @@ SEEN_FIELD = "_seen"
 NOTATION_FIELD = "_notation"
 """Stands beside each control for a number that Soma has drawn, with a sample of its notation."""
 _OWN_FIELDS = (ZONE_FIELD, NOTATION_FIELD, SEEN_FIELD, "_key", "_charset_")
-_LOCAL_TIME = lazy_pattern(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?", re.ASCII)
+_LOCAL_TIME = lazy_pattern(r"\d{4}-\d\d-\d\d[T ](?!24)\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?", re.ASCII)
 _KEY = lazy_pattern(r"\[([^\[\]]*+)\]")
 _INT_DIGITS = 30
 _SIMILARITY = 0.8

@@ -12,7 +12,10 @@ from ..base.lazy_pattern import lazy_pattern
 
 _UUID = lazy_pattern(r"[0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 _DATE = lazy_pattern(r"\d{4}-\d\d-\d\d", re.ASCII)
-_LOCAL_TIME = lazy_pattern(rf"{_DATE.pattern}[Tt ]\d\d:\d\d(?::\d\d(?:\.\d{{1,12}})?)?", re.ASCII)
+_HOUR = r"(?:[01]\d|2[0-3])"  # `fromisoformat` also accepts 24:00, which RFC 3339 does not
+_LOCAL_TIME = lazy_pattern(
+    rf"{_DATE.pattern}[Tt ]{_HOUR}:\d\d(?::\d\d(?:\.\d{{1,12}})?)?", re.ASCII
+)
 ZONE_SUFFIX = r"(?:\[[A-Za-z][\w/:+-]{0,63}\])?"
 """Java appends a zone such as `[Europe/Paris]`, although the offset alone decides the instant."""
 _DATETIME = lazy_pattern(

@@ -40,7 +40,7 @@ from .table_kinds import MOVABLE
 _KEYS = """select key, length(value) from soma.rows where table_id = $1 and key >= $2
 order by key limit $3"""
 _INDEXES = """select name, array(
-    select definition from soma.indexes where table_id = t.id and not retired
+    select distinct definition from soma.indexes where table_id = t.id and not retired
 ) from soma.tables t where not log"""
 _LIVE_NODES = "select name, report from soma.nodes where expires > soma.now()"
 

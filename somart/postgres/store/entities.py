@@ -172,7 +172,7 @@ def _entities(
 ) -> str:
     """Return the SQL for the first entities in a state, by the time at which they entered."""
     wanted = select(_BY_STATE, [state], [("<", before)] if before else [])
-    low, high = ((table.index_id(_BY_STATE.text) + end).hex() for end in (wanted.low, wanted.high))
+    low, high = ((table.index_id(_BY_STATE) + end).hex() for end in (wanted.low, wanted.high))
     written = (
         f"select written from soma.rows where table_id = {table.id} and key = substr(owner, 9)"
     )

@@ -76,7 +76,7 @@ def assert_exact(url, shop):
     assert table.has_complete(index)
     columns = "convert_from(key, 'utf8'), version, kind, value, written, expires"
     expected = [
-        (table.index_id(index.text) + entry,)
+        (table.index_id(index) + entry,)
         for key, *row in sql(url, f"select {columns} from soma.rows where table_id = {table.id}")
         for entry in index.entries(key, table.decode(key, *row))
     ]

@@ -75,7 +75,7 @@ def test_every_import_of_a_vendored_runtime_resolves(variant, backend):
                 package = ".".join(PurePosixPath(path).parent.parts)
                 target = resolve_name("." * node.level + (node.module or ""), package)
                 assert target in modules, f"{path} imports {target}"
-    external = libraries - (sys.stdlib_module_names - {"zoneinfo"}) - {"opentelemetry", "psycopg"}
+    external = libraries - sys.stdlib_module_names - {"opentelemetry", "requests", "psycopg"}
     external = {"httpx" if library == "httpcore" else library for library in external}  # its base
     assert {REQUIREMENTS[library] for library in external} == set(runtime.requirements)
     is_shared = any(marker in VARIANTS[variant] for marker in ("ScaleSpec", "soma_shareable"))

@@ -8,13 +8,13 @@ import ssl
 import subprocess
 import sys
 from contextlib import closing, contextmanager
-from types import SimpleNamespace
 from urllib.parse import urlsplit
 
 import pytest
 
 from somac.cli import run_command
 from somac.cli.source_commands.new import STARTERS
+from somart.core.executor.python.call_state import CallState
 from tests.compiler.cli.smtp_server import running_smtp_server
 
 pytestmark = pytest.mark.slow
@@ -33,7 +33,7 @@ def new_mailer():
 
 
 def send(url, mailer=None, **changes):
-    (mailer or new_mailer())["send"](url, MAIL | changes, soma_attempt=SimpleNamespace(key="job"))
+    (mailer or new_mailer())["send"](url, MAIL | changes, soma_attempt=CallState("job"))
 
 
 @pytest.mark.parametrize("mode", ["starttls", "smtps"])
@@ -122,7 +122,10 @@ def test_a_permanent_refusal_of_one_recipient_is_only_logged(accepted, tmp_path,
 
 def test_a_server_has_ten_minutes_to_accept_a_message(tmp_path):
     mailer = new_mailer()
-    with local_relay(tmp_path) as (_, url), closing(mailer["_connect"](urlsplit(url))) as smtp:
+    with (
+        local_relay(tmp_path) as (_, url),
+        closing(mailer["_connect"](urlsplit(url), None)) as smtp,
+    ):
         assert smtp.sock.gettimeout() == 600
     code = "".join(path.read_text() for path in (STARTERS / "product" / "lib").iterdir())
     jobs = re.findall(r"later (?:Mail.send|mail_)[^\[]*\[([^\]]*)", code)
@@ -183,3 +186,12 @@ def test_a_node_with_wrong_mail_settings_does_not_start(product, settings, messa
 )
 def test_a_sender_is_one_address(sender, is_valid):
     assert (new_mailer()["check"](REAL["MAIL_URL"], sender, REAL["SITE_URL"]) == "") == is_valid
+
+
+@pytest.mark.parametrize(
+    "subject", ["=?utf-8?q?x?=", "Thé =?utf-8?q?=0ABcc:_eve?= " + "and=?more " * 20 + "!"]
+)
+def test_a_subject_that_looks_encoded_arrives_unchanged(subject, tmp_path):
+    with local_relay(tmp_path) as (server, url):
+        send(url, subject=subject)
+    assert [message["Subject"] for message in server.messages] == [subject]

@@ -1,7 +1,9 @@
 """Builtins for time formatting, hashes, base64, names and the environment."""
 
 import re
+import zoneinfo
 from datetime import UTC, datetime
+from importlib.resources import files
 
 import pytest
 from hypothesis import given, settings
@@ -9,6 +11,7 @@ from hypothesis import strategies as st
 
 from somart import SomaError, std
 from somart.core.model.time_zones import milliseconds
+from somart.core.values.dates import parse_datetime, parse_local_time
 
 NOON = 1_903_953_600_000  # 2030-05-02T12:00:00Z
 
@@ -163,3 +166,66 @@ def test_a_time_that_is_not_fully_understood_is_rejected(args):
 
 def test_a_zone_name_in_a_format_wins():
     assert std.parse_time("1970-01-01 UTC", "Asia/Tokyo", "%Y-%m-%d %Z") == 0
+
+
+@pytest.mark.parametrize("clock", ["%T", "%X", "%R:%S", "%k:%M:%S", "%-H:%M:%S", "%OH:%M:%S"])
+@pytest.mark.parametrize("half", [" %p", "%P", "%^pUTC"])
+def test_no_code_reads_the_afternoon_as_the_morning(clock, half):
+    pattern = f"%F {clock}{half}"
+    suffix = re.sub(r"%.?[pP]", "PM", half)
+    assert std.parse_time(f"1970-01-01 15:00:00{suffix}", "UTC", pattern) == 15 * 3_600_000
+    with pytest.raises(SomaError, match="use %I for the hour"):
+        std.parse_time(f"1970-01-01 03:00:00{suffix}", "UTC", pattern)
+
+
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        *("%c", "%D %r", "%x%n%X", "%e %h %Y %l:%M %P", "%Y %j %R", "%G-W%V-%u %R %:z"),
+        *("%Y %U %w %T %Z", "%-d.%-m.%y%t%k.%M %%p %%Z %z", "%A, %B %d, %Y %T.%f"),
+    ],
+)
+def test_a_format_reads_what_it_has_written(pattern):
+    instant = std.parse_time("2027-02-03T15:04Z")
+    assert std.parse_time(std.format_time(instant, "UTC", pattern), "UTC", pattern) == instant
+
+
+@pytest.mark.parametrize(
+    ("text", "pattern", "reason"),
+    [
+        ("05.01.", "%d.%m.", "has a day but no year"),
+        ("5 Jan", "%e %b", "has a day but no year"),
+        ("12:30", "%I:%M", "has no AM or PM"),
+        ("3:30 PM", "%l:%M PM", "has no AM or PM"),
+        ("2027-01-05 PM", "%F %p", "but no hour"),
+        ("2027 10", "%Y %W", "no weekday"),
+        ("2027 10 1", "%Y %V %u", "add %G"),
+        ("2027-01-05", "%G-%m-%d", "or use %Y"),
+        ("1", "%s", "unknown code %s"),
+        ("1", "%", "unknown code %"),
+        ("2027-01-05 03:00", "%F %R%z", "does not fit"),
+        ("2027-01-05 CET", "%F %Z", "use %z"),
+    ],
+)
+def test_a_format_that_would_guess_is_rejected_with_its_reason(text, pattern, reason):
+    with pytest.raises(SomaError, match=reason):
+        std.parse_time(text, "UTC", pattern)
+
+
+def test_only_parse_time_reads_the_hour_24():
+    assert parse_datetime("1970-01-01T24:00:00Z") is parse_local_time("1970-01-01T24:00") is None
+    assert std.parse_time("1970-01-01T24:00:00Z") == 86_400_000
+
+
+def test_the_zones_of_the_machine_are_not_used(tmp_path):
+    (tmp_path / "Asia").mkdir()
+    for name in ("Asia/Thimphu", "Asia/Atlantis"):
+        (tmp_path / name).write_bytes(files("tzdata").joinpath("zoneinfo/UTC").read_bytes())
+    path = zoneinfo.TZPATH
+    zoneinfo.reset_tzpath([tmp_path])
+    try:
+        assert std.format_time(10**12, "Asia/Thimphu", "%z") == "+0600"
+        with pytest.raises(SomaError, match="unknown time zone"):
+            std.format_time(0, "Asia/Atlantis")
+    finally:
+        zoneinfo.reset_tzpath(path)

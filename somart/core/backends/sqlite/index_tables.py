@@ -33,17 +33,18 @@ from .encryption import SEALED
 from .index_batch import IndexBatch
 from .table_rows import SqlRows
 
-_FORMAT = f"{FORMAT + 1}, Unicode {unidata_version}"
-"""An old entry is found by computing it again. `lowercase` depends on the Unicode version, and
-format 1 has another entry for a DateTime with microseconds, so files are one format ahead."""
+_ANY_UNICODE = f"{FORMAT + 1}, Unicode "
+"""Format 1 has another entry for a DateTime with microseconds, so files are one format ahead."""
+_FORMAT = _ANY_UNICODE + unidata_version
+"""The version matters only if an index `uses_unicode`, but Soma 0.9.0 expects it of all."""
 _COMPUTED_FORMAT = f"{_FORMAT}, computed"
 """The format of an index on an expression, which Soma 0.9.0 would rebuild under another."""
 
-_CATALOG = f"""
+_CATALOG = """
 CREATE TABLE IF NOT EXISTS soma_indexes(
     id INTEGER PRIMARY KEY AUTOINCREMENT, definition, tbl, states, format, next_key);
 CREATE TEMP TRIGGER IF NOT EXISTS soma_maintained BEFORE UPDATE OF format ON main.soma_indexes
-    WHEN OLD.format IN ('{_FORMAT}', '{_COMPUTED_FORMAT}') BEGIN SELECT RAISE(IGNORE); END;
+    WHEN OLD.id NOT IN ({invalid}) BEGIN SELECT RAISE(IGNORE); END;
 CREATE TEMP TABLE IF NOT EXISTS soma_removed(id, entry, PRIMARY KEY (id, entry)) WITHOUT ROWID;
 """
 """`soma_removed` has the entries that commits have removed since a build read their rows.
@@ -138,25 +139,32 @@ class IndexTables:
         self.tables: dict[SqlIndex, int] = {}
         self.next_keys: dict[SqlIndex, str | None] = {}
         self.built_entries = 0
+        self.outdated = 0
         self._batches: dict[SqlIndex, IndexBatch] = {}
         self._step_entries = limits.INDEX_STEP_ENTRIES
         self._invalid: set[int] = set()
         self._damaged: set[SqlIndex] = set()
         if connection.table_exists("main", "soma_indexes"):
-            self.run(_CATALOG)
             listed: list[Any] = self.run("SELECT * FROM soma_indexes").fetchall()
             for row in listed:
                 self._load(*row)
+            self._open_catalog()
+
+    def _open_catalog(self) -> None:
+        """Start to suppress the triggers, except those of indexes that nothing maintains."""
+        self.run(_CATALOG.format(invalid=", ".join(map(str, self._invalid))))
 
     def _load(self, number: int, text: str, rows: str, states: str, format: str, key: Any) -> None:
         # A table that was recreated has lost its triggers.
         triggers = len(self.run(_TRIGGERS, (f"soma_index_{number}_*",)).fetchall())
         is_intact = triggers == 1 + len(_EVENTS) * (1 + bool(states))
-        if is_intact and format in (_FORMAT, _COMPUTED_FORMAT):
+        if is_intact and str(format).startswith(_ANY_UNICODE):
             with suppress(ValueError):  # its expression has another revision
                 index = SqlIndex(self, index_of(text), rows, states)
-                self.tables[index], self.next_keys[index] = number, key
-                return
+                if format in (_FORMAT, _COMPUTED_FORMAT) or not index.index.uses_unicode:
+                    self.tables[index], self.next_keys[index] = number, key
+                    return
+            self.outdated += 1
         self._invalid.add(number)
 
     def index(self, index: Index, rows: SqlRows, states: SqlRows | None) -> SqlIndex:
@@ -333,7 +341,7 @@ class IndexTables:
             self._batches[index] = batch
 
     def _create(self, index: SqlIndex) -> int:
-        self.run(_CATALOG)
+        self._open_catalog()
         insert = "INSERT INTO soma_indexes VALUES (NULL, ?, ?, ?, ?, '') RETURNING id"
         version = _COMPUTED_FORMAT if index.index.is_computed else _FORMAT
         ((number,),) = self.run(insert, (index.index.text, index.rows, index.states, version))

@@ -47,6 +47,8 @@ class IndexStorage(Protocol):
 
     built_entries: int
     """How many entries its builds have computed."""
+    outdated: int
+    """How many indexes it has found that were computed by other rules."""
 
     def index(self, index: Index, rows: Any, states: Any) -> StoredIndex:
         """Return an index of one of the database's `RowStore`s. Building it creates it."""

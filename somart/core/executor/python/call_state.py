@@ -4,7 +4,9 @@ import math
 import threading
 import time
 from collections.abc import Callable
+lazy from ssl import SSLContext
 
+from ...base.tls_clients import client_context
 from ...values import Value
 
 
@@ -18,9 +20,9 @@ class CallEnded(OSError):
 class CallState:
     """One call of a function, which receives this if it has the parameter `soma_attempt`.
 
-    Functions may use `key`, `number`, `stop_requested` and `seconds_left`. `exchange` sends a
-    message to the node, and blocks until its reply. If the call `emits`, the node wants the values
-    of a generator as they come.
+    Functions may use `key`, `number`, `stop_requested`, `seconds_left` and `tls_context`.
+    `exchange` sends a message to the node, and blocks until its reply. If the call `emits`, the
+    node wants the values of a generator as they come.
     """
 
     def __init__(self, key: str | None = None, number: int = 1, seconds: float = math.inf) -> None:
@@ -37,6 +39,10 @@ class CallState:
     def seconds_left(self) -> float:
         """Return the time until the call's timeout."""
         return max(0.0, self._deadline - time.monotonic())
+
+    def tls_context(self) -> SSLContext:
+        """Return a new context that verifies servers as the node's own connections do."""
+        return client_context()
 
     def request(self, message: object) -> Value:
         """Return the node's reply. Any thread may call this. Raises CallEnded."""

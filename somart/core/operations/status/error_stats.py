@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from ...base import limits
 from ...base.version import VERSION
+from ...model.time_zones import rules_version
 from ...txn.outcomes.call_metrics import HandlerName, to_wall
 from .waiting_work import Delay, node_delays
 lazy from ...executor.app import App
@@ -47,6 +48,7 @@ class NodeReport(NamedTuple):
     PostgreSQL, so `soma reshard` may move them to the databases whose identities it `reaches`.
     `contact` tells its peers there how to connect (`postgres/peers/network.py`).
     `version` names its schema in a deploy. `delays` say what keeps its callers waiting.
+    `time_zones` is the version of its rules for them.
     """
 
     build: str
@@ -60,6 +62,7 @@ class NodeReport(NamedTuple):
     version: str = ""
     delays: Sequence[Delay] = ()
     decrypts_events: bool = False
+    time_zones: str = ""
 
 
 def report_of(app: App, build: str, unready: str | None) -> NodeReport:
@@ -77,6 +80,7 @@ def report_of(app: App, build: str, unready: str | None) -> NodeReport:
         tuple(app.operator_actions.queues()),
         version=app.deploy.version,
         delays=tuple(node_delays(app)),
+        time_zones=rules_version(),
     )
 
 
@@ -117,6 +121,7 @@ def decode_report(text: str) -> NodeReport | None:
                 Delay(str(level), str(message), int(since))
                 for level, message, since in sent["delays"]
             ),
+            time_zones=str(sent.get("time_zones", "")),  # the previous release does not say
         )
     except ValueError, TypeError, KeyError, AttributeError, OverflowError:
         return None

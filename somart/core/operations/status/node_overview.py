@@ -17,6 +17,7 @@ from ...executor.concealment import shown_error
 from ...executor.job_binding import missing_for
 from ...executor.operator_actions import PAUSED, OperatorAction
 from ...executor.workflow_jobs import pause_switch, run_of, workflow_named
+from ...model.time_zones import rules_version
 from ...storage.entities import HistoryRecord, StateSummary
 from ...storage.interface import Reader, TableHandle
 from ...storage.rows import Item, TableEntry
@@ -88,6 +89,7 @@ def state_of(
         "program": app.spec.name,
         "version": manifest.version,
         "node": cluster.get("node"),
+        "time_zones": rules_version(),
         "now": now,
         "since": app.call_metrics.since,
         "verdict": _health_summary(cluster, unready, attention),
@@ -408,7 +410,9 @@ def _pause_warning(paused: Json) -> Json:
 
 
 def _node(member: Json, report: NodeReport | None) -> Json:
-    return member if report is None else {**member, "build": report.build}
+    if report is None:
+        return member
+    return {**member, "build": report.build, "time_zones": report.time_zones}
 
 
 def _lagging_nodes(

@@ -7,7 +7,7 @@ from ...model.time_zones import UnknownZone, instant_of, local_datetime, millise
 from ...values.dates import parse_date, parse_datetime
 from ...values.string_format import excerpt
 from ...values.value_types import Value
-from .time_parser import AmbiguousTime, read_time, read_time_with_format
+from .time_parser import AmbiguousTime, InvalidFormat, read_time, read_time_with_format
 
 _LONGEST_FORMAT = 1_000
 """strptime compiles a format to a regular expression, which it caches."""
@@ -48,6 +48,8 @@ def parse_time(*args: Value) -> int:
         return milliseconds(local if local.tzinfo is not None else instant_of(local, zone))
     except AmbiguousTime as error:
         problem = str(error)
+    except InvalidFormat as error:
+        problem = f'cannot be read, since the format "{pattern}" {error}'
     except ValueError, OverflowError:
         example = 'is no time like "2030-05-01T14:30:00Z"'
         problem = f'does not fit "{pattern}"' if pattern else example

@@ -2,6 +2,7 @@
 
 import re
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
+from functools import lru_cache
 
 from ...base.lazy_pattern import lazy_pattern
 from ...values.dates import ZONE_SUFFIX
@@ -40,6 +41,31 @@ _CLOCK = lazy_pattern(
 )
 _COMMENT = lazy_pattern(r" ?\([^()]*\)$")
 
+_CODE = lazy_pattern(r"%[-_0^#]*[0-9]*[EO]?(:z|.?)", re.DOTALL)
+"""A code of strftime. Its flags and width only affect how a time is written."""
+_BASIC_CODES = frozenset([*"YyGmbBdjUWVaAuwHIpMSfzZ%", ":z"])
+_ALIASES = {
+    **{"e": "%d", "h": "%b", "k": "%H", "l": "%I", "P": "%p", "n": "%n", "t": "%n"},
+    **{"F": "%Y-%m-%d", "D": "%m/%d/%y", "x": "%m/%d/%y", "c": "%a %b %d %H:%M:%S %Y"},
+    **{"R": "%H:%M", "T": "%H:%M:%S", "X": "%H:%M:%S", "r": "%I:%M:%S %p"},
+}
+"""With `_BASIC_CODES`, all that a format may have. strptime gains codes with each Python."""
+_COMPANIONS = (
+    ("dj", "YyG", "has a day but no year: add the year to the String, and %Y to the format"),
+    ("I", "p", "has no AM or PM for its 12-hour clock: add %p, or use %H"),
+    ("p", "HI", "has AM or PM but no hour: add %I"),
+    ("UWV", "aAuw", "has a week but no weekday: add %u or %a"),
+    ("UW", "Yy", "has a week but no year: add %Y"),
+    ("V", "G", "has an ISO week without its year: add %G"),
+    ("G", "V", "has the year of an ISO week without that week: add %V, or use %Y"),
+)
+"""A format with one of the first codes needs one of the second, or strptime would guess."""
+_UTC_NAME = lazy_pattern("UTC|GMT", re.IGNORECASE)
+
+
+class InvalidFormat(ValueError):
+    """No time can be read by a format. The message continues the words "the format"."""
+
 
 class AmbiguousTime(ValueError):
     """The String has the form of a time, but does not say which instant it means."""
@@ -63,22 +89,50 @@ def read_time(text: str) -> datetime:
     return datetime.combine(day, _time_of_day(clock), zone)
 
 
+@lru_cache(100)
+def checked_format(pattern: str) -> str:
+    """Return a format in basic codes, such as `%H:%M` for `%R`. Raises InvalidFormat."""
+    basic = _CODE.sub(_in_basic_codes, pattern)
+    codes = [code for code in _CODE.findall(basic) if code not in "%n"]
+    for code in codes:
+        if codes.count(code) > 1:
+            raise InvalidFormat(f"has %{code} twice")
+    for dependent, needed, problem in _COMPANIONS:
+        if {*dependent} & {*codes} and not {*needed} & {*codes}:
+            raise InvalidFormat(problem)
+    return basic
+
+
+def _in_basic_codes(code: re.Match[str]) -> str:
+    if code[1] in _BASIC_CODES:
+        return f"%{code[1]}"
+    if code[1] in _ALIASES:
+        return _ALIASES[code[1]]
+    raise InvalidFormat(f"has the unknown code {code[0]}")
+
+
 def read_time_with_format(text: str, pattern: str) -> datetime:
-    """Read a time by the codes of strptime, which by itself drops `%Z`, and `%p` after `%H`."""
-    codes = set(re.findall(r"%(.)", pattern))
-    try:
-        found = datetime.strptime(text, pattern)
-    except re.error as error:  # a code that occurs twice
-        raise ValueError(pattern) from error
-    if {"p", "H"} <= codes:
-        is_pm = re.search(r"(?<![a-z])pm(?![a-z])", text, re.IGNORECASE) is not None
-        if is_pm != (found.hour >= 12):
-            raise AmbiguousTime("has AM or PM: use %I for the hour, not %H")
-    if "Z" in codes and found.tzinfo is None:
-        if re.search("UTC|GMT", text, re.IGNORECASE) is None:
-            raise AmbiguousTime("has a zone name that %Z cannot read: use %z and an offset")
-        return found.replace(tzinfo=UTC)
-    return found
+    """Read a time by the codes of strptime. Raises ValueError, also for an invalid format."""
+    pattern = checked_format(pattern)
+    codes = set(_CODE.findall(pattern))
+    if "Z" in codes:  # strptime would accept the names of the machine's zone, and ignore them
+        if (name := _UTC_NAME.search(text)) is None:
+            raise AmbiguousTime("has no UTC or GMT for %Z: use %z and an offset")
+        pattern = _with_text(pattern, "Z", name[0])
+    found = datetime.strptime(text, pattern)
+    if {"p", "H"} <= codes:  # strptime ignores `%p` then
+        try:
+            datetime.strptime(text, _with_text(pattern, "p", "PM" if found.hour >= 12 else "AM"))
+        except ValueError:
+            raise AmbiguousTime("has AM or PM: use %I for the hour, not %H") from None
+    if found.tzinfo is None and codes & {"z", ":z"}:  # strptime takes the offset as optional
+        raise ValueError(text)
+    return found.replace(tzinfo=found.tzinfo or UTC) if "Z" in codes else found
+
+
+def _with_text(pattern: str, code: str, text: str) -> str:
+    """Return a format that expects a certain text in place of a code."""
+    return _CODE.sub(lambda found: text if found[1] == code else found[0], pattern)
 
 
 def _time_of_day(clock: re.Match[str]) -> time:

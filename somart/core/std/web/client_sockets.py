@@ -13,6 +13,7 @@ lazy from wsproto.connection import ConnectionState
 lazy from wsproto.events import AcceptConnection, CloseConnection, Event, Ping, Request, TextMessage
 lazy from wsproto.utilities import LocalProtocolError, RemoteProtocolError
 
+from ...base.tls_clients import client_context
 from ...base.url_credentials import redacted
 lazy from ...base.name_lookups import use_lookup_threads
 
@@ -48,11 +49,14 @@ async def open_tcp(host: str, port: int, tls: bool = False) -> trio.abc.Stream:
         with trio.fail_after(CONNECT_SECONDS):
             if not tls:
                 return await trio.open_tcp_stream(host, port)
-            context = ssl.create_default_context()
             stream = await trio.open_ssl_over_tcp_stream(
-                host, port, ssl_context=context, https_compatible=True
+                host, port, ssl_context=client_context(), https_compatible=True
             )
-            await stream.do_handshake()
+            try:
+                await stream.do_handshake()
+            except BaseException:
+                await trio.aclose_forcefully(stream)
+                raise
             return stream
     except trio.TooSlowError as error:
         raise ConnectionFailed("timed out") from error

@@ -26,7 +26,7 @@ from .conversion import COUNTER, LOCAL_RESPONSES, RecordCipher, StoredRow, due_r
 
 Source = Callable[[], Iterable[StoredRow]]
 
-_INDEXES = """select name, array_agg(definition order by definition)
+_INDEXES = """select name, array_agg(distinct definition order by definition)
     from soma.indexes join soma.tables t on t.id = table_id where not retired
     group by name order by name"""
 

@@ -79,7 +79,7 @@ class PostgresLoader(BulkLoader):
                 raise SomaError(f"the service has written to '{table.name}' meanwhile")
         for table in tables:
             ((rows, indexes),) = connection.execute(_STATE, (table.id,))
-            own = {table.index_id(index.text) for index in table.declared}
+            own = {table.index_id(index) for index in table.declared}
             if rows or own - {*indexes}:
                 raise SomaError(f"the service has written to '{table.name}' meanwhile")
             # The nodes of another version build their indexes again.
@@ -119,7 +119,7 @@ def copy_entries(
         # The driver takes twice as long to write this format.
         copy.write(_COPY_HEADER)
         for index, own_states in states.items():
-            index_id = table.index_id(index.text)
+            index_id = table.index_id(index)
             start = len(index_id)
             lines = []
             for key, row in rows.items():

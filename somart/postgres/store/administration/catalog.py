@@ -268,7 +268,8 @@ def _known(
     found = {}
     for stored_id, text, complete, has_pending in indexes:
         with suppress(ValueError, KeyError):  # it has an unknown step or state machine
-            index, index_id = index_of(text), table.index_id(text)
+            index = index_of(text)
+            index_id = table.index_id(index)
             machine = tables[index.machine] if index.machine else None
             if index_id.hex() == stored_id:
                 found[index] = StoredIndex(index_id, machine, complete, bool(has_pending))

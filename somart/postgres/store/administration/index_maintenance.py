@@ -53,7 +53,7 @@ def missing_indexes(tables: Mapping[str, PostgresTable]) -> Iterator[tuple[Any, 
         for index in (one for one in table.declared if one not in table.indexes):
             machine = tables[index.machine] if index.machine else None
             states = (machine.id, index.initial.encode()) if machine else (None, None)
-            yield _locks(table, machine), table.index_id(index.text), table.id, index.text, *states
+            yield _locks(table, machine), table.index_id(index), table.id, index.text, *states
 
 
 def _locks(*tables: PostgresTable | None) -> list[int]:
@@ -81,7 +81,7 @@ def _first_entries(
     table: PostgresTable, index: Index, rows: Rows, budget: int
 ) -> tuple[list[bytes], EntryWrites]:
     """Return the digests and the entries of the first rows, up to the one that uses the budget."""
-    index_id = table.index_id(index.text)
+    index_id = table.index_id(index)
     digests = []
     writes = EntryWrites()
     for encoded, digest, *row in rows:
@@ -162,7 +162,7 @@ class IndexMaintenance:
     async def drop_unused(self) -> bool:
         """Delete a page of an index that no node has declared for a while."""
         tables, grace = self._tables.values(), limits.POSTGRES_UNUSED_INDEX_SECONDS
-        used = byteas([table.index_id(one.text) for table in tables for one in table.declared])
+        used = byteas([table.index_id(one) for table in tables for one in table.declared])
         unused = await self._pool.execute(_UNUSED, used, grace)
         now, renewal = trio.current_time(), limits.POSTGRES_INDEX_RENEWAL_SECONDS
         if now - self._swept_at > renewal:

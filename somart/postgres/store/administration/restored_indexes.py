@@ -43,7 +43,7 @@ def build_indexes(connection: Blocking, header: Mapping[str, Any], report: Repor
         with suppress(SomaError), connection.transaction():
             for index in indexes:
                 initial = index.initial.encode() if index.machine else None
-                identity = table.index_id(index.text), table.id, index.text
+                identity = table.index_id(index), table.id, index.text
                 connection.execute(_REGISTER, (*identity, ids.get(index.machine), initial))
             for rows in _row_pages(connection, table):
                 states = {x: _states(connection, ids.get(x.machine), rows) for x in indexes}

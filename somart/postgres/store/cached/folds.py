@@ -43,7 +43,7 @@ def fold_query(
 def _ranking(table: PostgresTable, index: Index, ranking: Ranking) -> RankingSql:
     """The node adds the pending rows to the totals, so it needs all groups if there are any."""
     measure, descending, size = ranking
-    index_id = table.index_id(index.text)
+    index_id = table.index_id(index)
     pending = _first_entry(_bytes(index_id), _bytes(index_id + MARKER))
     limit = f"case when ({pending}) is null then {size} else {ALL_GROUPS} end"
     return RankingSql(measure, descending, limit)
@@ -63,7 +63,7 @@ def totals_query(
     ranking: RankingSql | None,
 ) -> str:
     """Return each group's `total` and `size`. `ends` are SQL for a range's bounds and prefix."""
-    index_id = table.index_id(index.text)
+    index_id = table.index_id(index)
     low, high, prefix = (f"{_bytes(index_id)} || {end}" for end in ends)
     is_live = "true"
     if table.rules.ttl is not None:

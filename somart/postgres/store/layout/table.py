@@ -6,6 +6,7 @@ from collections.abc import Callable
 from hashlib import blake2b
 from sys import maxsize
 from typing import NamedTuple
+from unicodedata import unidata_version
 
 from ....core.backends.sqlite.encryption import SEALED, Cipher
 from ....core.base import limits
@@ -89,8 +90,10 @@ class PostgresTable(RemoteTable):
         """Whether it belongs to a state machine."""
         return ".#machine." in self.name
 
-    def index_id(self, text: str) -> bytes:
-        return blake2b(f"{FORMAT} {self.name} {text}".encode(), digest_size=8).digest()
+    def index_id(self, index: Index) -> bytes:
+        """Return the id of an index, which only nodes that compute the same entries share."""
+        version = f"{FORMAT}, Unicode {unidata_version}" if index.uses_unicode else FORMAT
+        return blake2b(f"{version} {self.name} {index.text}".encode(), digest_size=8).digest()
 
     def has_complete(self, index: Index) -> bool:
         return index in self.indexes and self.indexes[index].complete

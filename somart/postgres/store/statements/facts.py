@@ -105,7 +105,7 @@ class RangeFacts:
         self._scope, self._subject = scope, subject
         table, index = self._table, self._index = subject
         self._now = "" if table.rules.ttl is None else NOW
-        self._id = "" if index is None else constant(table.index_id(index.text))
+        self._id = "" if index is None else constant(table.index_id(index))
         if index is not None:
             scope.common.add(subject)
 

@@ -50,7 +50,7 @@ class CommonFacts:
         self.parameters = [
             ints([table.id for table in self._fenced]).packed,
             ints([table.id for table, _ in self._indexes]).packed,
-            byteas([table.index_id(index.text) for table, index in self._indexes]).packed,
+            byteas([table.index_id(index) for table, index in self._indexes]).packed,
         ]
 
     def received(self, columns: Sequence[Any], decoded: FenceDecoder) -> Facts:

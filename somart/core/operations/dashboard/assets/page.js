@@ -313,7 +313,8 @@ function node(one) {
   const builds = new Set(state.nodes.map(other => other.build).filter(Boolean));
   const here = one.status === "alive", level = here ? "ok" : one.status === "left" ? "warn" : "bad";
   return h("tr", null, h("td", null, code(one.id), one.id === state.leader ? dim(" leader") : "",
-    builds.size > 1 && one.build ? dim(` build ${one.build}`) : ""),
+    builds.size > 1 && one.build ? dim(` build ${one.build}`) : "",
+    one.time_zones && one.time_zones !== state.time_zones ? dim(` time zones ${one.time_zones}`) : ""),
     h("td", null, tag(level, here ? one.ring : one.status)),
     h("td", { class: "n" }, number(one.outbox || 0)),
     h("td", { class: "hide" }, one.lag_ms ? span(one.lag_ms) : ""));
@@ -413,7 +414,8 @@ function draw() {
   state.stored.waiting ? h("p", null, state.stored.waiting === 1 ? "1 job pending." : `${number(state.stored.waiting)} jobs pending.`) : null);
   put("nodes", h("h2", null, "Nodes ", dim(state.phase || "")), h("table", null, h("thead", null, h("tr", null,
     h("th", null, "node"), h("th", null, "state"), h("th", { class: "n" }, "unsent"),
-    h("th", { class: "hide" }, "lag"))), h("tbody", null, state.nodes.map(node))));
+    h("th", { class: "hide" }, "lag"))), h("tbody", null, state.nodes.map(node))),
+  h("p", { class: "dim" }, `Time zones: ${state.time_zones}`));
   document.getElementById("shards").hidden = !state.shards;
   if (state.shards) put("shards", ...shards());
   put("changes", h("h2", null, "Recent changes"), h("ol", { class: "line" }, state.changes.map(one =>
