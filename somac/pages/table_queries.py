@@ -4,8 +4,8 @@
 
 becomes, in outline:
 
-    let _matches = parts.values |> filter(p => _status == () || p.status == _status)
-        |> filter(p => _due_from == () || p.due >= _due_from) |> … |> text_search(_q, "name")
+    let _matches = parts.values |> filter(p => _by_status == () || p.status == _by_status)
+        |> filter(p => _by_due_from == () || p.due >= _by_due_from) |> … |> text_search(_q, "name")
     _matches |> sort_by(…, _dir)
 """
 
@@ -26,6 +26,7 @@ FILTERS, QUERY = "_filters", "_query"
 """The variables with the form of all filters of a page, and with its value."""
 ORDERS = ("asc", "desc")
 NUMBERS = ("Int", "Decimal", "Float")
+_STATE = ("q", "page", "sort", "dir")
 _LAST_PAGE = 100_000
 _LONGEST_SEARCH = 100
 _MINUTE = n.Duration(60_000, "1min")
@@ -83,6 +84,10 @@ class TableQuery:
     def local(self, name: str) -> str:
         """Return the variable with a value of this table."""
         return f"_{self.rows.prefix}{name}"
+
+    def _wanted(self, name: str) -> str:
+        """Return the variable with the value of a filter, whose field may have any name."""
+        return self.local(f"by_{name}")
 
     # --- the address ---
 
@@ -153,13 +158,18 @@ class TableQuery:
 
     def bindings(self) -> s.Lines:
         """Return the code that gives each of the `fields` a variable."""
-        lines: s.Lines = [s.let(f"_{x.name}", s.field(QUERY, x.name)) for x in self.fields()]
+        lines: s.Lines = []
+        for field in self.fields():
+            name = field.name.removeprefix(self.rows.prefix)
+            is_state = name in _STATE and name not in self._filtered
+            variable = self.local(name) if is_state else self._wanted(name)
+            lines.append(s.let(variable, s.field(QUERY, field.name)))
         for name in filter(self._is_time, self._ranges):
             # A time is entered and shown in minutes, so the range includes all of its last one.
-            last = self.local(f"{name}_to")
+            last = self._wanted(f"{name}_to")
             end = choice(s.is_absent(last), n.Unit(), s.binary(last, "+", _MINUTE))
             end_or_last = s.binary(s.field(n.Try(end), "value"), "??", last)  # in the year 9999
-            lines.append(s.let(self.local(f"{name}_end"), end_or_last))
+            lines.append(s.let(self._wanted(f"{name}_end"), end_or_last))
         return lines
 
     def _is_time(self, field: str) -> bool:
@@ -170,14 +180,14 @@ class TableQuery:
         rows = self.rows
         tests: list[tuple[str, n.Expr]] = []
         for name in self._filtered:
-            wanted, stored = self.local(name), self.cells.stored(name)
+            wanted, stored = self._wanted(name), self.cells.stored(name)
             is_list = self._is_list(name)
             fits = s.call("contains", stored, wanted) if is_list else s.equal(stored, wanted)
             tests.append((wanted, fits))
         for name in self._ranges:
             upper = ("<", "end") if self._is_time(name) else ("<=", "to")
             for op, end in ((">=", "from"), upper):
-                bound, stored = self.local(f"{name}_{end}"), self.cells.stored(name)
+                bound, stored = self._wanted(f"{name}_{end}"), self.cells.stored(name)
                 is_within: n.Expr = s.binary(stored, op, bound)
                 if rows.field_type(name).optional:
                     is_within = s.both(s.is_present(stored), is_within)

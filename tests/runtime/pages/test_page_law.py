@@ -15,7 +15,7 @@ from somac.cli import run_command
 from somac.formatter import format_text
 from somac.frontend.parser import parse
 from somac.frontend.source import Source
-from somac.pages import buttons, lookups, rows, targets, tenant_scope
+from somac.pages import buttons, lookups, rows, targets, tenant_scope, ways
 from somac.pages.syntax import annotations_of
 from somac.typecheck.rules import calls
 from somart.core.http.auth import passwords
@@ -131,7 +131,7 @@ def label_of_any_row(source, key, otherwise, row_with=rows.RowSource.row_with):
 
 
 PLANTED_BUGS = {
-    "guards are not copied": (buttons, "_GUARDS", ("user",), "the route refuses"),
+    "guards are not copied": (ways, "_GUARDS", ("user",), "the route refuses"),
     "no tenant scope": (tenant_scope, "_scoped_handlers", lambda *_: {}, "hidden texts"),
     "no opening checks": (targets.Target, "opening", lambda *_, **__: None, "filled"),
     "arguments are not validated": (calls, "_has_constrained_fields", lambda *_: False, "refuses"),

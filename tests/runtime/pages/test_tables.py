@@ -300,6 +300,15 @@ def test_a_notice_reaches_a_page_on_plain_http_and_is_otherwise_secure(served, f
         assert posted.headers["set-cookie"].endswith("; Secure") == (scheme == "https")
 
 
+def test_a_form_in_place_keeps_its_button_after_a_rejection():
+    source = """cell Jars [public] {
+        on add(size: Int) [POST "/api/jars", status(201)] { size }
+        page shelf() [GET "/"] { form "Create" add() }
+    }"""
+    rejected = Visitor(Served(source)).get("/").press("Create", size="large")
+    assert (rejected.status, rejected.texts(".ui-submit > *")) == (422, ["Create"])
+
+
 def test_no_link_puts_a_text_on_a_page(firm):
     assert notices(firm.page(_done="remind", _notice="Call us", soma_notice="Call us")) == []
 
@@ -324,6 +333,16 @@ cell Pantry [public] {
 
 def errors_of(options, columns):
     return [(x.code, x.span.text) for x in diagnostics(SMALL % (options, columns))]
+
+
+def test_a_filter_may_have_the_name_of_a_variable_of_its_table():
+    source = SMALL % ("[filter(texts, query), count]", 'size  button "A" empty(selected, 1)')
+    assert (
+        diagnostics(
+            source.replace("lid: Int", "texts: Int, query: Int").replace('"/"]', '"/", scan]')
+        )
+        == []
+    )
 
 
 def test_a_notice_is_no_decision_for_the_access_table():
