@@ -212,7 +212,7 @@ def test_a_restored_text_can_be_discarded_and_ends_with_its_session(page):
     follow(page, "Bills")
     go_back(page)
     expect(control(page, "notes")).to_have_value("Private")
-    page.get_by_role("link", name="Bills").click()
+    page.locator("nav").get_by_role("link", name="Bills").click()
     follow(page, "Log out")
     assert "Private" not in page.evaluate(STORAGE)
     page.context.request.post("/api/login", data={"name": "bob", "password": "x"})
