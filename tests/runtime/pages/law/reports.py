@@ -128,6 +128,8 @@ class ReportTrial:
         exported = [[*map(unescape_formula, row)] for row in exported]
         require(exported == rows, f"the export of {address} differs for {self._user}")
         hidden = set(MARK.findall(export.source)) - sights.visible_marks(visible, str(org))
+        if export.status != 200:  # its link back repeats the query
+            hidden -= set(MARK.findall(address))
         require(not hidden, f"the export of {address} shows the hidden texts {hidden}")
         if rows:
             self._check_totals(page, rows)
