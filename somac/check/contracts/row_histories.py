@@ -6,7 +6,7 @@ from ...frontend.catalogue.builtins import Effect
 from ...frontend.catalogue.slot_operations import HISTORY
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program
-from ...resolve.access.policies import policies_of
+from ...resolve.access.policies import policies_of, restricting
 from ...resolve.annotations.slot_annotations import slot_annotations
 from ...resolve.code.effects import Operation
 from ..context import CheckContext, error
@@ -22,6 +22,7 @@ def check_row_histories(context: CheckContext) -> Iterator[Diagnostic]:
         return
     for read in reads:
         yield from _slot_errors(context.program, read)
+        yield from _policies_of_states(context, read)
     conditions = [
         (body, body.name) for body in context.bodies if body.kind in ("rule", "invariant")
     ]
@@ -49,3 +50,15 @@ def _slot_errors(program: Program, read: Operation) -> Iterator[Diagnostic]:
     elif not slot_annotations(program, slot).versioned:
         fix = f"add `[versioned]` or `[versioned(90d)]` to the slot `{slot.name}`"
         yield error("E660", _KIND, f"'{slot.name}' keeps no history", read.node, fix)
+
+
+def _policies_of_states(context: CheckContext, read: Operation) -> Iterator[Diagnostic]:
+    """A policy would judge an old version by today's state, and so reveal a draft later."""
+    assert read.slot is not None
+    for policy in restricting(context.program, read.slot[1]):
+        if any(context.effects.reached(policy.body, Effect.READ_STATE)):
+            message = (
+                f'`history` would show the versions that policy "{policy.node.name}" has hidden'
+            )
+            fix = "a version does not record its state, so let the policy test a field of the row"
+            yield error("E660", _KIND, message, read.node, fix)

@@ -136,6 +136,11 @@ def test_a_row_that_changes_its_owner_or_tenant_leaves_nothing_behind(users, id,
         ("person, kind, rent }", "rnet }", "Lease has no field 'rnet'"),
         ("person, kind, rent }", "rent: 1 }", "only shows stored fields"),
         (", versioned]", "]", "keeps no history"),
+        (
+            "l.owner == caller.user }",
+            'get_status(l.id) == "b" } state stage [rows(leases)] { initial: a  a -> b }',
+            'versions that policy "own leases" has hidden',
+        ),
     ],
 )
 def test_a_mistake_has_its_own_error(old, new, message):
