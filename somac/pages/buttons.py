@@ -124,6 +124,8 @@ class LoweredButton:
         default = "Saved." if self._is_saved() else "Done."
         if self.is_dangerous:
             default = "Deleted."
+        elif self._target.changes_session:
+            default = ""
         own = {self._rows.row} if self._rows else set()
         if self._selection:
             own.add(SELECTED)
@@ -156,14 +158,14 @@ class LoweredButton:
     # --- on the page ---
 
     def markup(self, is_main: bool = False) -> n.Expr:
-        """Return a List with the button, which is empty for a user who lacks the route's role."""
+        """Return a List with the button, which is empty if a role or a state rules it out."""
         if self._selection:
             text, address = self._button.text, self._scope.address(self._suffix)
             is_red = n.Bool(self.is_dangerous)
             shown: n.Expr = self._pages.draw("selection_button", text, address, is_red)
         else:
             shown = self._link(self._obstacle(), is_main)
-        return placed(self._for_roles(items([shown])), keyword_span(self._button))
+        return placed(self._if_offered(items([shown])), keyword_span(self._button))
 
     def added_to(self) -> n.Slot | None:
         """Return the slot to which it adds a row, if that is evidently what it is for."""
@@ -173,7 +175,7 @@ class LoweredButton:
         return next(iter(target.written_slots), None) if adds else None
 
     def text_if_shown(self) -> n.Expr:
-        return pipe(self._for_roles(items([self._button.text])), "first")
+        return pipe(self._if_offered(items([self._button.text])), "first")
 
     def form_in_place(self) -> tuple[s.Lines, n.Expr]:
         """Return the code that prepares the form on the page, and then a List like `markup`."""
@@ -188,7 +190,7 @@ class LoweredButton:
             form = choice(s.is_absent(name), form, self._link(n.Name(name)))
         if (is_anonymous := self._lacks_login()) is not None:
             form = choice(is_anonymous, self._link(None), form)
-        return lines, self._for_roles(items([form]))
+        return lines, self._if_offered(items([form]))
 
     def notice(self) -> list[n.Expr]:
         return self._notice.on_page(self.name)
@@ -238,12 +240,16 @@ class LoweredButton:
         has_failed = s.is_present(s.field(_OUTCOME, "error"))
         return [s.let(_OUTCOME, n.Try(opening)), s.when(has_failed, [s.reject(403, message)])]
 
-    def _for_roles(self, shown: n.Expr) -> n.Expr:
+    def _if_offered(self, shown: n.Expr) -> n.Expr:
         roles = s.field(self._scope.request, "roles")
         tests: list[n.Expr] = [
             s.call("any", roles, n.Lambda("_role", is_any_of("_role", note.names)))
             for note in annotations_of(self._target.handler, ROLE)
         ]
+        if not self._selection and (allows := self._target.state_test()):
+            # If the test itself fails, the route may still succeed, as it may after a login.
+            is_possible = s.binary(s.field(n.Try(allows), "value"), "!=", n.Bool(False))
+            tests.append(s.either(*filter(None, [self._lacks_login()]), is_possible))
         return choice(reduce(s.both, tests), shown, items(())) if tests else shown
 
     # --- the form ---

@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
 from ..frontend.expansion.wire_notes import label_of
 from ..frontend.program import bare_name
 from ..workflows import syntax as s
@@ -12,6 +13,13 @@ from .page_scope import PageScope
 from .rows import RowSource
 from .states import state_fields
 from .syntax import VIEW, InvalidPage, builtin, displayed, items, placed, texts
+
+NUMBERS = ("Int", "Decimal", "Float")
+QUANTITIES = (*NUMBERS, "Date", "DateTime")
+
+
+def _is_arithmetic(node: n.Node) -> bool:
+    return isinstance(node, n.Binary | n.Unary) and node.op in ("+", "-", "*", "/", "%")
 
 
 def columns_in(block: n.Block, word: str) -> list[n.Column]:
@@ -61,6 +69,24 @@ class Cells:
             case n.Field(owner, name) if column.label and owner == self._row:
                 return name
         return column.field
+
+    def is_exact(self, column: n.Column) -> bool:
+        """Return whether a column has the very value of the field that it stands for."""
+        return column.value in (None, s.field(self._row, self.field_in(column)))
+
+    def presents_field(self, column: n.Column) -> bool:
+        """Return whether a column may be its field in another notation, such as a link or a label.
+
+        It is not if it calculates with a number or a time, or if it ignores the field.
+        """
+        name = self.field_in(column)
+        if column.value is None or name not in self._fields:
+            return True
+        is_quantity = self._field(name).type.name in QUANTITIES
+        parts = list(walk(column.value, lambda x: not (is_quantity and _is_arithmetic(x))))
+        owners = {id(part.target) for part in parts if isinstance(part, n.Field)}
+        passes_row = any(part == self._row and id(part) not in owners for part in parts)
+        return s.field(self._row, name) in parts or (passes_row and not is_quantity)
 
     def stored(self, name: str) -> n.Expr:
         """Return the value of a field, or the state with that name."""

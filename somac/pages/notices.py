@@ -18,7 +18,7 @@ _READS = Effect.READ_SLOT | Effect.READ_STATE | Effect.READ_JOBS
 class Notice:
     """The `text` of a button's option `notice`, or else a `default`. Raises InvalidPage.
 
-    The `own` variables are those of the post that the page lacks.
+    The `own` variables are those of the post that the page lacks. An empty `default` says nothing.
     """
 
     def __init__(
@@ -52,8 +52,7 @@ class Notice:
 
     def response(self, redirect: n.Expr) -> n.Expr:
         """Return the response of the post, whose route has returned `RESULT`."""
-        if self._text is None:
-            # A route's own cookies replace this one. A login or a logout needs no notice.
+        if self._text is None and self._default:  # a route's own cookies replace this one
             redirect = builtin("with_notice", redirect, s.text(self._default))
         response = s.call("redirect_after", RESULT, redirect)
         if self._text is None or self.is_on_page:

@@ -14,13 +14,15 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from ..frontend import nodes as n
-from ..frontend.program import Program
+from ..frontend.ast_walk import bound_names, walk
+from ..frontend.program import Program, sections
 from ..resolve.code.bodies import Body
 from ..workflows import syntax as s
 from .later_checks import AddHandler, LaterChecks, checks_handler, may_reject
 from .route_paths import Origin, Path, RouteValues, Work
+from .route_refusals import helper_of
 from .statements import cannot_fail
-from .syntax import names_in
+from .syntax import builtin, names_in
 
 
 class OpeningChecks:
@@ -58,6 +60,30 @@ class OpeningChecks:
         while lines and not may_reject(self._program, self._body, lines[-1]):
             lines.pop()
         return lines
+
+    def transition_test(self) -> n.Expr | None:
+        """Return a test that fails only if the route's first effect, a transition, would fail.
+
+        transition(id, "paid")  →  contains(valid_transitions(id, "payment"), "paid")
+        """
+        values = RouteValues(self._program, self._body, self._fields)
+        lines = self._route.body.statements
+        first = next((line for line in lines if not values.is_harmless(line)), None)
+        call = first.value if isinstance(first, n.ExprStmt | n.Let | n.Return) else None
+        match call:
+            case n.Call("transition", (n.Name(name) as key, n.Str(state))):
+                is_given = name in self._body.params and name not in self._inputs
+                is_hidden = any(name in bound_names(node) for node in walk(self._route.body))
+                machines = [
+                    machine
+                    for machine in sections(self._body.cell, n.Machine)
+                    if any(move.target == state for move in machine.transitions)
+                ]
+                is_builtin = helper_of(self._program, self._body, call) is None
+                if is_builtin and is_given and not is_hidden and len(machines) == 1:
+                    targets = builtin("valid_transitions", key, s.text(machines[0].name))
+                    return builtin("contains", targets, s.text(state))
+        return None
 
     def all(self) -> s.Lines:
         """Return the leading and the later checks, whose messages the caller must not see.

@@ -73,7 +73,7 @@ class LoweredPage:
         lines: s.Lines = [scope.view()]
         if state:
             params = [*(x for x in params if x not in state.own_filters), state.param]
-            lines += state.bindings()
+            lines += state.bindings_or_defaults()
         lines.append(s.let(_TITLE, s.text(label_of(n.Param(page.name, s.ANY)))))
         lines.append(s.let(_PARTS, items(()), n.TypeRef(s.LIST.name, (s.ANY,))))
         parts = self._lines(page.body.statements)
@@ -98,7 +98,7 @@ class LoweredPage:
             fix = "a table has `q`, `sort`, `dir`, `page`, its filters, and `…_from` and `…_to`"
             self._pages.report(InvalidPage(message, page, fix))
         record = self._pages.output.add_record(f"{page.name}_query", fields, keyword_span(page))
-        return PageQuery(record, own_filters)
+        return PageQuery(record, own_filters, names)
 
     def _lines(self, parts: Sequence[Any]) -> s.Lines:
         lines: s.Lines = []

@@ -9,6 +9,7 @@ of the query among the people. If their invoices match, it lists those and all o
 """
 
 from collections.abc import Callable, Iterable
+from functools import reduce
 
 from ..frontend import nodes as n
 from ..frontend.declarations.foreign_keys import foreign_keys
@@ -126,18 +127,22 @@ class Search:
         lines.append(s.let(_LISTED, none, s.list_of(s.plain(rows.type))))
         # The index has already decided a query of one term.
         rest = choice(s.equal(_TERMS, items([_WORDS])), blank, _WORDS)
+        # Each step skips the rows of the earlier ones. `distinct` would compare their files.
+        is_new: list[n.Expr] = []
         for variable, name in partners.items():
-            referring = whole.where(whole.query(), builtin("contains", variable, rows.field(name)))
-            adding = n.Assign(_LISTED, "+=", self.tested(referring, rest))
+            refers = builtin("contains", variable, rows.field(name))
+            matches = self.tested(whole.where(whole.query(), refers), rest)
+            adding = n.Assign(_LISTED, "+=", reduce(whole.where, is_new, matches))
             lines.append(s.when(s.binary(variable, "!=", none), [adding]))
+            is_new.append(s.negated(refers))
         is_listed = s.binary(_LISTED if self._own else _TERMS, "!=", none)
         lines.append(s.let("_is_listed", is_listed))
         if self._own:
             own = pipe(whole.query(), "text_search", _WORDS, *self._own)
-            lines.append(s.when("_is_listed", [n.Assign(_LISTED, "+=", own)]))
+            adding = n.Assign(_LISTED, "+=", reduce(whole.where, is_new, own))
+            lines.append(s.when("_is_listed", [adding]))
         words = choice("_is_listed", blank, _WORDS)
-        once = pipe(_LISTED, "distinct")
-        lines.append(s.do(s.map_of({"is_listed": "_is_listed", "listed": once, "words": words})))
+        lines.append(s.do(s.map_of({"is_listed": "_is_listed", "listed": _LISTED, "words": words})))
         params = tuple(n.Param(x, kind) for x, kind in {**self._scope, _WORDS: s.STRING}.items())
         name = f"_{rows.type.name.lower()}_search"
         # The planner cannot tell that no term is blank, and would warn of a scan.

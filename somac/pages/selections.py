@@ -15,7 +15,7 @@ from ..frontend.ast_walk import walk
 from ..frontend.syntax.shorthands import type_value, with_failures
 from ..workflows import syntax as s
 from .page_scope import PageScope
-from .syntax import InvalidPage, builtin, choice, items, names_in, pipe
+from .syntax import InvalidPage, builtin, choice, interpolated, items, names_in, pipe
 from .table_queries import QUERY, PageQuery, TableQuery
 
 SELECTED = "selected"
@@ -56,7 +56,8 @@ class Selection:
             sent = builtin("from_json", builtin("to_json", s.map_of(own)))  # with wire names
             values = n.Update((sent, *values.args))
         content = s.binary(items([self._pages.ui("hidden", values)]), "+", buttons)
-        return self._pages.draw("selection", s.text(self.rows.prefix), content, count)
+        offered = choice(s.binary(count, "<=", n.Int(_MOST_KEYS)), count, n.Unit())
+        return self._pages.draw("selection", s.text(self.rows.prefix), content, offered)
 
     def _parameter(self, name: str) -> n.Expr:
         return s.method(s.field(self._scope.request, "query"), n.INDEX, s.text(name))
@@ -114,9 +115,9 @@ class Selection:
         state = builtin("from_json", text, type_value(self._state.record))
         back = ui("back", scope.request, scope.address())
         nothing = builtin("with_notice", back, s.text("Nothing is selected."))
-        is_few = s.binary(builtin("len", _TEXTS), "<=", n.Int(_MOST_KEYS))
-        # As one literal, it would be a text for the program's catalogue. Soma's has its template.
-        too_many = s.binary(s.text("Select at most "), "+", s.text(f"{_MOST_KEYS} rows."))
+        limit = s.field("_selection", "limit")  # Soma's catalogue has the placeholder `{limit}`
+        is_few = s.binary(builtin("len", _TEXTS), "<=", limit)
+        too_many = interpolated(["Select at most ", limit, " rows."])
         parsed = pipe(_TEXTS, "map", n.Lambda(_KEY, self._parsed()))
         found = pipe(_CHOSEN, "map", rows.function(rows.field(rows.keys[0])))
         is_same = s.equal(builtin("sort", found), builtin("sort", SELECTED))
@@ -125,6 +126,7 @@ class Selection:
             *self._query.bindings(),
             s.let(_TEXTS, keys, s.list_of(s.STRING)),
             s.when(s.equal(_TEXTS, items(())), [s.returning(nothing)]),
+            s.let("_selection", s.map_of({"limit": n.Int(_MOST_KEYS)})),
             s.require(is_few, 422, too_many),
             s.let(SELECTED, builtin("distinct", parsed), s.list_of(self._key_type)),
             s.let(_CHOSEN, self._query.matches_among(self._listed())),

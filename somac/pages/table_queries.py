@@ -10,12 +10,13 @@ becomes, in outline:
 """
 
 from collections.abc import Callable, Sequence
+from functools import reduce
 from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.expansion.wire_notes import label_of
 from ..workflows import syntax as s
-from .columns import Cells
+from .columns import QUANTITIES, Cells
 from .controls import Controls
 from .page_scope import PageScope
 from .rows import RowSource
@@ -25,12 +26,17 @@ from .syntax import InvalidPage, builtin, choice, form_of, is_any_of, items, not
 FILTERS, QUERY = "_filters", "_query"
 """The variables with the form of all filters of a page, and with its value."""
 ORDERS = ("asc", "desc")
-NUMBERS = ("Int", "Decimal", "Float")
 _STATE = ("q", "page", "sort", "dir")
 _LAST_PAGE = 100_000
 _LONGEST_SEARCH = 100
 _MINUTE = n.Duration(60_000, "1min")
 _NO_SUCH_ORDER = "This table cannot be sorted in that way."
+_NO_SUCH_PAGE = "There is no such page."
+_INVALID = "Some of these values are not valid."
+
+
+def _error_of(name: str) -> n.Expr:
+    return s.field(s.field(s.field(FILTERS, "fields"), name), "error")
 
 
 class PageQuery(NamedTuple):
@@ -38,13 +44,26 @@ class PageQuery(NamedTuple):
 
     record: n.TypeRef
     own_filters: Sequence[n.Param]
+    names: Sequence[str]
+    """The fields of the record."""
 
     @property
     def param(self) -> n.Param:
         return n.Param(FILTERS, form_of(self.record))
 
+    @property
+    def is_valid(self) -> n.Expr:
+        """The test that no filter has an error. A form without any input has no value either."""
+        errors = (s.is_absent(_error_of(name)) for name in self.names)
+        is_blank = reduce(s.both, errors, s.equal(s.field(FILTERS, "errors"), items(())))
+        return s.either(s.is_present(s.field(FILTERS, "value")), is_blank)
+
     def bindings(self) -> s.Lines:
-        """Return the code that binds `QUERY` and the page's own filters."""
+        """Return the code that binds `QUERY` and the page's own filters, or rejects them."""
+        return [s.require(self.is_valid, 422, s.text(_INVALID)), *self.bindings_or_defaults()]
+
+    def bindings_or_defaults(self) -> s.Lines:
+        """Return the `bindings` of a page, which shows the error of a filter at its control."""
         valid = s.binary(s.field(FILTERS, "value"), "??", s.record(self.record.name, {}))
         own = (n.Let(x.name, s.field(QUERY, x.name), span=x.span) for x in self.own_filters)
         return [s.let(QUERY, valid), *own]
@@ -74,12 +93,25 @@ class TableQuery:
         self.columns = [item for item in written if isinstance(item, n.Column)]
         self.sorted = rows.named("sort")
         self._filtered = rows.named("filter", also=self.cells.states)
-        self._ranges = rows.named("between", types=(*NUMBERS, "Date", "DateTime"))
+        self._ranges = rows.named("between", types=QUANTITIES)
         if rows.options.keys() & {"filter", "between", "sum"} and not rows.fields:
             message = "a filter or a total needs the type of the rows, and nothing declares it"
             raise InvalidPage(message, table.rows.source, "declare the result type of its handler")
+        self._check_computed_columns()
         paths = rows.options.get("search")
         self.search = paths and Search(scope.pages, rows, scope.variables, paths)
+
+    def _check_computed_columns(self) -> None:
+        """Report the options that would use a stored field, while its column has another value."""
+        cells = self.cells
+        for word in ("sum", "sort", "filter", "between"):
+            agrees = cells.is_exact if word == "sum" else cells.presents_field
+            names = [name.value.partition(" ")[0] for name in self.rows.options.get(word, ())]
+            for column in self.columns:
+                if (name := cells.field_in(column)) in names and not agrees(column):
+                    message = f"`{word}` uses the stored '{name}', but this column computes a value"
+                    fix = 'give it its own heading, `"Label": …`, or list rows that have the value'
+                    self._scope.pages.report(InvalidPage(message, column, fix))
 
     def local(self, name: str) -> str:
         """Return the variable with a value of this table."""
@@ -209,6 +241,11 @@ class TableQuery:
         """Return those of a few of the table's rows that match, after the `bindings`."""
         matches = self._narrowed(listed)
         return self.search.tested(matches, self.local("q")) if self.search else matches
+
+    def page_check(self) -> n.Stmt:
+        """Return the rejection of an invalid page number, which has no control for its error."""
+        is_valid = s.is_absent(_error_of(f"{self.rows.prefix}page"))
+        return s.require(is_valid, 404, s.text(_NO_SUCH_PAGE))
 
     def order_checks(self) -> s.Lines:
         allowed = ((self.local("sort"), self.sorted), (self.local("dir"), ORDERS))

@@ -49,10 +49,12 @@ class LoweredTable:
         `hint` is the text of the page's button that adds a row.
         """
         query, draw, options = self._query, self._pages.draw, self._rows.options
-        rows, page, count = map(self._local, ("rows", "page", "count"))
+        rows, page, count, is_valid = map(self._local, ("rows", "page", "count", "is_valid"))
         lines, parts = query.form(self._own_filters)
-        lines += [*query.bindings(), *query.reading(), *query.order_checks()]
-        lines.append(s.let(rows, query.ordered(self._page_of)))
+        lines += [query.page_check(), *query.bindings(), *query.reading(), *query.order_checks()]
+        # After an error in one filter, all have their defaults, and every row would match.
+        lines.append(s.let(is_valid, self._state.is_valid))
+        lines.append(s.let(rows, choice(is_valid, query.ordered(self._page_of), items(()))))
         is_empty = s.equal(rows, items(()))
         is_past_end = s.both(is_empty, s.binary(page, ">", n.Int(1)))
         lines.append(s.when(is_past_end, [s.returning(draw("earlier_page", self._prefix, page))]))
@@ -61,7 +63,8 @@ class LoweredTable:
                 link = add_export(self._scope, self._table, query, self._state)
                 parts.insert(0, choice(is_empty, n.Unit(), link))
         if "count" in options or self._has_selection:
-            lines.append(s.let(count, builtin("len", self._local("matches"))))
+            matches = builtin("len", self._local("matches"))
+            lines.append(s.let(count, choice(is_valid, matches, n.Int(0))))
         adding, totals = totals_of(self._scope, query)
         lines += adding
         parts += self._sort_links()
@@ -100,7 +103,7 @@ class LoweredTable:
             headings,
             pipe(shown, "map", self._rows.function(self._row(button))),
             *order,
-            s.either(*is_filtered) if is_filtered else n.Bool(False),
+            s.either(s.negated(n.Name(self._local("is_valid"))), *is_filtered),
             *([totals] if totals.items or hint else []),
             *filter(None, [hint]),
         )

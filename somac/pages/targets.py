@@ -22,7 +22,7 @@ from ..resolve.code.effects import effects_of
 from ..workflows import syntax as s
 from .cell_pages import CellPages
 from .declared_types import whole
-from .later_checks import IS_REFUSED
+from .later_checks import IS_REFUSED, checks_handler
 from .opening_checks import OpeningChecks
 from .syntax import InvalidPage, annotated, annotations_of, keyword_span, without_notes
 
@@ -157,6 +157,13 @@ class Target:
         writes = effects_of(self._pages.program).reached(body, Effect.WRITE_SLOT)
         return [write.slot[1] for write, _ in writes if write.slot and write.name != "delete"]
 
+    @property
+    def changes_session(self) -> bool:
+        """Whether the route logs its caller in or out."""
+        body = handler_body(self.cell, self.handler)
+        calls = effects_of(self._pages.program).reached(body, Effect.SIGN_IN | Effect.SIGN_OUT)
+        return any(x.name == "sign_in" or (x.name == "sign_out" and not x.args) for x, _ in calls)
+
     def call(self) -> n.Call:
         """Return the call of the route, with the inputs from `VALUE`."""
         args = map(self._argument, self.handler.params)
@@ -190,6 +197,19 @@ class Target:
             return None
         args = (self.given[param.name] for param in handler.params)
         return s.call(f"{self.cell.name}.{handler.name}", *args)
+
+    def state_test(self) -> n.Call | None:
+        """Return a call that tells whether the state allows the route's first transition."""
+        if (handler := self._state_test) is None:
+            return None
+        return s.call(f"{self.cell.name}.{handler.name}", self.given[handler.params[0].name])
+
+    @cached_property
+    def _state_test(self) -> n.Handler | None:
+        if self.has_secret_messages:  # it may see other states than the page's user does
+            return None
+        name, test = f"_{self.handler.name}_is_possible", self._checks.transition_test()
+        return test and self._add(checks_handler(self.handler, name, [s.returning(test)]))
 
     @cached_property
     def _checks(self) -> OpeningChecks:

@@ -12,14 +12,17 @@ from dataclasses import replace
 from ..frontend import nodes as n
 from ..frontend.expansion.wire_notes import CURRENCY, currency_field
 from ..workflows import syntax as s
+from .columns import NUMBERS
 from .page_scope import PageScope
 from .rows import RowSource
 from .syntax import VIEW, InvalidPage, builtin, displayed, items, pipe
-from .table_queries import NUMBERS, TableQuery
+from .table_queries import TableQuery
 
 _NOTATION = ("places", CURRENCY)
 """The notes of a field that also hold for its total, unlike a maximum."""
 _GROUP = "_group"
+_FLOAT_DIGITS = 13
+"""A Float has about 16 digits, and each addition may change the last one."""
 
 
 def totals_of(scope: PageScope, query: TableQuery) -> tuple[s.Lines, n.ListLit]:
@@ -49,10 +52,18 @@ def totals_of(scope: PageScope, query: TableQuery) -> tuple[s.Lines, n.ListLit]:
     return lines, items(totals.get(name, n.Unit()) for name in shown if totals)
 
 
+def _without_noise(total: n.Expr) -> n.Expr:
+    """Return a sum of Floats as 0.3, and not as 0.30000000000000004."""
+    digits = builtin("len", builtin("to_string", builtin("round", builtin("abs", total))))
+    places = builtin("max", n.Int(0), s.binary(n.Int(_FLOAT_DIGITS), "-", digits))
+    rounded = n.Try(s.call("round", total, places))  # it fails for an infinite sum
+    return s.binary(s.field(rounded, "value"), "??", total)
+
+
 def _total(scope: PageScope, rows: RowSource, name: str, code: str) -> n.Expr:
     declared, total = rows.fields[name].type, s.field(_GROUP, f"{name}_sum")
     if declared.name != "Decimal":
-        return displayed(total)
+        return displayed(_without_noise(total) if declared.name == "Float" else total)
     notes = tuple(note for note in declared.constraints if note.name in _NOTATION)
     fields = [n.Param(name, replace(declared, optional=False, constraints=notes))]
     values: dict[str, s.Operand] = {name: builtin("decimal", total)}

@@ -20,11 +20,12 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
 STEPS = 8
 
 
-def run_trial(seed, place=None):
-    trial = ReportTrial(*generate(seed, has_reports=True), seed)
+def run_trial(seed, place=None, column="rank"):
+    source, world = generate(seed, has_reports=True)
+    trial = ReportTrial(source.replace("name, tag, rank", f"name, tag, {column}"), world, seed)
     trio.run(trial.run, place, STEPS)
     print(f"seed {seed}:", dict(trial.counts))
-    assert trial.counts.keys() >= {"totals", "accepted", "rejected"}
+    assert trial.counts.keys() >= {"totals", "accepted", "rejected", "invalid filters"}
 
 
 @pytest.mark.parametrize("count", [2, soak_count(40)])
@@ -38,6 +39,15 @@ def test_generated_reports_on_postgres(postgres_server, count):
     for seed in range(100, 100 + count):
         with postgres_server.database() as url:
             run_trial(seed, url)
+
+
+def test_a_computed_column_is_refused_unless_it_has_the_total(monkeypatch):
+    run_trial(0, column="rank: x.rank")
+    with pytest.raises(Exception, match="`sum` uses the stored 'rank'"):
+        run_trial(0, column="rank: x.rank + 1")
+    monkeypatch.setattr(table_queries.TableQuery, "_check_computed_columns", lambda _: None)
+    with pytest.raises(Violation, match="totals"):
+        run_trial(0, column="rank: x.rank + 1")
 
 
 def without_filters(lines, query):
@@ -69,6 +79,7 @@ PLANTED_BUGS = {
     "totals ignore the filters": (tables, "totals_of", totals_of_all_rows, "totals"),
     "all matches ignore them": (selections.Selection, "asked", all_rows_as_matches, "all matches"),
     "an export ignores the policies": (ways.Way, "route", export_as_the_system, "export"),
+    "an error drops the filters": (table_queries.PageQuery, "is_valid", n.Bool(True), "invalid"),
     "keys need not match": (table_queries.TableQuery, "matches_among", any_key, "reaches"),
 }
 

@@ -5,11 +5,14 @@ import json
 from itertools import count
 from pathlib import Path
 from urllib.parse import urlencode
+from uuid import uuid4
 
 import pytest
 
+from somac.check.http.translations import missing_texts
 from somac.frontend.source import Source
 from somac.load import load_text
+from somac.pages import exports
 from somac.reports.page_code import page_code
 from somac.verify.access_table.recording import table_of
 from tests.runtime.auth.served_programs import Served
@@ -104,6 +107,17 @@ def test_columns_sort_by_what_they_show(firm):
     assert firm.page().press("Sort by Id").column() == ["1", "2", "3", "0"]
 
 
+def test_an_invalid_filter_matches_nothing(firm):
+    firm.invoice("A")
+    page = firm.page(q="a", amount_from="12,50")
+    assert (page.column(), [*page.errors]) == ([], ["amount_from"])
+    assert page.texts(".ui-empty") == ["Nothing matches."]
+    assert page.press("Filter", amount_from="1").column() == ["A"]
+    assert firm.numbers(least="many") == []
+    assert firm.numbers(utm_source="mail") == firm.numbers(q="a", utm_source="mail") == ["A"]
+    assert firm.page(page=0).status == 404
+
+
 # --- references and states ---
 
 
@@ -132,6 +146,39 @@ def test_states_and_variants_are_badges_and_filters(firm):
     assert page.texts("[name=payment] option") == ["All", "Open", "Paid up"]
     assert page.press("Filter", payment="paid_up").column() == ["2"]
     assert page.press("Filter", payment="open").column() == ["1"]
+
+
+def test_a_button_is_hidden_in_a_state_that_rules_out_its_transition(firm):
+    _, key = firm.invoice("1"), firm.invoice("2")
+    stale = firm.page()
+    assert stale.press("Pay", "2").texts("tbody button") == ["Pay"]
+    assert firm.ann.get(f"/{firm.id}/invoices/{key}").buttons == []
+    assert stale.press("Pay", "2").status == 409
+
+
+@pytest.mark.parametrize(
+    ("body", "is_shown"),
+    [
+        ('require id > 0 else 422 "No."  let moved = transition(id, "c")  moved', False),
+        ('transition(id, "b")  transition(id, "c")', True),
+        ('if id == 1 { return 0 }  transition(id, "c")', True),
+        ('try { transition(id, "c") }  0', True),
+        ('let id = id + 1  transition(id, "c")', True),
+        ('transition(id, "z")', True),
+    ],
+)
+def test_a_button_that_can_succeed_is_shown(body, is_shown):
+    source = """cell Jars [public] {
+        state lid { initial: x  x -> y  * -> z }
+        state fill { initial: a  a -> b -> c }
+        on begin() [POST "/api/begin"] { transition(2, "b") }
+        on go(id: Int) [POST "/api/go"] { %s }
+        page shelf() [GET "/"] { button "Go" go(1) }
+    }"""
+    visitor = Visitor(Served(source % body))
+    visitor.api("POST", "/api/begin")
+    assert visitor.get("/").buttons == (["Go"] if is_shown else [])
+    assert (visitor.post("/-/go", {}).status == 200) == is_shown
 
 
 def test_a_workflow_is_a_column_and_a_filter(firm):
@@ -237,8 +284,18 @@ def test_all_matches_are_those_of_the_confirmation(firm):
 
 def test_all_matches_have_a_limit(firm):
     firm.add("copies", copies=1001)
+    assert not firm.page().document.select("[name=_all]")
+    assert "All 1000 matches" in firm.page(q="c0").source
     form = firm.page().select("Remind", _all="1")
     assert (form.status, form.errors) == (422, {"": "Select at most 1000 rows."})
+
+
+def test_the_sentences_of_a_table_are_translated():
+    missing = missing_texts(load_text(SOURCE).program, "de")
+    own = {"No such firm.", "No such invoice.", "{number} is paid."}
+    own.add("{result} reminders are on their way.")
+    assert "No such firm." in missing
+    assert {text for text in missing if text.endswith(".")} <= own
 
 
 def test_a_key_outside_the_query_rejects_the_whole_selection(served, firm):
@@ -273,7 +330,78 @@ def test_exports_and_selections_add_no_entry_to_the_access_table():
     assert own.keys() >= {"Office.invoice_list_export", "Office.invoice_list_remind_get"}
 
 
+# --- other types ---
+
+PETS = """
+cell type Owner { id: Int, name: String }
+cell type Draft { name: String, owner: Int, sitter: Int?, weight: Float = 0.1, photo: File? }
+cell type Pet { id: UUID, ...Draft }
+cell Vet [public] {
+    memory {
+        owners: Map<Int, Owner>
+        pets: Map<UUID, Pet> [references(owner -> owners), references(sitter -> owners)]
+    }
+    on put(id: UUID, draft: Draft) [PUT "/api/pets/{id}", max_body("20MiB")] {
+        for (id, name) in [(1, "Rex Miller"), (2, "Bo")] { owners.set(id, { id, name }) }
+        pets.set(id, { id, ...draft })
+    }
+    on remove(ids: List<UUID>) [POST "/api/removals"] { for id in ids { pets.delete(id) } }
+    page pet_list() [GET "/", scan] {
+        table [search(name, owner.name, sitter.name), sort(name), sum(weight), export]
+            for p in pets { name, weight  button "Remove" remove(selected) }
+    }
+}"""
+
+
+def pets(*rows):
+    """Return a visitor, and the keys of some pets, each given by its name, owner and sitter."""
+    visitor, keys = Visitor(Served(PETS)), [str(uuid4()) for _ in rows]
+    for key, row in zip(keys, rows, strict=True):
+        draft = dict(zip(("name", "owner", "sitter"), row, strict=True))
+        assert visitor.api("PUT", f"/api/pets/{key}", draft).status < 300
+    return visitor, keys
+
+
+def test_a_search_lists_each_row_with_a_streamed_file_once():
+    assert diagnostics(PETS) == []
+    visitor, _ = pets(("Rex A", 1, 1), ("B", 2, 1), ("Rex C", 2, None), ("D", 2, 2))
+    assert visitor.get("/?q=rex").column() == ["B", "Rex A", "Rex C"]
+    assert visitor.get("/?q=rex").texts("tfoot td")[-1] == "0.3"
+
+
+def test_a_selection_may_have_uuid_keys():
+    visitor, keys = pets(("A", 1, None), ("B", 1, None), ("C", 1, None))
+    page = visitor.get("/")
+    assert [box["value"] for box in page.document.select("[name=_selected]")] == keys
+    for unknown in ("7", uuid4()):
+        assert page.select("Remove", keys[0], unknown).status == 409
+    assert page.select("Remove", keys[0], keys[2]).press("Remove").column() == ["B"]
+
+
+def test_only_the_export_of_a_search_has_a_limit(monkeypatch):
+    monkeypatch.setattr(exports, "_MOST_FOUND", 2)
+    visitor, _ = pets(("Al a", 2, None), ("Al b", 2, None), ("Amy", 2, None))
+    rejected = visitor.get("/-/export.csv?q=a")
+    assert (rejected.status, "too many matches" in rejected.source) == (422, True)
+    assert [len(cells_of(visitor.get(f"/-/export.csv?q={q}"))) for q in ("al", "")] == [3, 4]
+
+
 # --- what a page says ---
+
+
+@pytest.mark.parametrize(
+    ("body", "said"), [('sign_in("ann")', []), ("sign_out()", []), ('sign_out("bob")', ["Done."])]
+)
+def test_a_login_and_a_logout_have_no_notice(body, said):
+    source = """cell Door [public] {
+        on turn() { %s }
+        on go() [POST "/api/go"] { turn() }
+        page door() [GET "/"] { button "Go" go() }
+    }"""
+    visitor = Visitor(Served(source % body))
+    response = visitor._ask("POST", "/-/go", "", {"Origin": "http://shop.example"})
+    assert response.status == 303
+    assert notices(visitor.get("/")) == said
 
 
 def test_every_post_says_that_it_has_succeeded(firm):
@@ -343,6 +471,24 @@ def test_a_filter_may_have_the_name_of_a_variable_of_its_table():
         )
         == []
     )
+
+
+@pytest.mark.parametrize(
+    ("option", "column", "is_refused"),
+    [
+        ("sum(size)", "size: jar.size * 2", True),
+        ("sum(size)", "size: max(jar.size, 5)", True),
+        ("sort(size desc)", "size: jar.size - jar.lid", True),
+        ("between(size)", "size: -jar.size", True),
+        ("filter(name)", "name: jar.lid", True),
+        ("sum(size)", '"Litres": jar.size  "Twice": jar.size * 2', False),
+        ("sort(size)", 'size: "{jar.size} of {jar.lid}"', False),
+        ("sort(name)", 'name: Ui.link(jar.name + "!", "/{jar.id}")', False),
+        ("sort(name)", "name: to_json(jar)", False),
+    ],
+)
+def test_an_option_cannot_use_a_field_whose_column_has_another_value(option, column, is_refused):
+    assert ("E630" in dict(errors_of(f"[{option}]", column))) == is_refused
 
 
 def test_a_notice_is_no_decision_for_the_access_table():

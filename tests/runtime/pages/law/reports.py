@@ -2,6 +2,7 @@
 
 Paging through a table gives the rows that its caller can read and that match, as computed here. The
 count, the totals, the export and "all matches" agree with these, and a selection has no other row.
+With an invalid filter, none of them has any row.
 """
 
 import csv
@@ -28,6 +29,7 @@ from tests.support.programs import compile_text
 _HTML = {"accept": "text/html"}
 _FORM = _HTML | {"content-type": "application/x-www-form-urlencoded"}
 _FIRST_TOTAL = 3
+_TYPOS = ({"rank_from": "1,5"}, {"rank_to": "x"}, {"done": "maybe"}, {"q": "long" * 30})
 _SEARCHES = ("marked10", "marked80", "marked803x", "marked801x marked10", "marked1012x marked8")
 
 
@@ -87,7 +89,10 @@ class ReportTrial:
                 self._user = self._rng.choice(["ann", "bob", "cat", "dan"]) if step else "ann"
                 report = self._rng.choice(self._reports)
                 org = self._rng.choice([1, 1, 2]) if step else 1
-                await self._step(report, org, self._query(report) if step else {})
+                query = self._query(report) if step else {}
+                await self._step(report, org, query)
+                if step % 4 == 0:
+                    await self._check_typo(f"/{org}/{report.slot}", query)
 
     def _query(self, report):
         rng = self._rng
@@ -134,6 +139,16 @@ class ReportTrial:
         if rows:
             self._check_totals(page, rows)
             await self._check_selection(report, org, query, first, keys)
+
+    async def _check_typo(self, path, query):
+        typo = self._rng.choice(_TYPOS)
+        page = await self._show(f"{path}?{urlencode(query | typo)}")
+        export = await self._show(f"{path}/-/export.csv?{urlencode(query | typo)}")
+        offers = page.document.select("tbody tr, tfoot, .ui-selection, [rel=next]")
+        require(not offers and export.status == 422, f"{page.address} ignores an invalid filter")
+        if page.status == 200:
+            require(page.errors.keys() >= typo.keys(), f"{page.address} does not show its error")
+            self.counts["invalid filters"] += 1
 
     def _check_totals(self, page, rows):
         require(f"Rows: {len(rows)}" in page.texts(".ui-pager span"), f"{page.address} miscounts")
