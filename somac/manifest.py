@@ -267,9 +267,10 @@ class ClusterSection(Frozen):
 
 
 class PythonSection(Frozen):
-    """`[python]`: the pip requirements of Python handlers."""
+    """`[python]`: the pip requirements of Python handlers, and the patterns of their files."""
 
     requires: Annotated[Strings, _REQUIREMENTS] = ()
+    data: Strings = ()
 
 
 class Manifest(Frozen):

@@ -119,7 +119,7 @@ def _names(tree: ast.Module) -> dict[str, Function | None] | None:
     for part in tree.body:
         if isinstance(part, Function):
             found[part.name] = None if part.decorator_list else part
-        elif isinstance(part, ast.If | ast.Try):  # there may be several definitions
+        elif not isinstance(part, ast.ClassDef):  # a block may have several definitions
             inside = (node for node in ast.walk(part) if isinstance(node, Function))
             found |= {node.name: None for node in inside}
     return None if "__getattr__" in found or "globals" in used else found

@@ -13,7 +13,6 @@ lazy from somart.core.http.routes.static_files import confine, is_private
 from ...frontend.base.gc_pause import gc_paused
 from ...frontend.diagnostics import Diagnostic, Severity
 from ...frontend.program import Program
-from ...resolve.code.python_modules import folder_of, own_files
 from ...resolve.code.scenario_helpers import without_helpers
 from ..base.terminal import print_error, print_stderr, print_stdout, progress, report_diagnostics
 from ..pipeline.compile_pipeline import CompilationUnit, read, static_folder
@@ -36,6 +35,7 @@ lazy from ...codegen.reuse.cell_cache import CellCache
 lazy from ...deploy.settings import backend_conflict
 lazy from .build_formatting import formatted
 lazy from .build_verification import report_verification, verification_of
+lazy from .python_files import PythonFiles
 
 STATIC = "static"
 
@@ -59,12 +59,15 @@ def build_package(
         if backend and (conflict := backend_conflict(unit.program, unit.manifest, backend)):
             print_error(f"cannot build with `--backend {backend}`: {conflict}")
             return 1
+        if (python := _python_files(unit)) is None:
+            return 1
         with progress("building: verifying"), gc_paused():
             verified = verification_of(unit, verify)
         store_proofs(unit.program, unit.manifest, verified)
         if report_verification(verified):
             return 1
-        name, files = _files(unit, findings, verified, package, shared, with_compiler, backend)
+        certified = certificate(unit.program, findings, verified, python)
+        name, files = _files(unit, certified, python, package, shared, with_compiler, backend)
         try:
             changed = write_package(files, Path(out), force=force)
         except UnmanagedFilesError as conflicting:
@@ -112,8 +115,8 @@ def _checked(unit: CompilationUnit) -> tuple[Diagnostic, ...] | None:
 
 def _files(
     unit: CompilationUnit,
-    findings: tuple[Diagnostic, ...],
-    verified: dict[str, Any],
+    certified: dict[str, Any],
+    python: dict[str, bytes],
     package: str | None,
     shared: bool,
     with_compiler: bool,
@@ -128,7 +131,7 @@ def _files(
     data.update(_static_files(static_folder(unit), STATIC))
     if frontend := unit.manifest.serve.frontend:
         data.update(_static_files(unit.path.parent / frontend, FRONTEND_FOLDER))
-    data.update(_python_files(unit.program))
+    data.update({f"{PYTHON_FOLDER}/{name}": content for name, content in python.items()})
     about = unit.manifest.package
     options = PackageOptions(
         name=package_name(package or about.package_of(unit.path.stem)),
@@ -140,7 +143,7 @@ def _files(
         with_compiler=with_compiler,
         backend=backend,
         requires=unit.manifest.python.requires,
-        certificate=certificate(unit.program, findings, verified),
+        certificate=certified,
         data=data,
     )
     return options.name, package_files(modules, options)
@@ -170,11 +173,24 @@ def source_names(program: Program) -> dict[str, str]:
     return names
 
 
-def _python_files(program: Program) -> Iterator[tuple[str, bytes]]:
-    """Yield the modules that Python handlers call, placed in their own folder."""
-    folder = folder_of(program)
-    for path in own_files(program):
-        yield f"{PYTHON_FOLDER}/{path.relative_to(folder).as_posix()}", path.read_bytes()
+def _python_files(unit: CompilationUnit) -> dict[str, bytes] | None:
+    """Return the files of the Python handlers by their paths, or None after printing an error."""
+    try:
+        files = PythonFiles(unit)
+        contents = {str(name): (files.root / name).read_bytes() for name in files.included}
+    except (OSError, ValueError) as error:
+        print_error(f"cannot collect the files of the Python handlers: {error}")
+        return None
+    if inferred := dict.fromkeys(name.parts[0] for name in files.inferred):
+        print_stderr(f"note: the package has the data in {', '.join(map(repr, inferred))}")
+    for name, reason in files.omissions().items():
+        print_stderr(f"warning: {name!r} is left out of the package: {reason}")
+    if files.omitted:
+        print_stderr(
+            'to include a file or confirm its omission, add "PATH" or "!PATH" to `[python] data`'
+            " in soma.toml; a secret belongs in a setting"
+        )
+    return contents
 
 
 def _static_files(root: Path, target: str) -> Iterator[tuple[str, bytes]]:

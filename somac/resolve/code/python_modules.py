@@ -87,11 +87,11 @@ def takes_attempt(program: Program, call: n.Node) -> bool:
         isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
         and node.name == call.function.rpartition(".")[2]
         and any(parameter.arg == ATTEMPT_PARAMETER for parameter in node.args.kwonlyargs)
-        for node in _nodes(module.file)
+        for node in nodes_of(module.file)
     )
 
 
-def _nodes(file: Path) -> list[ast.AST]:
+def nodes_of(file: Path) -> list[ast.AST]:
     """Return the nodes of a Python file, or none if it is invalid, which `check` reports."""
     try:
         return list(ast.walk(ast.parse(file.read_bytes())))
@@ -100,10 +100,10 @@ def _nodes(file: Path) -> list[ast.AST]:
 
 
 def own_files(program: Program) -> tuple[Path, ...]:
-    """Return the Python files to include in a generated package.
+    """Return the program's own Python files.
 
     These are the modules that handlers name and, transitively, their imports from the same
-    directory. A Python package is included in full.
+    directory. A Python package counts in full, with its data.
     """
     return tuple(_own_and_possible_files(program)[0])
 
@@ -134,7 +134,7 @@ def _own_and_possible_files(program: Program) -> tuple[list[Path], list[Path]]:
 def _files(folder: Path, top: str) -> Iterator[Path]:
     """Yield the files of a module or package. Package files linked from outside are skipped."""
     single = folder / f"{top}.py"
-    if single.is_file():
+    if single.is_file() and not (folder / top / "__init__.py").is_file():  # as Python prefers
         yield single
         return
     for path in sorted((folder / top).rglob("*")):
@@ -144,8 +144,16 @@ def _files(folder: Path, top: str) -> Iterator[Path]:
 
 def _imported(file: Path) -> Iterator[str]:
     """Yield the modules that a file imports by absolute name."""
-    for node in _nodes(file):
+    for node in nodes_of(file):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and node.module and not node.level:
             yield node.module
+            # The folder of a namespace package is found only through one of its modules.
+            yield from (f"{node.module}.{alias.name}" for alias in node.names)
+        match node:
+            case ast.Call(
+                func=ast.Name(id="import_module") | ast.Attribute(attr="import_module"),
+                args=[ast.Constant(value=str(name)), *_],
+            ) if all(map(str.isidentifier, name.split("."))):
+                yield name

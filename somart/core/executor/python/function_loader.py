@@ -17,7 +17,7 @@ from contextlib import aclosing, closing, suppress
 from contextvars import Context
 from functools import cache, partial
 from importlib.machinery import PathFinder
-from inspect import isasyncgen, iscoroutine, isgenerator, signature
+from inspect import isasyncgen, iscoroutine, isgenerator, unwrap
 from queue import SimpleQueue
 from typing import Any, NamedTuple
 
@@ -179,12 +179,19 @@ def _invoke(function: Callable[..., Any], args: Sequence[Value], call: CallState
     return _exhaust(result, call) if isgenerator(result) else _value_of(result, call)
 
 
-def _takes_attempt(function: Callable[..., Any]) -> bool:
-    try:
-        parameter = signature(function).parameters.get(ATTEMPT_PARAMETER)
-    except ValueError:  # some built-in functions have no signature
+def _takes_attempt(function: Any) -> bool:
+    """Read the parameters from the code. In each of its formats, `inspect.signature` runs the
+    annotations, which may name lazy imports or what only a type checker knows.
+    """
+    function = unwrap(function)
+    if isinstance(function, partial):
+        return _takes_attempt(function.func)
+    if not hasattr(function, "__code__"):
+        method = "__init__" if isinstance(function, type) else "__call__"
+        function = unwrap(getattr(function, method, function))
+    if (code := getattr(function, "__code__", None)) is None:  # it is built in
         return False
-    return parameter is not None and parameter.kind is parameter.KEYWORD_ONLY
+    return ATTEMPT_PARAMETER in code.co_varnames[code.co_argcount :][: code.co_kwonlyargcount]
 
 
 def _exhaust(generator: Generator[Any, Any, Any], call: CallState) -> Value:
