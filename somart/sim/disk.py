@@ -216,6 +216,7 @@ class SimulatedDatabase:
     """
 
     built_entries = 0
+    outdated = 0
 
     def __init__(self, disk: SimulatedDisk) -> None:
         self.path = _PATH

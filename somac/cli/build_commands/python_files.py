@@ -53,10 +53,10 @@ class PythonFiles:
         own = own_files(unit.program)
         self._own = {file.relative_to(self.root).parts[0] for file in own}
         self._uses = _Uses(self.root, [file for file in own if file.suffix == ".py"])
-        served = [static_folder(unit)]
+        compiled = [static_folder(unit), *map(Path, unit.program.inputs)]
         if frontend := unit.manifest.serve.frontend:
-            served.append(self.root / frontend)
-        self._compiled = {Path(path).resolve() for path in (*unit.program.inputs, *served)}
+            compiled.append(self.root / frontend)
+        self._compiled = {path.resolve() for path in compiled}
         if own or self._patterns:
             self._visit(self.root, self._uses.reads_root)
         for pattern in self._patterns:
@@ -204,6 +204,7 @@ class _Uses:
 
 def _path_parts(operands: Sequence[ast.expr]) -> Iterator[str]:
     for operand in operands:
-        for piece in operand.values if isinstance(operand, ast.JoinedStr) else [operand]:
+        pieces = operand.values if isinstance(operand, ast.JoinedStr) else [operand]
+        for piece in pieces:
             if isinstance(piece, ast.Constant) and isinstance(piece.value, str):
                 yield from piece.value.split("/")

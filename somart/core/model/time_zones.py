@@ -12,7 +12,7 @@ from zlib import crc32
 lazy from importlib.resources import files
 lazy from zoneinfo import ZoneInfo
 
-lazy import tzdata
+lazy import tzdata  # type: ignore[import-untyped]
 
 from ..base.lazy_pattern import lazy_pattern
 from ..base.log_escaping import printable

@@ -82,12 +82,11 @@ def state_of(
         *(_violated_rule(one) for one in rules if one["state"] in ("violated", "unproved")),
     ]
     attention.sort(key=lambda item: (item["level"] != BAD, item["since"] or 0))
-    manifest = app.spec.manifest
     seen_queues = (report.queues for report in reports.values())
     queues = sorted(set(app.operator_actions.queues()).union(*seen_queues))
     return {
         "program": app.spec.name,
-        "version": manifest.version,
+        "version": app.spec.manifest.version,
         "node": cluster.get("node"),
         "time_zones": rules_version(),
         "now": now,
