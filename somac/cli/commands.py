@@ -607,7 +607,9 @@ def export(
     form: Annotated[
         str,
         typer.Option(
-            "--format", help="sqlite, jsonl or csv (default: by the suffix).", show_default=False
+            "--format",
+            help="sqlite, jsonl, xlsx or csv (default: by the suffix).",
+            show_default=False,
         ),
     ] = "",
     database: Databases = None,
@@ -635,7 +637,7 @@ def export(
         str, typer.Option(metavar="ZONE", help="The zone of the source's times without an offset.")
     ] = "",
 ) -> None:
-    """Write a snapshot to SQLite, PostgreSQL, JSON Lines or CSV."""
+    """Write a snapshot to SQLite, PostgreSQL, JSON Lines, a workbook or CSV."""
     if source is not None and source.startswith("postgres") and "://" in source:
         database, source = [source], None  # an error about the address would show the password
     origin: NodeEndpoint | DatabaseUrl | Path
@@ -683,8 +685,11 @@ _DateFormat = Annotated[
     list[str] | None, _text("[COLUMN=]FORMAT", "How dates are written, such as %d/%m/%Y.")
 ]
 _Trim = Annotated[
-    bool, typer.Option("--trim", help="Remove padding and text marks from CSV cells.")
+    bool | None,
+    typer.Option("--trim/--no-trim", help="Remove or keep padding and text marks in CSV cells."),
 ]
+_Totals = Annotated[str | None, _text("ACTION", "For a last row of totals: skip or keep.")]
+_RepeatedHeader = Annotated[str | None, _text("ACTION", "For a repeated header: skip or keep.")]
 _AcceptLoss = Annotated[
     list[str] | None, _text("COLUMN", "Allow a lossy conversion ('*': in all columns).")
 ]
@@ -721,10 +726,13 @@ def import_data(
     encoding: Annotated[str | None, _text("NAME", "The encoding of the file.")] = None,
     decimal: Annotated[str | None, _text("CHAR", "The decimal sign of amounts.")] = None,
     skip: Annotated[int, _text("N", "The lines above the header.")] = 0,
+    sheet: Annotated[str | None, _text("NAME", "The sheet of a workbook.")] = None,
+    totals: _Totals = None,
+    repeated_header: _RepeatedHeader = None,
     timezone: Annotated[str, _text("ZONE", "The zone of times that have none.")] = "",
     date_format: _DateFormat = None,
     json_column: Annotated[list[str] | None, _text("COLUMN", "A column of JSON text.")] = None,
-    trim: _Trim = False,
+    trim: _Trim = None,
     accept_loss: _AcceptLoss = None,
     existing: _Existing = "",
     discard_rehearsal: DiscardRehearsal = False,
@@ -736,11 +744,12 @@ def import_data(
     key_file: KeyFile = None,
     file_dir: FileDir = None,
 ) -> None:
-    """Load a database, CSV, JSON Lines or rows of a backup into slots.
+    """Load a database, a workbook, CSV, JSON Lines or rows of a backup into slots.
 
     In place of HOST:PORT, name the directory of a project that is not running.
     """
     csv = {"separator": separator, "encoding": encoding, "decimal": decimal, "skip": skip}
+    csv |= {"sheet": sheet, "totals": totals, "repeated_header": repeated_header}
     storing = into, key, state, field or [], existing, defer_rules, last_id
     options = ImportOptions(
         *(source, form, query, header, csv, timezone, *storing),

@@ -40,6 +40,8 @@ REQUIREMENTS = {
     "zoneinfo": "tzdata>=2026.6",
     "chardet": "chardet>=7.9",
     "webencodings": "webencodings>=0.6.1",
+    "openpyxl": "openpyxl>=3.1.5,<3.2",
+    "xlsxwriter": "XlsxWriter>=3.3.8",
 }
 """The requirement that a package needs for each module that its runtime may import."""
 
@@ -72,6 +74,11 @@ PARTS = {
     "login": Part(("login_providers",), ("authlib", "joserfc", "jwt"), needs=("tokens",)),
     "locales": Part(("catalogues",), ("babel",)),
     "password_hashes": Part(("check_password",), ("bcrypt", "argon2")),
+    "workbook_reader": Part(
+        ("from_csv", "read_csv", "typed_from_csv", "typed_read_csv", "typed_csv_report"),
+        ("openpyxl",),
+    ),
+    "workbook_writer": Part(("stream_xlsx",), ("xlsxwriter",)),
 }
 """The parts that a package can have. Only the `soma` command uses the others."""
 
@@ -134,3 +141,6 @@ def _identifiers(source: str) -> Iterator[str]:
         match node:
             case ast.Name(id=name) | ast.Attribute(attr=name) | ast.keyword(arg=str(name)):
                 yield name
+        match node:
+            case ast.keyword(arg="builtin", value=ast.Constant(value=str(name))):
+                yield name  # the download at the end of a query

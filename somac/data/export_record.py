@@ -2,7 +2,8 @@
 
     {"table": "soma_export", "format": 2, "migrations": {"Shop": 1}}
 
-It is the first line of JSON Lines, a file beside CSV, and a comment on each table in SQLite.
+It is the first line of JSON Lines, a file beside CSV, a hidden sheet of a workbook, and a comment on
+each table in SQLite.
 """
 
 import json
@@ -15,7 +16,9 @@ import apsw
 import msgspec
 
 from somart.core.errors import SomaError
+from somart.core.std.csv.csv_records import CSVError
 
+from .import_sheets import exported_sheets, is_workbook_file
 from .sql.snapshot import connect_sqlite, is_postgres, is_sqlite
 
 RECORD_TABLE = "soma_export"
@@ -37,13 +40,19 @@ def record_text(migrations: Mapping[str, int]) -> str:
 
 
 def record_of_tables(source: str) -> str:
-    """Return the record of an export in SQLite or CSV, or "" if the source has none."""
+    """Return the record of an export in SQLite, CSV or .xlsx, or "" if the source has none."""
     if not source or is_postgres(source):
         return ""
     path = Path(source)
     if path.is_dir() or path.suffix == ".csv":
         file = (path if path.is_dir() else path.parent) / CSV_RECORD
         return file.read_text("utf-8") if file.is_file() else ""
+    if is_workbook_file(path):
+        try:
+            export = exported_sheets(path, RECORD_TABLE)
+        except CSVError as error:
+            raise SomaError(f"{path}: {error}") from None
+        return export.record if export else ""
     if not is_sqlite(path):
         return ""
     try:

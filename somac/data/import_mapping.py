@@ -3,6 +3,7 @@
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from decimal import Decimal
 from functools import cache
 from typing import Any
 
@@ -10,6 +11,7 @@ from somart.core.errors import SomaError
 from somart.core.model.stored_types import parse_type
 from somart.core.protocols.id_ranges import ids_in
 from somart.core.std.csv.csv_sheet import folded_name, renamed_columns
+from somart.core.std.csv.workbook_cells import NumberCell, StoredCell
 from somart.core.storage.value_codec import decode
 from somart.core.validation.codecs import Codecs
 from somart.core.validation.declared_types import ANYTHING, MapType, RecordType, Type, is_string
@@ -297,12 +299,15 @@ class RowMapping:
     def _shows(self, cell: Any, value: Value) -> bool:
         """Return whether a cell is what an export writes for a value."""
         shown, cell = self._codecs.to_wire(described(value)), self._reader(self._whole).plain(cell)
+        if isinstance(cell, NumberCell) and type(shown) in (int, float, Decimal):
+            return Decimal(cell) == Decimal(str(shown))
+        cell = str(cell) if isinstance(cell, StoredCell) else cell
         return cell in (text_cell(shown), sql_cell(shown)) or to_json(cell) == to_json(shown)
 
 
 def _decoded(cell: Any) -> list[Value]:
     try:
-        (value,) = decode("json", cell)
+        (value,) = decode("json", str(cell) if isinstance(cell, StoredCell) else cell)
     except ValueError, TypeError, LookupError, ArithmeticError:
         raise mismatch(f"the column {EXACT} as `soma export` wrote it", cell) from None
     return [value]

@@ -25,7 +25,8 @@ class ImportOptions:
     date_formats: Sequence[str] = ()
     json_columns: Sequence[str] = ()
     accepted_losses: Sequence[str] = ()
-    trim: bool = False
+    trim: bool | None = None
+    """None leaves it to the file whether padding and text marks are removed."""
     discards_rehearsal: bool = False
     where: str = ""
     tenant: str = ""

@@ -1,11 +1,11 @@
-"""Reads the rows of CSV, JSON Lines, SQLite and PostgreSQL for `soma import`, as a stream."""
+"""Reads the rows of CSV, workbooks, JSON Lines, SQLite and PostgreSQL for `soma import`."""
 
 import re
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from itertools import islice
 from pathlib import Path
 from shutil import copyfileobj
@@ -19,15 +19,18 @@ from somart.core.base.text_decoding import TextDecodingError
 from somart.core.errors import SomaError
 from somart.core.std.csv.column_formats import ColumnFormats
 from somart.core.std.csv.csv_format import csv_options
-from somart.core.std.csv.csv_records import CSVError, Record
-from somart.core.std.csv.csv_sheet import CSVOptions, Sheet, csv_codec
+from somart.core.std.csv.csv_records import CSVError, Record, UnreadableFile
+from somart.core.std.csv.csv_sheet import CSVOptions, FileRows, Sheet
 from somart.core.std.csv.csv_writer import unescape_formula
+from somart.core.std.csv.file_rows import TextRows, WorkbookRows, csv_codec
 from somart.core.std.texts.strings import WHITE_SPACE
 lazy from somart.core.node.database_url import DatabaseUrl
 lazy from somart.postgres.database_checks import require_driver
 lazy from somart.postgres.store.connections.connection import connect
 
+from .export_record import CSV_RECORD, RECORD_TABLE
 from .import_options import ImportOptions
+from .import_sheets import exported_sheets, is_download, is_workbook_file
 from .sql.catalog import Table
 from .sql.snapshot import connect_sqlite, is_postgres, is_sqlite
 from .table_cells import Padded
@@ -41,7 +44,7 @@ _CONTROLS = dict(zip("bfnrtv", "\b\f\n\r\t\v", strict=True))
 
 
 class SourceTable(NamedTuple):
-    """A file or table. `label` precedes the number of a row, and only CSV has a `separator`.
+    """A file or table. `label` precedes the number of a row, and only a sheet has a `separator`.
 
     CSV `is_padded` if its header has spaces around each name after the first. Its `titles` are the
     names in its header, and `formats` infers the notations of those columns.
@@ -54,6 +57,7 @@ class SourceTable(NamedTuple):
     catalog: Table | None = None
     titles: tuple[str, ...] = ()
     formats: ColumnFormats | None = None
+    is_download: Callable[[], bool] = bool
 
 
 SourceRow = tuple[SourceTable, int, dict[str, Any] | str | ValueError]
@@ -79,9 +83,13 @@ def read_source(
         yield from _postgres_rows(options)
         return
     source, csv = Path(options.source), csv_options("import", [dict(options.csv)])
-    files = sorted(source.glob("*.csv")) if source.is_dir() else [source]
+    if options.header:
+        csv = replace(csv, header=options.header.split(","))
+    files = (
+        sorted([*source.glob("*.csv"), *source.glob("[!~]*.xlsx")]) if source.is_dir() else [source]
+    )
     if not files:
-        raise SomaError(f"the directory '{source}' has no *.csv file")
+        raise SomaError(f"the directory '{source}' has no *.csv or *.xlsx file")
     for path in files:
         with _naming(path), ExitStack() as stack:
             form = options.form or _FORMS.get(path.suffix.lower(), "csv")
@@ -93,10 +101,15 @@ def read_source(
             if options.query:
                 raise SomaError("--query needs an SQLite file or a PostgreSQL URL")
             file = path if path.is_file() else _spooled(path, stack)
+            if is_workbook_file(file):
+                yield from _workbook_rows(file, options, csv, names_of)
+                continue
             open_lines = partial(_lines, file, _codec(file, csv.encoding, warn))
             table = SourceTable(path.stem, f"{path.name} line")
             if form == "csv":
-                yield from _csv_rows(path, table, open_lines, options, csv, names_of(path.stem))
+                own = _as_exported(csv) if path.with_name(CSV_RECORD).is_file() else csv
+                rows = TextRows(open_lines, own, trims=False)
+                yield from _sheet_rows(path, table, rows, options, own, names_of(path.stem))
             else:
                 yield from _line_rows(
                     form, table, islice(enumerate(open_lines(), 1), csv.skip, None), options
@@ -108,6 +121,9 @@ def _naming(path: Path) -> Iterator[None]:
     """Turn the errors that make a whole file unreadable into a SomaError with its name."""
     try:
         yield
+    except UnreadableFile as error:
+        option = f" (see --{error.option})" if error.option else ""
+        raise SomaError(f"{path}: {error}{option}") from None
     except (CSVError, TextDecodingError, UnicodeError, apsw.Error) as error:
         raise SomaError(f"{path}: {error}") from None
 
@@ -120,26 +136,57 @@ def _spooled(pipe: Path, stack: ExitStack) -> Path:
     return copy
 
 
-def _csv_rows(
+def _as_exported(csv: CSVOptions) -> CSVOptions:
+    """Return the options for a table of an export, all of whose rows are data."""
+    return replace(csv, totals=csv.totals or "keep", repeated_header=csv.repeated_header or "keep")
+
+
+def _workbook_rows(
+    path: Path, options: ImportOptions, csv: CSVOptions, names_of: Callable[[str], Container[str]]
+) -> Iterator[SourceRow]:
+    """Yield the rows of one sheet, or of all sheets of an export."""
+    tables: dict[str | None, str] = {csv.sheet: path.stem}
+    if export := exported_sheets(path, RECORD_TABLE):
+        csv = _as_exported(csv)
+        tables = {x: name for x, name in export.tables.items() if csv.sheet in (None, x)} or tables
+    for sheet, name in tables.items():
+        with path.open("rb") as file:
+            rows = WorkbookRows(file, replace(csv, sheet=sheet))
+        table = SourceTable(name, f"{path.name} {sheet} row" if sheet else f"{path.name} row")
+        yield from _sheet_rows(path, table, rows, options, csv, names_of(name))
+
+
+def _sheet_rows(
     path: Path,
     table: SourceTable,
-    open_lines: Callable[[], Iterator[str]],
+    rows: FileRows,
     options: ImportOptions,
     csv: CSVOptions,
     expected: Container[str],
 ) -> Iterator[SourceRow]:
-    if options.header:
-        csv = replace(csv, header=options.header.split(","))
-    sheet = Sheet(open_lines, csv, expected, trims=False)
+    sheet = Sheet(rows, csv, expected)
 
+    # An error in a further pass is not one of the row that has caused the pass.
     def reread() -> Iterator[list[str]]:
-        with _naming(path):  # the error is not one of the row that has caused this pass
+        with _naming(path):
             yield from sheet.reread()
 
+    @cache
+    def has_marks() -> bool:
+        with _naming(path):
+            return is_download(rows.records())
+
     formats = ColumnFormats(reread, sheet.separator, csv.decimal)
-    table = table._replace(separator=sheet.separator, formats=formats)
+    table = table._replace(separator=sheet.separator or ",", formats=formats, is_download=has_marks)
     found = map(_with_nulls, sheet.records) if sheet.quotes_all else sheet.records
+    if not sheet.separator:
+        found = map(partial(_widened, len(sheet.header.fields)), found)
     return _named(table, None if sheet.is_empty else sheet.header, found, options)
+
+
+def _widened(width: int, record: Record) -> Record:
+    """Add the empty cells at the end of a row, which a workbook does not store."""
+    return record._replace(fields=record.fields + [""] * (width - len(record.fields)))
 
 
 def _with_nulls(record: Record) -> Record:
@@ -218,15 +265,20 @@ def _named(
     table = table._replace(titles=(*given,))
     may_be_copy, is_first = table.separator == "\t" and not options.form, True
     for record in found:
-        line, fields, _, _ = record
+        line, fields = record.line, record.fields
         if may_be_copy and any(map(_COPY_ESCAPE.search, fields)):
             hint = "pass --format copy if PostgreSQL's COPY wrote the file, or else --format csv"
             raise CSVError(line, f"a backslash may begin an escape: {hint}")
-        if (
+        if doubt := record.doubt:
+            option = f"--{doubt.option.replace('_', '-')}"
+            yield table, line, ValueError(f"{doubt.reason}: pass {option} skip, or {option} keep")
+        elif (
             len(fields) != len(names)
             and "".join(given[len(fields) :] + fields[len(names) :]).strip()
         ):
             problem = f"{len(fields)} fields, but the header has {len(names)}"
+            if record.is_unended and len(fields) < len(names):
+                problem += ", so the file may be cut off"
             if is_first and len(fields) > len(names):
                 raise CSVError(line, f"{problem}: quote fields with a separator; {TITLE_HINT}")
             yield table, line, ValueError(problem)

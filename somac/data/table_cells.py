@@ -16,6 +16,7 @@ from somart.core.model.stored_types import RECORD_MARK
 from somart.core.std.csv.column_formats import AMBIGUOUS, ColumnFormats
 from somart.core.std.csv.csv_typed_rows import cell_rewrite, cell_value
 from somart.core.std.csv.csv_writer import unescape_formula
+from somart.core.std.csv.workbook_cells import DateCell, FaultyCell, NumberCell, StoredCell
 from somart.core.std.texts.strings import WHITE_SPACE
 from somart.core.std.times.time_parser import read_time_with_format
 from somart.core.storage.value_codec import encode
@@ -63,6 +64,12 @@ def text_cell(value: Value) -> str | None:
     return string if string.isascii() else string.encode("utf-8", "replace").decode()
 
 
+def workbook_cell(value: Value) -> str | None:
+    """Return a value as a workbook gives it back, in which a number has no trailing zeros."""
+    cell = text_cell(value)
+    return cell.rstrip("0").rstrip(".") if type(value) is Decimal and cell and "." in cell else cell
+
+
 def identity(value: Value) -> str:
     """Return a string that is the same for the same values of the same types."""
     return json.dumps(json.loads(encode([value])[1]), sort_keys=True)
@@ -88,7 +95,7 @@ def _ignore(_remark: str) -> None:
 
 @dataclass(frozen=True)
 class CellReader:
-    """Reads the cells of one column. Only CSV has a `separator`, and only a table a `column`.
+    """Reads the cells of one column. Only a sheet has a `separator`, and only a table a `column`.
 
     `formats` knows the column by its `position`. `lose` is told what a conversion drops, and `warn`
     how an ambiguous cell is read. Without a `zone`, a time needs an offset.
@@ -101,6 +108,8 @@ class CellReader:
     is_export: bool = False
     column: Column | None = None
     trims: bool = False
+    is_download: Callable[[], bool] = bool
+    """Says whether a leading apostrophe is a mark of `to_csv`, and not data."""
     has_json: bool = False
     date_formats: Sequence[str] = ()
     lose: Callable[[str], None] = _ignore
@@ -115,7 +124,7 @@ class CellReader:
             self.formats.date_column(self.position)
 
         def string(cell: Any) -> Value:
-            if type(cell) is not str or cell[:1] == "'":
+            if type(cell) is not str or cell.startswith(("'", '="')):
                 return read(kind, cell)
             return cell if is_free else kind.accept(cell)
 
@@ -136,6 +145,8 @@ class CellReader:
         """Return the value of a cell, which is None if it is NULL. Raises TypeMismatch."""
         base = kind.base
         is_text = type(base) in (t.StringType, t.Type)
+        if isinstance(cell, StoredCell):
+            return self._stored(kind, cell, is_text)
         if type(cell) is Padded:
             cell = self._unpadded(cell, is_text)
         if type(cell) is str:
@@ -157,6 +168,13 @@ class CellReader:
             return kind.read(repr(cell))  # SQLite has no decimals, so these are all its digits
         found = kind.accept(cell)
         return _as_written(found, cell) if self.is_export else self._checked(cell, found)
+
+    def _stored(self, kind: t.Type, cell: StoredCell, is_text: bool) -> Value:
+        is_number = isinstance(cell, NumberCell) and not _is_time(kind.base)
+        if is_number or type(cell) is FaultyCell or (is_text and not self.has_json):
+            return cell.read(kind)
+        reader = replace(self, date_formats=()) if type(cell) is DateCell else self
+        return reader.read(kind, str(cell))
 
     @property
     def _is_declared_json(self) -> bool:
@@ -181,9 +199,11 @@ class CellReader:
         return cell.strip(WHITE_SPACE) or None
 
     def _text(self, kind: t.Type, cell: str) -> Value:
-        plain, unmarks = self.plain(cell), self.trims or self.is_export
+        plain = self.plain(cell)
+        unmarks = plain != cell and (self.trims or self.is_export or self.is_download())
         if plain != cell:
-            self.warn(f"a leading apostrophe is {'removed' if unmarks else 'kept (see --trim)'}")
+            fate = "removed (see --no-trim)" if unmarks else "kept (see --trim)"
+            self.warn(f"a leading apostrophe is {fate}")
         if (
             type(kind.base) is t.Type
             and cell[:1] + cell[-1:] in ("{}", "[]")

@@ -100,6 +100,7 @@ _BUILTINS = {
     "map": _Builtin((1,), _steps("map")),
     **dict.fromkeys(("sum_by", "avg_by", "min_by", "max_by"), _Builtin((1,), _steps("fold"))),
     "stream_csv": _Builtin((0, 1, 2), _steps("stream")),
+    "stream_xlsx": _Builtin((0, 1, 2), _steps("stream")),
     "stream_jsonl": _Builtin((0, 1), _steps("stream")),
     "filter": _Builtin((1,), _steps("filter")),
     "find": _Builtin((1,), _steps("filter", "take")),
@@ -332,7 +333,7 @@ class StageBuilder:
         fields = tuple(declarations.fields(row) or ())
         options: dict[str, object] = {"builtin": call.name, "fields": fields}
         columns = declarations.csv_columns(row, self._term.body.handler)
-        if call.name == "stream_csv" and columns != fields:
+        if call.name != "stream_jsonl" and columns != fields:
             options["columns"] = columns
         return stage._replace(options=options)
 

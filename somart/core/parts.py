@@ -39,6 +39,8 @@ MISSING = {
         "`soma words LANGUAGE` to add a catalogue, and rebuild it"
     ),
     "password_hashes": "this package cannot verify passwords because its program checks none",
+    "workbook_reader": "this package cannot read workbooks because its program reads no tables",
+    "workbook_writer": "this package cannot write workbooks because its program sends none",
 }
 """Each part that a node may load, with the error in a package that lacks it."""
 

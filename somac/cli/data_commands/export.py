@@ -33,16 +33,23 @@ from ...data.export.text_files import write_csv, write_json_lines
 from ...data.import_files import usual_directory
 from ...data.source_record import SourceRecord
 from ...data.sql.snapshot import is_postgres, is_sqlite
-from ...data.table_cells import sql_cell, text_cell
+from ...data.table_cells import sql_cell, text_cell, workbook_cell
 from ..base.process_setup import with_deep_stack
 from ..base.terminal import print_error, print_stderr, print_stdout, progress
 from .data_copy import copy_data, migrated_backup
 lazy from ...data.export.postgres_tables import write_postgres
 lazy from ...data.export.source_postgres import fill_postgres
+lazy from ...data.export.workbook_file import write_workbook
 lazy from ..pipeline.compile_pipeline import compile_in_memory, read_runnable
 
-_SUFFIXES = {".sqlite": "sqlite", ".sqlite3": "sqlite", ".db": "sqlite", ".jsonl": "jsonl"}
-_CELLS = {"sqlite": sql_cell, "csv": text_cell}
+_SUFFIXES = {
+    ".sqlite": "sqlite",
+    ".sqlite3": "sqlite",
+    ".db": "sqlite",
+    ".jsonl": "jsonl",
+    ".xlsx": "xlsx",
+}
+_CELLS = {"sqlite": sql_cell, "csv": text_cell, "xlsx": workbook_cell}
 _DATABASE = "postgresql"
 
 
@@ -106,7 +113,9 @@ def export_data(
 
 def _misuse(output: DatabaseUrl | Path, form: str, options: ExportOptions) -> str:
     """Return why the options contradict each other, or ""."""
-    if options.source_tables and (options.replace or options.schema or form in ("csv", "jsonl")):
+    if options.source_tables and (
+        options.replace or options.schema or form in ("csv", "jsonl", "xlsx")
+    ):
         return "--source-tables fills a database's own tables, without --replace or --schema"
     if options.timezone and not options.source_tables:
         return "--timezone needs --source-tables"
@@ -117,7 +126,7 @@ def _misuse(output: DatabaseUrl | Path, form: str, options: ExportOptions) -> st
             return "the output is one database"
         return "" if form == _DATABASE else "--format is for files, and the output is a database"
     if form not in (*_CELLS, "jsonl"):
-        return "name the output *.sqlite or *.jsonl, or pass --format sqlite, jsonl or csv"
+        return "name the output *.sqlite, *.jsonl or *.xlsx, or pass --format sqlite, jsonl or csv"
     if options.schema:
         return "--schema needs a PostgreSQL URL as the output"
     if options.replace and form != "sqlite":
@@ -196,7 +205,7 @@ def _write_tables(
 
     def tables() -> Tables:
         defined = Tables(decoder, batches, None if options.plain else _CELLS.get(form))
-        if defined.is_plain and form != "csv":
+        if defined.is_plain and form not in ("csv", "xlsx"):
             for note in defined.notes:
                 print_stdout(printable(note))
         return defined
@@ -208,6 +217,8 @@ def _write_tables(
         write_json_lines(draft, decoder, batches())
     elif form == "csv":
         write_csv(draft, tables())
+    elif form == "xlsx":
+        write_workbook(draft, tables())
     else:
         write_sqlite(draft, written := tables(), _warn)
         if options.replace and output.exists():

@@ -180,5 +180,8 @@ _MAKERS: Mapping[str, Callable[[Sequence[n.Node]], str]] = {
     "sse_progress": lambda args: _STREAM,
     "send_file": lambda args: "200 application/octet-stream",
     "stream_csv": lambda args: "200 text/csv",
+    "stream_xlsx": lambda args: (
+        "200 application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
+    ),
     "stream_jsonl": lambda args: "200 application/x-ndjson",
 }

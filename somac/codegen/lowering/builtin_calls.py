@@ -97,8 +97,10 @@ def builtin_call(
         return lowering.string_of(values[0])
     kind = target.builtin.result or k.ANY
     listed = ", ".join(v.text for v in values)
-    if name in ("to_csv", "stream_csv") and not lowering.types.has_invalid_operand(args):
-        route = lowering.routine.source.handler if name == "stream_csv" else None
+    if name in ("to_csv", "stream_csv", "stream_xlsx") and not lowering.types.has_invalid_operand(
+        args
+    ):
+        route = None if name == "to_csv" else lowering.routine.source.handler
         row = lowering.types.of(args[0]).element
         if columns := lowering.types.declarations.csv_columns(row, route):
             listed += f", columns={tuple_of([*map(string, columns)])}"

@@ -342,6 +342,8 @@ external_url(address: String) -> String
     -     --C-- --- late
 stream_csv(rows: List<Map | String>, filename: String?, options: Map?) -> Response
     -     ----- --- ENVIRONMENT late serializes
+stream_xlsx(rows: List<Map>, filename: String?, options: Map?) -> Response
+    -     ----- --- ENVIRONMENT late serializes
 stream_jsonl(rows: List, filename: String?) -> Response
     -     ----- --- ENVIRONMENT late serializes
 send_file(file: maybe File) -> Response

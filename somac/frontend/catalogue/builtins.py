@@ -181,7 +181,7 @@ class Builtin(Frozen):
 TEMPLATE_FILLERS = ("render", "render_each")
 TEXT_SEARCH = "text_search"
 
-ROW_STREAMS = ("stream_csv", "stream_jsonl")
+ROW_STREAMS = ("stream_csv", "stream_xlsx", "stream_jsonl")
 """The builtins whose response runs a query while it is sent."""
 
 _BASIC_TYPES = frozenset({"Int", "Float", "String", "Bool", "List", "Map", "Unit"})

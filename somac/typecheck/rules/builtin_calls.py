@@ -529,7 +529,9 @@ def _decoded(call: Call) -> Type:
 def _csv_report(call: Call) -> Type:
     errors = t.list_of(t.STRING)
     row = t.shape({"row": t.INT, "value": _decoded(call).optional(), "errors": errors})
-    return t.shape({"rows": t.list_of(row), "encoding": t.STRING, "error": t.STRING.optional()})
+    outcome = {"rows": t.list_of(row), "encoding": t.STRING, "error": t.STRING.optional()}
+    encodings = t.list_of(t.shape({"name": t.STRING, "word": t.STRING}))
+    return t.shape(outcome | {"encodings": encodings, "sheets": t.list_of(t.STRING)})
 
 
 def _backfill_slot(call: Call) -> Type:

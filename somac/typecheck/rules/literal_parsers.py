@@ -235,6 +235,7 @@ PARSERS: dict[str, dict[int, Parser]] = {
     "hmac": {2: _call("", "", _HERE), 3: _call("", "", None, _HERE)},
     "to_csv": {1: _csv_dialect},
     "stream_csv": {2: _csv_dialect},
+    "stream_xlsx": {2: _csv_dialect},
     "read_file": {1: _file_encoding},
     "http_request": {2: _request_options},
     "sort": {1: _order},

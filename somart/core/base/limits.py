@@ -942,6 +942,11 @@ IMPORT_BATCH_BYTES = 512 * 1024
 IMPORT_RECORD_CHARS = 16 * 1024 * 1024
 """The size of one request of `soma import`, and the longest field of CSV."""
 
+WORKBOOK_CELLS = 2_000_000
+WORKBOOK_ROWS = 500_000
+WORKBOOK_BYTES = 128 * 1024 * 1024
+"""The area of a sheet that is read, and the unpacked size of its file. Its rows are in memory."""
+
 EXPORT_FIELDS = 100
 """The most undeclared fields that `soma export` gives a column each. With more, a value is JSON."""
 

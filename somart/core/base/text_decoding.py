@@ -93,17 +93,33 @@ def codec_name(encoding: str) -> str:
 
 
 def guess_encoding(lines: Iterable[bytes]) -> str:
-    """Return the likeliest encoding of a file or a body that names none."""
-    sample = b""
-    for line in lines:
-        if not line.isascii():  # the others are the same in every candidate, and dilute the sample
-            sample += line[:_SAMPLE_BYTES]
-            if len(sample) >= _SAMPLE_BYTES:
-                break
-    # Any code page would accept damaged UTF-8, and garble all the characters that are intact.
-    runs = _NOT_ASCII.findall(sample)
-    if 10 * sum("\ufffd" not in run.decode(errors="replace") for run in runs) >= len(runs):
+    """Return the likeliest encoding of a body that names none."""
+    sample = non_ascii_sample(lines)
+    if is_mostly_utf8(sample):
         return "utf-8"
     if _WESTERN_SYMBOL.sub(b"", sample).isascii():
         return "Windows-1252"
-    return chardet.detect(sample, include_encodings=_CODE_PAGES)["encoding"] or "utf-8"
+    return next((name for name, _ in ranked_code_pages(sample)), "utf-8")
+
+
+def non_ascii_sample(lines: Iterable[bytes]) -> bytes:
+    """Return the first lines that are not ASCII. The others are the same in every code page."""
+    sample = b""
+    for line in lines:
+        if not line.isascii():
+            sample += line[:_SAMPLE_BYTES]
+            if len(sample) >= _SAMPLE_BYTES:
+                break
+    return sample
+
+
+def is_mostly_utf8(sample: bytes) -> bool:
+    """Return True also for damaged UTF-8, whose intact characters any code page would garble."""
+    runs = _NOT_ASCII.findall(sample)
+    return 10 * sum("\ufffd" not in run.decode(errors="replace") for run in runs) >= len(runs)
+
+
+def ranked_code_pages(sample: bytes) -> list[tuple[str, float]]:
+    """Return the code pages that a text may be in with their scores, the likeliest first."""
+    ranking = chardet.detect_all(sample, ignore_threshold=True, include_encodings=_CODE_PAGES)
+    return [(guess["encoding"], guess["confidence"]) for guess in ranking if guess["encoding"]]

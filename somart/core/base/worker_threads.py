@@ -22,6 +22,7 @@ class Work(Enum):
     LOGINS = auto()
     PROVIDER_KEYS = auto()
     TELEMETRY = auto()
+    WORKBOOKS = auto()
     DATABASE = auto()
 
 
@@ -33,6 +34,7 @@ _THREADS = {
     Work.LOGINS: limits.LOGIN_THREADS,
     Work.PROVIDER_KEYS: limits.BACKGROUND_THREADS,
     Work.TELEMETRY: limits.BACKGROUND_THREADS,
+    Work.WORKBOOKS: limits.BACKGROUND_THREADS,
     Work.DATABASE: math.inf,  # each pool limits its own, so a dead shard holds up no other
 }
 _limiters = trio.lowlevel.RunVar[dict[Work, trio.CapacityLimiter]]("thread limiters")

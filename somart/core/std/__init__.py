@@ -160,7 +160,7 @@ from .queries import (
     text_search,
     text_search_async,
 )
-from .row_streams import stream_csv, stream_jsonl
+from .row_streams import stream_csv, stream_jsonl, stream_xlsx
 from .streamed_files import (
     file_content,
     file_content_async,

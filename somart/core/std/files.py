@@ -18,12 +18,12 @@ from ..txn.transaction import check_final
 from ..validation.codecs import current_codecs
 from ..values.string_format import excerpt
 from ..values.value_types import Value
-from .csv.csv_format import csv_options
+from .csv.csv_format import csv_options, with_option
 from .csv.csv_records import CSVError
-lazy from .csv.csv_reader import decode_csv, read_rows
-lazy from .csv.csv_sheet import BinaryData
+lazy from .csv.csv_reader import read_rows
 lazy from .csv.csv_typed_rows import read_typed_rows
 lazy from .csv.csv_writer import Dialect, write_rows
+lazy from .csv.file_rows import BinaryData, rows_in
 
 Row = dict[str, Value]
 
@@ -134,11 +134,11 @@ def read_csv(*args: Value) -> Value:
     except (OSError, ValueError) as error:
         return _failure(error)
     try:
-        return read_rows(decode_csv(data, options.encoding)[0], options)
+        return read_rows(rows_in(data, options, is_bounded=False)[0], options)
     except BinaryData as error:
         return _failure(error)
     except (CSVError, TextDecodingError) as error:
-        raise type_error(f"read_csv: {args[0]}, {error}") from None
+        raise type_error(f"read_csv: {args[0]}, {with_option(error)}") from None
 
 
 def typed_read_csv(path: Value, row: str, *rest: Value) -> list[Value]:
@@ -146,10 +146,10 @@ def typed_read_csv(path: Value, row: str, *rest: Value) -> list[Value]:
     options, row_type = csv_options("read_csv", rest), current_codecs().with_decimals.of(row)
     file = confined(path, "read_csv(path, Row)")
     try:
-        content, _ = decode_csv(file.read_bytes(), options.encoding)
-        return read_typed_rows("read_csv", content, options, row_type)
+        rows, _ = rows_in(file.read_bytes(), options, is_bounded=False)
+        return read_typed_rows("read_csv", rows, options, row_type)
     except (CSVError, TextDecodingError) as error:
-        raise type_error(f"read_csv: {path}, {error}") from None
+        raise type_error(f"read_csv: {path}, {with_option(error)}") from None
     except (OSError, ValueError) as error:
         raise type_error(f"read_csv: {path}: {_failure(error)['error']}") from None
 

@@ -1,7 +1,7 @@
-"""The builtins `stream_csv` and `stream_jsonl` (design/bulk.md)."""
+"""The builtins `stream_csv`, `stream_xlsx` and `stream_jsonl` (design/bulk.md)."""
 
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable
+from contextlib import aclosing, suppress
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -19,6 +19,7 @@ from ..validation.codecs import current_codecs
 from ..values.argument_checks import list_argument
 from ..values.file_references import referenced_files
 from ..values.json_codec import json_bytes
+from ..values.media_types import content_type_of
 from ..values.memory_size import memory_size
 from ..values.response_marker import STATUS
 from ..values.row_source import Convert, RowSource
@@ -26,12 +27,17 @@ from ..values.value_types import Lambda, Value
 from .csv.csv_format import csv_dialect
 from .streamed_files import attachment
 lazy from .csv.csv_writer import Dialect, write_rows
+lazy from .workbook_body import WorkbookBody
 
 OpenStream = Callable[[Pause], Awaitable[Stream]]
 
 _FIELD_BYTES = 8
 """What a number or a separator takes in a chunk, roughly."""
-_MEDIA_TYPES = {"stream_csv": "text/csv; charset=utf-8", "stream_jsonl": "application/x-ndjson"}
+_MEDIA_TYPES = {
+    "stream_csv": "text/csv; charset=utf-8",
+    "stream_xlsx": content_type_of("xlsx"),
+    "stream_jsonl": "application/x-ndjson",
+}
 
 
 class Download(NamedTuple):
@@ -57,6 +63,17 @@ def stream_csv(
     return _of_list(rows, Download("stream_csv", filename, options, columns=columns))
 
 
+def stream_xlsx(
+    rows: Value,
+    filename: Value = None,
+    options: Value = None,
+    *_: Value,
+    columns: tuple[str, ...] = (),
+) -> dict[str, Value]:
+    """Build a response that sends a List as a workbook."""
+    return _of_list(rows, Download("stream_xlsx", filename, options, columns=columns))
+
+
 def stream_jsonl(rows: Value, filename: Value = None, *_: Value) -> dict[str, Value]:
     """Build a response that sends a List as JSON Lines."""
     return _of_list(rows, Download("stream_jsonl", filename))
@@ -74,7 +91,7 @@ def _of_list(rows: Value, download: Download) -> dict[str, Value]:
 def streamed_response(open_stream: OpenStream, download: Download) -> dict[str, Value]:
     """Return the result of a builtin. The rows are read with the current rights."""
     app, name, filename = CURRENT.get().app, download.name, download.filename
-    dialect = csv_dialect(name, download.options) if name == "stream_csv" else None
+    dialect = None if name == "stream_jsonl" else csv_dialect(name, download.options)
     body = RowSource(partial(_RowReader, app, current_caller(), open_stream, download, dialect))
     response = {STATUS: 200, "_body": Lambda("", body), "_content_type": _MEDIA_TYPES[name]}
     if filename is not None:
@@ -102,6 +119,7 @@ class _RowReader:
         self._transaction = Transaction(app)
         self._transaction.batches = app.engine.has_remote_tables
         self._stream: Stream | None = None
+        self._workbook: WorkbookBody | None = None
         self._row_bytes = 0
         """The average size of the rows that were read last."""
         self._chunk_bytes = 0
@@ -142,20 +160,43 @@ class _RowReader:
             CURRENT.reset(token)
 
     async def _read(self) -> bytes:
+        if self._name == "stream_xlsx":
+            self._workbook = self._workbook or await self._write_workbook()
+            return self._workbook.read()
         if self._stream is None:
             self._stream = await self._open(self._end_page)
             if header := self._header():
                 self._header_fields = frozenset(self._download.fields)
                 return header
         while page := await self._page(self._stream):
-            page = [*map(self._known_part, page)]
-            if self._app.files is None or not any(referenced_files(page)):
-                page = self._converted(page)
-            else:
-                page = [await fetched(self._with_contents, row) for row in page]
-            if chunk := self._encoded(page):
+            if chunk := self._encoded(await self._prepared(page)):
                 return chunk
         return self._encoded([], self._download.columns)
+
+    async def _write_workbook(self) -> WorkbookBody:
+        async def pages() -> AsyncGenerator[Items]:
+            self._stream = await self._open(self._end_page)
+            while page := await self._page(self._stream):
+                yield await self._prepared(page)
+                await self._end_page()
+
+        assert self._dialect is not None
+        download, workbook = self._download, WorkbookBody(self._dialect)
+        columns = self._typed_columns()
+        self._header_fields = frozenset(download.fields if columns else ())
+        async with aclosing(pages()) as rows:
+            sheet_name = (download.filename or "").removesuffix(".xlsx")
+            await workbook.write(sheet_name, rows, columns, download.columns)
+        await self._renew()
+        await self._end_page(is_last=True)  # the first part of the file may have any of the rows
+        return workbook
+
+    async def _prepared(self, page: Items) -> Items:
+        """Return rows as they are sent."""
+        page = [*map(self._known_part, page)]
+        if self._app.files is None or not any(referenced_files(page)):
+            return self._converted(page)
+        return [await fetched(self._with_contents, row) for row in page]
 
     async def _page(self, stream: Stream) -> Items:
         """Return the next rows: a full page, or as many as fit in `DOWNLOAD_PAGE_BYTES`."""
@@ -182,11 +223,15 @@ class _RowReader:
 
     def _header(self) -> bytes:
         """Return the first line of a CSV file, if the rows' type determines it."""
-        if self._dialect is not None and self._download.fields:
+        columns = () if self._dialect is None else self._typed_columns()
+        return self._encoded([], columns) if columns else b""
+
+    def _typed_columns(self) -> tuple[str, ...]:
+        if self._download.fields:
             with suppress(SomaError):  # the route declares another type, which the rows will show
                 [sample] = self._converted([dict.fromkeys(self._download.fields, "")])
-                return self._encoded([], tuple(sample))
-        return b""
+                return tuple(sample)
+        return ()
 
     def _known_part(self, row: Value) -> Value:
         """Return a row without the fields of a newer version, which the header lacks."""

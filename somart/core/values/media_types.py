@@ -13,6 +13,7 @@ _TYPES = {
     "webmanifest": "application/manifest+json",
     "xml": "application/xml",
     "pdf": "application/pdf",
+    "xlsx": "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",
     "wasm": "application/wasm",
     "zip": "application/zip",
     "png": "image/png",

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError, std
-from somart.core.std.csv.csv_reader import decode_csv
+from somart.core.std.csv.file_rows import decode_csv
 
 ROWS = [{"name": "Müller, A.", "zip": "01234", "n": 5}, {"name": "two\nlines", "zip": "", "n": 1.5}]
 
@@ -40,11 +40,11 @@ def test_separators_in_quotes_do_not_count() -> None:
 
 
 def test_binary_input_is_an_error(tmp_path: Path) -> None:
-    (tmp_path / "book.xlsx").write_bytes(b"PK\x03\x04\x00\x00")
-    assert std.read_csv(str(tmp_path / "book.xlsx")) == {
+    (tmp_path / "book.pdf").write_bytes(b"%PDF\x00\x00")
+    assert std.read_csv(str(tmp_path / "book.pdf")) == {
         "error": "stream did not contain valid UTF-8",
         "line": 1,
-        "reason": "the file is not text; export a spreadsheet as CSV first",
+        "reason": "the file is not text; save a spreadsheet as .xlsx or CSV",
     }
     with pytest.raises(SomaError, match="not text"):
         std.from_csv({"base64": b64encode(b"PK\0").decode()})

@@ -18,6 +18,7 @@ from .cell_readings import (
     date_readings,
     moments_of,
 )
+from .csv_writer import unescape_formula
 
 _CERTAIN_NUMBER = re.compile(
     r"(?![+-]?[1-9][0-9]{0,2}\.[0-9]{3}\Z)[+-]?[0-9]*+\.?[0-9]*+(?:[eE][+-]?[0-9]++)?"
@@ -112,6 +113,8 @@ class NumberColumn:
     def plain(self, cell: str) -> str:
         """Return a cell's digits, or the cell if it is no amount. Raises TypeMismatch."""
         given = self._table.decimal
+        if cell.startswith('="'):  # a number that is too long for a spreadsheet
+            cell = unescape_formula(cell)
         if given != "," and _CERTAIN_NUMBER.fullmatch(cell):
             return cell
         if self._has_only_points and _PLAIN_NUMBER.fullmatch(cell):

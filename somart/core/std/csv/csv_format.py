@@ -14,15 +14,16 @@ from ...validation.codecs import current_codecs
 from ...validation.form_file_messages import NOT_TEXT, WRONG_ENCODING, at_line
 from ...values.string_format import excerpt
 from ...values.value_types import Value
-from .csv_records import SEPARATORS, CSVError
-lazy from .csv_reader import decode_csv, read_rows
-lazy from .csv_sheet import BinaryData, CSVOptions
+from ..times.dates import time_zone
+from .csv_records import SEPARATORS, CSVError, SheetChoice, UnreadableFile
+lazy from .csv_reader import read_rows
+lazy from .csv_sheet import CSVOptions
 lazy from .csv_typed_rows import read_typed_rows, report_rows
 lazy from .csv_writer import Dialect, excel_dialect, write_rows
+lazy from .file_rows import BinaryData, SeveralEncodings, rows_in
 
-_FREE_LINES, _CHARS_PER_LINE = 500_000, 16
-"""A row takes hundreds of bytes in memory, so a file with more lines must have longer ones."""
 _MONTH_CODES = "%m", "%b", "%B", "%j"
+_CHOICES = "skip", "keep"
 _SEPARATED_BY = 'cells are separated by ",", ";", "|" or a tab'
 
 
@@ -61,20 +62,25 @@ _OPTIONS: _Rules = {
         lambda v: type(v) is bool or (_is_names(v) and len(v) == len(set(v)) > 0),
         "header is false or a List of different column names",
     ),
+    "sheet": (lambda v: type(v) is str, "sheet is the name of a sheet"),
+    "totals": (lambda v: v in _CHOICES, 'totals is "skip" or "keep"'),
+    "repeated_header": (lambda v: v in _CHOICES, 'repeated_header is "skip" or "keep"'),
 }
 _WRITING_OPTIONS: _Rules = {
     "separator": _OPTIONS["separator"],
     "decimal": _OPTIONS["decimal"],
     "excel": (lambda v: type(v) in (bool, str), 'excel is true or a language such as "de-CH"'),
     "header": (_is_names, "header is a List with the title of each column"),
+    "timezone": _OPTIONS["timezone"],
 }
+_WORKBOOK_OPTIONS: _Rules = {key: _WRITING_OPTIONS[key] for key in ("header", "timezone")}
 
 
 def from_csv(*args: Value) -> list[Value]:
     """Parse a String, Bytes or an uploaded file into rows: `from_csv(source, options)`."""
     options = csv_options("from_csv", args[1:])
     try:
-        return read_rows(_content("from_csv", args[0], options)[0], options)
+        return read_rows(rows_in(_content("from_csv", args[0]), options)[0], options)
     except (CSVError, TextDecodingError) as error:
         raise _unreadable(args[0], error) from None
 
@@ -86,21 +92,18 @@ def _unreadable(source: Value, error: CSVError | TextDecodingError) -> SomaError
         sentence = (
             NOT_TEXT if isinstance(error, BinaryData) else at_line(error.line, WRONG_ENCODING)
         )
-    rejection = unreadable_source(f"from_csv: {error}", sentence, source)
+    rejection = unreadable_source(f"from_csv: {with_option(error)}", sentence, source)
     rejection.sentence = sentence  # the program may have decoded or trimmed the upload
     return rejection
 
 
-def _content(name: str, source: Value, options: CSVOptions) -> tuple[str, str]:
-    """Return the content of a source, and the encoding in which it was read. Raises CSVError."""
-    content, encoding = _decoded(name, source, options)
-    most = max(_FREE_LINES, len(content) // _CHARS_PER_LINE)
-    if len(content) > most and max(content.count("\n"), content.count("\r")) > most:
-        raise CSVError(most + 1, f"a file of this size has at most {most:,} lines; split it")
-    return content, encoding
+def with_option(error: CSVError | TextDecodingError) -> str:
+    """Return the message of an error, with the option of a builtin that settles it."""
+    option = error.option if isinstance(error, UnreadableFile) else ""
+    return f"{error} (see the option `{option}`)" if option else str(error)
 
 
-def _decoded(name: str, source: Value, options: CSVOptions) -> tuple[str, str]:
+def _content(name: str, source: Value) -> str | bytes:
     if type(source) is dict and type(source.get("base64")) is str:
         try:
             source = b64decode(source["base64"].encode())
@@ -110,12 +113,10 @@ def _decoded(name: str, source: Value, options: CSVOptions) -> tuple[str, str]:
         source = source["text"].encode()  # UTF-16 without a byte-order mark can be valid UTF-8
     elif type(source) is dict and type(content := loaded(source.get("content"))) is bytes:
         source = content  # of a `File`
-    if type(source) is bytes:
-        return decode_csv(source, options.encoding)
-    if type(source) is not str:
+    if not isinstance(source, str | bytes):
         wanted = "takes a String, Bytes, or a file of a form"
         raise invalid_value(f"{name}(text, options) {wanted}, got {excerpt(source)}")
-    return source, "UTF-8"
+    return source
 
 
 def typed_from_csv(source: Value, row: str, *rest: Value) -> list[Value]:
@@ -123,8 +124,8 @@ def typed_from_csv(source: Value, row: str, *rest: Value) -> list[Value]:
     options, codecs = csv_options("from_csv", rest), current_codecs().with_decimals
     row_type = codecs.of(row)
     try:
-        content, _ = _content("from_csv", source, options)
-        return read_typed_rows("from_csv", content, options, row_type)
+        file, _ = rows_in(_content("from_csv", source), options)
+        return read_typed_rows("from_csv", file, options, row_type)
     except (CSVError, TextDecodingError) as error:
         raise _unreadable(source, error) from None
 
@@ -137,22 +138,26 @@ def csv_report(_source: Value, _row: Value, *_: Value) -> Value:
 def typed_csv_report(source: Value, row: str, *rest: Value) -> dict[str, Value]:
     """Evaluate `csv_report(source, Row, options)`. A file that cannot be read gives an `error`."""
     given = rest[0] if rest else None
+    report: dict[str, Value] = {"rows": [], "encoding": "UTF-8", "error": None}
+    report |= {"encodings": [], "sheets": []}
     # The label comes from the person who uploads the file, so a wrong one is their error.
-    if type(given) is dict and type(label := given.get("encoding")) is str:
-        if label and not _is_encoding(label):
-            return {"rows": [], "encoding": label, "error": f"{excerpt(label)} is no encoding."}
-        given = given | {"encoding": label or None}
+    label = given.get("encoding") if type(given) is dict else None
+    if type(label) is str and label and not _is_encoding(label):
+        return report | {"encoding": label, "error": f"{excerpt(label)} is no encoding."}
     options, row_type = csv_options("csv_report", [given]), current_codecs().with_decimals.of(row)
-    encoding = options.encoding or "UTF-8"
+    report["encoding"] = options.encoding or "UTF-8"
     try:
-        content, encoding = _content("csv_report", source, options)
-        return {
-            "rows": report_rows(content, options, row_type),
-            "encoding": encoding,
-            "error": None,
-        }
+        file, report["encoding"] = rows_in(_content("csv_report", source), options)
+        report["rows"] = report_rows(file, options, row_type)
+    except UnreadableFile as error:
+        report["error"] = str(error)
+        if isinstance(error, SheetChoice):
+            report["sheets"] = error.sheets
+        if isinstance(error, SeveralEncodings):
+            report["encodings"] = [{"name": x, "word": word} for x, word in error.words.items()]
     except (CSVError, TextDecodingError) as error:
-        return {"rows": [], "encoding": encoding, "error": f"The file cannot be read at {error}."}
+        report["error"] = f"The file cannot be read at {error}."
+    return report
 
 
 def to_csv(*args: Value, columns: Sequence[str] = ()) -> str:
@@ -167,7 +172,11 @@ def csv_dialect(name: str, given: Value) -> Dialect:
     """Read the options for writing: a Map, or a separator."""
     if type(given) is not dict and given not in (None, *SEPARATORS):
         raise type_error(f"{name}: {_SEPARATED_BY}")
-    options = _checked(name, given, _WRITING_OPTIONS)
+    options = _checked(
+        name, given, _WORKBOOK_OPTIONS if name == "stream_xlsx" else _WRITING_OPTIONS
+    )
+    if "timezone" in options:
+        options["zone"] = time_zone(name, options.pop("timezone"))
     excel = options.pop("excel", False)
     if options.get("decimal") == ",":
         options.setdefault("separator", ";")
@@ -185,12 +194,13 @@ def csv_options(name: str, rest: Sequence[Value]) -> CSVOptions:
 
 def _checked(name: str, given: Value, rules: _Rules) -> dict[str, Value]:
     """Return the options that are not `()`. Raises SomaError for one that is not valid."""
-    options = given if type(given) is dict else {"separator": given}
+    options = given if type(given) is dict else {} if given is None else {"separator": given}
     checked = {}
     for key, value in options.items():
         if key not in rules:
             raise type_error(f"{name}: unknown option {excerpt(key)}; use {', '.join(rules)}")
-        if value is not None:
+        is_blank_choice = value == "" and key in ("encoding", "sheet")  # as a form sends it
+        if value is not None and not is_blank_choice:
             is_valid, rule = rules[key]
             if not is_valid(value):
                 raise invalid_value(f"{name}: {rule}, got {excerpt(value)}")

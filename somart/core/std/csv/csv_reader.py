@@ -1,25 +1,23 @@
 """Read CSV into rows: Maps keyed by the column names. Data that would be lost is an error."""
 
-import io
 import math
 import re
 from collections import Counter
 from collections.abc import Container
-from contextlib import suppress
 from decimal import Decimal
 from operator import itemgetter
 
-from ...base.text_decoding import TextDecodingError, decode_text
 from ...errors import invalid_value
 from ...txn.preempt import paced
-from ...validation.form_file_messages import REPEATED_COLUMN, SURPLUS_CELLS, at_line
+from ...validation.form_file_messages import CUT_OFF, REPEATED_COLUMN, SURPLUS_CELLS, at_line
 from ...values.numbers import parse_int
 from ...values.string_format import excerpt
 from ...values.value_types import Value
 from .cell_readings import amount_readings
 from .csv_records import CSVError, Record
-from .csv_sheet import CSVOptions, Sheet, csv_codec
+from .csv_sheet import CSVOptions, FileRows, Sheet
 from .csv_writer import MAX_EMPTY_CELLS, unescape_formula
+from .workbook_cells import FaultyCell, StoredCell
 
 TITLE_HINT = "delete any title rows above the column names"
 
@@ -33,37 +31,24 @@ _UNMARKED_AMOUNT = re.compile(r"[+-]?(?!0[0-9])[0-9][0-9.,' \xa0\u202f]*+")
 """Without a row type, `0123`, `$5` and `(5)` remain Strings."""
 
 
-def decode_csv(data: bytes, encoding: str | None = None) -> tuple[str, str]:
-    """Return the content of a CSV file and the name of its encoding. Raises TextDecodingError."""
-    if encoding is None and b"\0" not in data:
-        with suppress(UnicodeDecodeError):
-            return data.decode("utf-8-sig"), "UTF-8"
-    codec = csv_codec(data, data.splitlines(True), encoding)
-    try:
-        content = decode_text(data, codec, keep_line_ends=True)
-    except TextDecodingError as error:
-        hint = 'save the file as "CSV UTF-8", or name the encoding'
-        raise TextDecodingError(f"{error.reason}; {hint}", error.line) from None
-    return content, codec.removesuffix("-sig").replace("utf", "UTF")
-
-
-def read_rows(content: str, options: CSVOptions) -> list[Value]:
-    """Return the rows of a CSV file. Raises CSVError."""
+def read_rows(file: FileRows, options: CSVOptions) -> list[Value]:
+    """Return the rows of a file. Raises CSVError."""
     if options.date_format is not None or options.timezone is not None:
         option = "timezone" if options.date_format is None else "date_format"
         raise invalid_value(f"{option} needs a row type, which says what the dates are")
-    sheet, records = read_records(content, options)
+    sheet, records = read_records(file, options)
     header = sheet.header
     if sheet.is_empty:
         return []
     for record in paced(records):
-        if len(record.fields) > len(header.fields):
-            raise CSVError(
-                record.line, surplus_problem(record, header), [at_line(record.line, SURPLUS_CELLS)]
-            )
+        if problem := row_problem(record, header):
+            raise CSVError(record.line, problem[0], [at_line(record.line, problem[1])])
+        if not sheet.separator:
+            _require_values(record, header)
     names = [unescape_formula(name) for name in header.fields]
     columns = _named_columns(names, [record.fields for record in paced(records)], header.line)
-    values = [_column_values(name, column, options) for name, column in columns.items()]
+    convert = _column_values if sheet.separator else _stored_values
+    values = [convert(name, column, options) for name, column in columns.items()]
     rows = paced(zip(*values, strict=True))
     if not options.header:
         return [list(row) for row in rows]
@@ -71,37 +56,55 @@ def read_rows(content: str, options: CSVOptions) -> list[Value]:
 
 
 def read_records(
-    content: str, options: CSVOptions, expected: Container[str] = ()
+    file: FileRows, options: CSVOptions, expected: Container[str] = ()
 ) -> tuple[Sheet, list[Record]]:
     """Return a sheet and its records. Raises CSVError.
 
     Each record has as many fields as the header, unless it has data beyond those.
     """
-    # A sheet is part of a cycle, which would keep this copy until the next collection.
-    with io.StringIO(content, newline="") as lines:
-        sheet = Sheet(lambda: lines, options, expected)  # it is read only once
-        table, width = list(sheet.records), len(sheet.header.fields)
+    sheet = Sheet(file, options, expected)
+    table, width = list(sheet.records), len(sheet.header.fields)
+    if table and table[-1].is_unended and any(sheet.header.fields[len(table[-1].fields) :]):
+        reason = (
+            f"the file ends after {len(table[-1].fields)} of {width} fields, so it may be cut off."
+            " If it is complete, end it with a line break"
+        )
+        raise CSVError(table[-1].line, reason, [at_line(table[-1].line, CUT_OFF)])
     padding = 0
-    for line, fields, _, _ in paced(table):
+    for record in paced(table):
+        fields = record.fields
         if len(fields) < width:
             padding += width - len(fields)
             if padding > MAX_EMPTY_CELLS:
-                raise CSVError(line, f"more than {MAX_EMPTY_CELLS:,} fields are missing")
+                raise CSVError(record.line, f"more than {MAX_EMPTY_CELLS:,} fields are missing")
             fields += [""] * (width - len(fields))
         elif len(fields) > width and not any(fields[width:]):
             del fields[width:]
     return sheet, table
 
 
-def surplus_problem(record: Record, header: Record) -> str:
-    """Describe a record that has data beyond the last column."""
+def row_problem(record: Record, header: Record) -> tuple[str, str] | None:
+    """Return why a record of `read_records` is no row, for a developer and for a form."""
     width = len(header.fields)
+    if doubt := record.doubt:
+        remedy = f'Delete the row, or pass {doubt.option}: "skip" or "keep"'
+        return f"{doubt.reason}. {remedy}", doubt.sentence
+    if len(record.fields) <= width:
+        return None
     lost = excerpt(next(filter(None, record.fields[width:])))
     expected = f"line {header.line} names {width}" if header.row else f"a row has {width}"
-    return (
+    reason = (
         f"{len(record.fields)} fields, but {expected}, so {lost} would be lost. "
         f"Quote fields that contain the separator, and {TITLE_HINT}"
     )
+    return reason, SURPLUS_CELLS
+
+
+def _require_values(record: Record, header: Record) -> None:
+    for name, cell in zip(header.fields, record.fields, strict=True):
+        if type(cell) is FaultyCell:
+            sentence = at_line(record.line, cell, name)
+            raise CSVError(record.line, f"column {excerpt(str(name))}: {cell}", [sentence])
 
 
 def _named_columns(names: list[str], table: list[list[str]], line: int) -> dict[str, list[str]]:
@@ -123,10 +126,20 @@ def _named_columns(names: list[str], table: list[list[str]], line: int) -> dict[
     return columns
 
 
+def _has_strings(name: str, options: CSVOptions) -> bool:
+    return options.strings if isinstance(options.strings, bool) else name in options.strings
+
+
+def _stored_values(name: str, column: list[str], options: CSVOptions) -> list[Value]:
+    """Return the values of a workbook's column, in which text remains text."""
+    if _has_strings(name, options):
+        return list(map(str, paced(column)))
+    return [cell.value() if isinstance(cell, StoredCell) else cell for cell in paced(column)]
+
+
 def _column_values(name: str, column: list[str], options: CSVOptions) -> list[Value]:
-    strings = options.strings
     numbers: dict[str, int | float | None] = {}
-    if not (strings if isinstance(strings, bool) else name in strings):
+    if not _has_strings(name, options):
         short = {field for field in paced(column) if len(field) <= _LONGEST_NUMBER}
         if options.decimal is None:
             numbers = _reversible_numbers(short)

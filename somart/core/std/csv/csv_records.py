@@ -11,12 +11,14 @@ from ...base import limits
 from ...base.lazy_pattern import lazy_pattern
 from ...txn import preempt
 from ...validation.form_file_messages import OPEN_QUOTE, at_line
+from ...values.string_format import excerpt
 from ..texts.strings import WHITE_SPACE
 
 SEPARATORS = ",;\t|"
 
 _MOST_FIELDS = 65_536
 """Four times Excel's columns. No other request runs while one row is read."""
+_MOST_NAMED = 20
 _SAMPLE_RECORDS = 50
 _SAMPLE_CHARS = 64 * 1024
 _QUOTED_FIELD = lazy_pattern(rf'(?<![^{SEPARATORS}\r\n]) *+"[^"]*+(?>""[^"]*+)*+"')
@@ -33,6 +35,31 @@ class CSVError(ValueError):
         self.sentences = sentences or [at_line(line, f"{reason}.")]
 
 
+class UnreadableFile(CSVError):
+    """The whole file is at fault, and no line. `option` is the one that settles it."""
+
+    def __init__(self, sentence: str, detail: str = "", option: str = "") -> None:
+        self.sentences = [f"{sentence}: {detail}" if detail else sentence]
+        self.option = option
+        ValueError.__init__(self, self.sentences[0])
+
+
+class SheetChoice(UnreadableFile):
+    """One of the `sheets` of a workbook must be named."""
+
+    def __init__(self, sentence: str, sheets: list[str]) -> None:
+        self.sheets = sheets
+        super().__init__(sentence, ", ".join(map(excerpt, sheets[:_MOST_NAMED])), "sheet")
+
+
+class RowDoubt(NamedTuple):
+    """Why a row may not be data, for a developer and for a form, and the option that decides."""
+
+    option: str
+    reason: str
+    sentence: str
+
+
 class Record(NamedTuple):
     line: int
     """The line on which the record begins, counted from 1."""
@@ -41,6 +68,9 @@ class Record(NamedTuple):
     """The positions of the fields that were in quotes."""
     row: int = 0
     """The number that a spreadsheet shows, for which a cell with line breaks is in one row."""
+    is_unended: bool = False
+    """Whether the file ends in it, without a line break."""
+    doubt: RowDoubt | None = None
 
 
 def records(
@@ -68,12 +98,14 @@ def records(
             if len(fields) > _MOST_FIELDS:
                 raise CSVError(line, f"a row has more than {_MOST_FIELDS:,} fields")
             source = "".join(consumed)
+            is_unended = source[-1] not in "\r\n"
             if '"' in source or not trims:
                 quoted = _restore_spaces(fields, source, separator, line, trims)
                 if quoted or source.strip(blank):
-                    yield Record(line, fields, quoted, row)
+                    yield Record(line, fields, quoted, row, is_unended)
             elif source.strip(blank):
-                yield Record._make((line, [field.strip(WHITE_SPACE) for field in fields], (), row))
+                fields = [field.strip(WHITE_SPACE) for field in fields]
+                yield Record._make((line, fields, (), row, is_unended, None))
             line += len(consumed)
             row += 1
             consumed.clear()

@@ -1,27 +1,25 @@
-"""Finds the table in a CSV file: its encoding, its separator, and its header below any titles."""
+"""Finds the table in the rows of a file: its header below any titles, and its data."""
 
 import re
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Container, Iterator
 from dataclasses import dataclass
 from itertools import chain, islice
+from typing import Protocol
 
 from ...base.pacing import in_parts
-from ...base.text_decoding import TextDecodingError, codec_of, guess_encoding
+from ...txn.preempt import paced
+from ...validation.form_file_messages import ROW_ABOVE_HEADER, at_line
 from ...values.string_format import excerpt
 from ..texts.strings import WHITE_SPACE
-from .csv_records import CSVError, Record, bare_rows, detect_separator, records
+from .csv_records import CSVError, Record
 from .csv_writer import unescape_formula
+from .doubtful_rows import Choice, with_repeats_marked, with_totals_marked
 
-_DECLARED_SEPARATOR = re.compile(r'sep=([^" \r\n])(?:\r\n?|\n)', re.IGNORECASE)
-"""The first line of files that tell Excel their separator. Excel does not show it as a row."""
 _NOT_IN_NAMES = re.compile(r"[\s_-]")
 _END_OF_CODE = ["```"]
-_SAMPLE_LINES = 100
 _MOST_TITLES = 30
-
-
-class BinaryData(TextDecodingError):
-    """The file is not text in any encoding."""
+_MOST_TITLE_CELLS = 2
+"""A label and its value are a title, even above rows that have no more cells."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,16 +38,23 @@ class CSVOptions:
     """The columns that are never converted to numbers; True for all."""
     header: bool | list[str] = True
     """Whether a line names the columns, or the names for a file without such a line."""
+    sheet: str | None = None
+    """The name of the sheet, if the file is a workbook."""
+    totals: Choice = None
+    repeated_header: Choice = None
+    """What happens to such a row. By default it is an error."""
 
 
-def csv_codec(start: bytes, lines: Iterable[bytes], encoding: str | None) -> str:
-    """Return the codec of a file that begins with `start`. Raises TextDecodingError."""
-    codec = codec_of(start, encoding)
-    if encoding is not None or codec != "utf-8":
-        return codec
-    if b"\0" in start.partition(b"\n")[0]:  # later zero bytes are characters of Strings
-        raise BinaryData("the file is not text; export a spreadsheet as CSV first", 1)
-    return guess_encoding(lines)
+class FileRows(Protocol):
+    """The rows of CSV or of a workbook, without those to `skip`. Each call begins a new pass."""
+
+    separator: str
+    """Empty for a workbook. For CSV, it is known after the first call."""
+
+    def records(self) -> Iterator[Record]: ...
+
+    def texts_below(self, row: int) -> Iterator[list[str]]:
+        """Yield the fields whose notation may have to be inferred, in their columns."""
 
 
 def folded_name(name: str) -> str:
@@ -69,23 +74,15 @@ def _listed(names: list[str]) -> str:
 
 
 class Sheet:
-    """The header of a CSV file, and an iterator over the `records` below it. Raises CSVError.
+    """The header of a table, and an iterator over the `records` below it. Raises CSVError.
 
-    Each call of `open_lines` reads the file from its start. The header is recognized by the
-    `expected` names, which are folded.
+    The header is recognized by the `expected` names, which are folded.
     """
 
-    def __init__(
-        self,
-        open_lines: Callable[[], Iterator[str]],
-        options: CSVOptions,
-        expected: Container[str] = (),
-        trims: bool = True,
-    ) -> None:
-        self._open_lines, self._skip = open_lines, options.skip
-        self.separator = options.separator or ""
-        lines, line = self._lines()
-        self.records = records(lines, self.separator, line, 1 + options.skip, trims)
+    def __init__(self, rows: FileRows, options: CSVOptions, expected: Container[str] = ()) -> None:
+        self._rows = rows
+        self.records = rows.records()
+        self.separator = rows.separator
         self.header = Record(1, [])
         self.is_empty = False
         if isinstance(options.header, list):
@@ -95,15 +92,24 @@ class Sheet:
         elif options.header:
             position = _header_position(seen, expected)
             self.header = seen[position]
+            if position:
+                seen += islice(self.records, _MOST_TITLES)
+                _require_titles(seen[:position], self.header, seen[position + 1 :])
             self.records = filter(self._is_row, chain(seen[position + 1 :], self.records))
         else:  # the first record is data, and gives the number of columns
             self.header = Record(seen[0].line, [str(at) for at in range(len(seen[0].fields))])
             self.records = chain(seen, self.records)
+        if options.header is True and options.repeated_header != "keep":
+            self.records = with_repeats_marked(self.records, self.header, options.repeated_header)
+        if options.totals != "keep":
+            self.records = with_totals_marked(self.records, self._records_again, options.totals)
 
     def reread(self) -> Iterator[list[str]]:
-        """Yield the fields of all records below the header, in another pass over the file."""
-        rows = bare_rows(self._lines()[0], self.separator)
-        return islice(rows, max(self.header.row - self._skip, 0), None)
+        """Yield the texts of all records below the header, in another pass over the file."""
+        return self._rows.texts_below(self.header.row)
+
+    def _records_again(self) -> Iterator[Record]:
+        return (record for record in paced(self._rows.records()) if record.row > self.header.row)
 
     def _is_row(self, record: Record) -> bool:
         """Return False for an empty row in quotes, unless it may be a row of empty Strings.
@@ -119,23 +125,7 @@ class Sheet:
     @property
     def quotes_all(self) -> bool:
         """Whether the file seems to have quotes around all cells, so that they mean nothing."""
-        return len(self.header.quoted) == len(self.header.fields) > 1
-
-    def _lines(self) -> tuple[Iterator[str], int]:
-        """Return the lines that are not skipped, and the number of the first. Set the separator."""
-        lines = self._open_lines()
-        first = next(lines, "").removeprefix("\ufeff")
-        if declared := _DECLARED_SEPARATOR.match(first):
-            self.separator = self.separator or declared[1]
-        elif first:
-            lines = chain([first], lines)
-        line = 2 if declared else 1
-        skipped = sum(1 for _ in zip(range(self._skip), lines, strict=False))
-        if skipped < self._skip:
-            raise CSVError(line + skipped, f"the file ends within the {self._skip} to skip")
-        sample = list(islice(lines, _SAMPLE_LINES))
-        self.separator = self.separator or detect_separator("".join(sample))
-        return chain(sample, lines), line + skipped
+        return len(self.header.quoted) == len(self.header.fields) > 1 and bool(self.separator)
 
     def _up_to_header(self, expected: Container[str] | None) -> list[Record]:
         """Read records until one is certainly the header, or there are too many for titles."""
@@ -147,6 +137,24 @@ class Sheet:
             if not expected and len(seen) == 1 and not _is_title(record):
                 break
         return seen
+
+
+def _require_titles(above: list[Record], header: Record, below: list[Record]) -> None:
+    """Raise CSVError if a row above the header is as full as that, or as a usual row below."""
+    counts = sorted(map(_filled, below or [header]))
+    most = min(_filled(header) - 1, max(_MOST_TITLE_CELLS, counts[len(counts) // 2] - 1))
+    for record in above:
+        if _filled(record) > most:
+            skipped = header.line - 1 - (above[0].line - above[0].row)  # `sep=` does not count
+            reason = (
+                f"this row is too full for a title, but the header is in line {header.line}. Move"
+                f" it below the header, or set the option `skip` to {skipped}"
+            )
+            raise CSVError(record.line, reason, [at_line(record.line, ROW_ABOVE_HEADER)])
+
+
+def _filled(record: Record) -> int:
+    return sum(1 for field in record.fields if field.strip(WHITE_SPACE))
 
 
 def _known_names(record: Record, expected: Container[str]) -> int:

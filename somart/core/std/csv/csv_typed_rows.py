@@ -21,10 +21,10 @@ from ...validation.declared_types import (
     is_string,
 )
 from ...validation.form_file_messages import (
+    EMPTY_FILE,
     MISSING_COLUMN,
     MORE_ERRORS,
     REPEATED_COLUMN,
-    SURPLUS_CELLS,
     at_line,
 )
 from ...validation.form_messages import error_for, unmet_constraint
@@ -37,10 +37,11 @@ from ..times.dates import time_zone
 from ..times.time_parser import read_time_with_format
 from .cell_readings import TRUTH_WORDS
 from .column_formats import ColumnFormats, DateColumn, Doubt, doubt
-from .csv_reader import read_records, surplus_problem
-from .csv_records import CSVError, Record
-from .csv_sheet import CSVOptions, folded_name, renamed_columns
+from .csv_reader import read_records, row_problem
+from .csv_records import CSVError, Record, UnreadableFile
+from .csv_sheet import CSVOptions, FileRows, folded_name, renamed_columns
 from .csv_writer import unescape_formula
+from .workbook_cells import DateCell, FaultyCell, LiteralText, StoredCell
 
 MAX_ERRORS = 20
 """The most invalid cells that one error lists."""
@@ -78,19 +79,19 @@ class _InvalidCell(NamedTuple):
 class _TypedTable:
     """The records of a file, and the column of each field of a row type. Raises CSVError."""
 
-    def __init__(self, name: str, content: str, options: CSVOptions, row_type: Type) -> None:
+    def __init__(self, name: str, file: FileRows, options: CSVOptions, row_type: Type) -> None:
         assert isinstance(row_type, RecordType)
         self._type = row_type
         if not options.header:
             options = replace(options, header=list(row_type.by_wire_name))
         expected = {*map(folded_name, {*row_type.fields, *row_type.by_wire_name})}
-        sheet, self._records = read_records(content, options, expected)
+        sheet, self._records = read_records(file, options, expected)
+        if sheet.is_empty and any(map(row_type.needs, row_type.fields)):
+            raise UnreadableFile(EMPTY_FILE)
         self.header = sheet.header
-        formats = ColumnFormats(
-            lambda: (record.fields for record in paced(self._records)),
-            sheet.separator,
-            options.decimal,
-        )
+        self._is_workbook, self._quotes_all = not sheet.separator, sheet.quotes_all
+        reread = sheet.reread if self._is_workbook else self._fields
+        formats = ColumnFormats(lambda: paced(reread()), sheet.separator, options.decimal)
         patterns = _date_formats(row_type, options)
         zone = None if options.timezone is None else time_zone(name, options.timezone)
         self._columns = []
@@ -103,15 +104,21 @@ class _TypedTable:
                 rewrite = str if position is None else cell_rewrite(kind, formats, position)
             has_default = not (kind.optional or row_type.needs(field) or _accepts_empty(kind))
             read = _reader(kind, rewrite)
+            if self._is_workbook:
+                read = partial(_workbook_value, kind, read)
             self._columns.append(_Column(field, kind, position, rewrite, read, has_default))
 
+    def _fields(self) -> Iterator[list[str]]:
+        return (record.fields for record in self._records)
+
     def rows(self) -> Iterator[tuple[Record, dict[str, Value] | None, list[_InvalidCell]]]:
-        """Yield each record with its valid fields, or with None if it has too many cells."""
+        """Yield each record with its valid fields, or with None if it has a `row_problem`."""
         width, defaults = len(self.header.fields), self._type.defaults
         columns = [(c, c.field, c.position, c.read, c.has_default) for c in self._columns]
+        may_be_empty = [x for x in self._columns if x.kind.optional and _accepts_empty(x.kind)]
         for record in paced(self._records):
             cells = record.fields
-            if len(cells) > width:
+            if len(cells) > width or record.doubt:
                 yield record, None, []
                 continue
             row, invalid = {}, []
@@ -123,6 +130,8 @@ class _TypedTable:
                         invalid.append(_InvalidCell(column, cells[position], error))
                 elif not self._type.partial:
                     row[field] = defaults.get(field)
+            if record.quoted and not self._quotes_all:
+                row |= {x.field: "" for x in may_be_empty if _is_empty_string(record, x.position)}
             yield record, row, invalid
 
     def close(self) -> None:
@@ -131,9 +140,9 @@ class _TypedTable:
 
 
 @keeping_digits()
-def read_typed_rows(name: str, content: str, options: CSVOptions, row_type: Type) -> list[Value]:
+def read_typed_rows(name: str, file: FileRows, options: CSVOptions, row_type: Type) -> list[Value]:
     """Return rows with exactly the declared fields, for the builtin `name`. Raises CSVError."""
-    with closing(_TypedTable(name, content, options, row_type)) as table:
+    with closing(_TypedTable(name, file, options, row_type)) as table:
         return _valid_rows(table)
 
 
@@ -143,9 +152,9 @@ def _valid_rows(table: _TypedTable) -> list[Value]:
     sentences: list[str] = []
     doubted: set[str] = set()
     for record, row, invalid in table.rows():
-        if row is None:
-            errors.append((record.line, surplus_problem(record, table.header)))
-            sentences.append(at_line(record.line, SURPLUS_CELLS))
+        if row is None and (problem := row_problem(record, table.header)):
+            errors.append((record.line, problem[0]))
+            sentences.append(at_line(record.line, problem[1]))
         for column, cell, error in invalid:
             if isinstance(error.problems[0], Doubt):
                 if column.field in doubted:  # the remedy is the same for the whole column
@@ -167,16 +176,21 @@ def _valid_rows(table: _TypedTable) -> list[Value]:
 
 
 @keeping_digits()
-def report_rows(content: str, options: CSVOptions, row_type: Type) -> list[Value]:
+def report_rows(file: FileRows, options: CSVOptions, row_type: Type) -> list[Value]:
     """Return `{ row, value, errors }` for each row, in the words of forms. Raises CSVError."""
     report: list[Value] = []
-    with closing(_TypedTable("csv_report", content, options, row_type)) as table:
+    with closing(_TypedTable("csv_report", file, options, row_type)) as table:
         for record, row, invalid in table.rows():
             errors = [f"{_title(table.header, x.column)}: {_sentence(*x)}" for x in invalid]
-            if row is None:
-                errors.append(SURPLUS_CELLS)
+            if row is None and (problem := row_problem(record, table.header)):
+                errors.append(problem[1])
             report.append({"row": record.row, "value": None if errors else row, "errors": errors})
     return report
+
+
+def _is_empty_string(record: Record, position: int | None) -> bool:
+    """Return whether a cell is `""` in quotes, which is not a missing value."""
+    return position is not None and not record.fields[position] and position in record.quoted
 
 
 def _accepts_empty(kind: Type) -> bool:
@@ -185,7 +199,7 @@ def _accepts_empty(kind: Type) -> bool:
 
 def _title(header: Record, column: _Column) -> str:
     assert column.position is not None
-    return header.fields[column.position]
+    return str(header.fields[column.position])
 
 
 def _sentence(column: _Column, cell: str, error: TypeMismatch) -> str:
@@ -193,7 +207,7 @@ def _sentence(column: _Column, cell: str, error: TypeMismatch) -> str:
     if isinstance(error.problems[0], Doubt):
         return str(error)
     try:
-        cell = cell and column.rewrite(cell)
+        cell = str(cell) if isinstance(cell, StoredCell) else cell and column.rewrite(cell)
     except TypeMismatch:
         cell = "?"  # no number or date, whatever the codec would make of the cell
     return error_for(column.kind, [cell]).message
@@ -252,7 +266,9 @@ def _iso_time(
 ) -> str:
     """Rewrite a date or time as ISO 8601, with an offset. Raises TypeMismatch."""
     text = unescape_formula(cell)
-    moment = _formatted_moment(type_name, text, pattern) if pattern else None
+    moment = None
+    if pattern and type(cell) is not DateCell:
+        moment = _formatted_moment(type_name, text, pattern)
     if moment is None:
         if _CANONICAL[type_name].fullmatch(text) or (moment := column.moment(text)) is None:
             return text
@@ -301,6 +317,16 @@ def _reader(kind: Type, rewrite: Rewrite) -> Callable[[str], Value]:
     if kind.exact is str and not kind.optional:
         return unescape_formula
     return integer if kind.exact is int else lambda cell: cell_value(kind, cell, rewrite)
+
+
+def _workbook_value(kind: Type, read_text: Callable[[str], Value], cell: str) -> Value:
+    """Read a cell of a workbook. Raises TypeMismatch."""
+    if not isinstance(cell, StoredCell):
+        return read_text(cell)
+    if type(cell) is FaultyCell:
+        return cell.value()
+    is_typed_text = type(cell) is LiteralText and not is_string(kind)
+    return read_text(cell) if is_typed_text or kind.base.name in _CANONICAL else cell.read(kind)
 
 
 def cell_value(kind: Type, cell: str, rewrite: Rewrite = str) -> Value:

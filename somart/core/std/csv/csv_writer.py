@@ -2,6 +2,8 @@
 
 import re
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from datetime import datetime, tzinfo
 from decimal import Decimal
 from functools import partial
 from types import NoneType
@@ -40,6 +42,9 @@ _CONVERTED = re.compile(
 )
 """A String that a spreadsheet would turn into a number, a date, a truth value or an error."""
 _ISO_TIME = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}(?:T|\Z| [0-9]{2}:[0-9]{2}:[0-9]{2}\Z)")
+_INSTANT = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:]{8}\.[0-9]++Z")
+_LONG_NUMBER = re.compile(r"(?<![.0-9])[0-9]{16}|[1-9](?:\.?[0-9]){14,}\.?[1-9]")
+"""A number with more digits than a spreadsheet keeps."""
 _LOCAL_DATE = re.compile(
     r"[0-9]{1,2}\.? [^\W\d]{3,9}\.?(?: [0-9]{2,4})?|[^\W\d]{3,9}\.? [0-9]{2,4}"
 )
@@ -70,6 +75,8 @@ class Dialect(NamedTuple):
     """Whether a String such as `007` is written as `="007"`, which a spreadsheet shows as it is."""
     header: Sequence[str] = ()
     """The titles of the columns, in place of their names."""
+    zone: tzinfo | None = None
+    """The zone in which a DateTime is written without its offset, as spreadsheets need it."""
 
 
 class _Verbatim(str):
@@ -106,6 +113,8 @@ def escape_formula(field: str) -> str:
 
 def unescape_formula(field: str) -> str:
     """Remove the marks that writing puts on a formula, or on text such as `007`."""
+    if type(field) is not str:  # a cell of a workbook has no marks
+        return str(field)
     if field[:1] == "=" and (literal := _LITERAL.fullmatch(field)):
         return literal[1]
     is_marked = field[:1] == "'" and (_FORMULA.match(field) or _CONVERTED.fullmatch(field))
@@ -124,36 +133,59 @@ def write_rows(
     For a file in several parts, the first part fills `header`, and the others must fit it. Without
     rows, the header has the `columns`.
     """
-    codecs = current_codecs()
-    maps = [_fields(name, n, row) for n, row in enumerate(paced(rows), 1) if row is not None]
-    maps = codecs.to_wire(maps)
-    names = dict.fromkeys(*row for row in paced(maps))
-    if header and (unknown := names.keys() - header):
-        raise invalid_value(f"{name}: the first rows have no column {excerpt(min(unknown))}")
-    if not (names := header or names or dict.fromkeys(columns)):
+    names, maps = columns_of(name, rows, header or {})
+    if not (names := names or dict.fromkeys(columns)):
         return ""
-    if len(names) * len(maps) - sum(map(len, maps)) > MAX_EMPTY_CELLS:
-        raise invalid_value(f"{name}: the rows lack more than {MAX_EMPTY_CELLS:,} fields")
     # Readers guess the separator from the first line, or from all lines if that one has none.
     special = _special(dialect.separator if len(names) > 1 else SEPARATORS)
     in_names = _special(SEPARATORS)
-    if dialect.header and len(dialect.header) != len(names):
-        raise invalid_value(
-            f"{name}: the header must have a title for each of {len(names)} columns"
-        )
-    titles = [] if header else [_cell(column, in_names) for column in dialect.header or names]
+    titles = [] if header else [_cell(x, in_names) for x in titles_of(name, [*names], dialect)]
     first_line = dialect.start + _line(titles, dialect) if titles else ""
     if header is not None:
         header.update(names)
     write = partial(_written, dialect, special)
-    cells = [column_cells(write, [row.get(name) for row in paced(maps)]) for name in paced(names)]
+    cells_of = partial(column_cells, write, protects_ints=dialect.protects_text)
+    cells = [cells_of([row.get(name) for row in paced(maps)]) for name in paced(names)]
     return first_line + "".join([_line(row, dialect) for row in paced(zip(*cells, strict=True))])
 
 
-def column_cells(write: Callable[[Value], str], values: Sequence[Value]) -> list[str]:
+def columns_of(
+    name: str, rows: Sequence[Value], header: dict[str, None]
+) -> tuple[dict[str, None], list[dict[str, Value]]]:
+    """Return the names of all columns, and the rows in their wire forms. They must fit a header."""
+    maps = [_fields(name, n, row) for n, row in enumerate(paced(rows), 1) if row is not None]
+    maps = current_codecs().to_wire(maps)
+    names = dict.fromkeys(*row for row in paced(maps))
+    if header and (unknown := names.keys() - header):
+        raise invalid_value(f"{name}: the first rows have no column {excerpt(min(unknown))}")
+    names = header or names
+    if len(names) * len(maps) - sum(map(len, maps)) > MAX_EMPTY_CELLS:
+        raise invalid_value(f"{name}: the rows lack more than {MAX_EMPTY_CELLS:,} fields")
+    return names, maps
+
+
+def titles_of(name: str, columns: Sequence[str], dialect: Dialect) -> Sequence[str]:
+    if dialect.header and len(dialect.header) != len(columns):
+        count = len(columns)
+        raise invalid_value(f"{name}: the header must have a title for each of {count} columns")
+    return dialect.header or columns
+
+
+def in_zone(v: Value, zone: tzinfo) -> Value:
+    """Return a DateTime as the local time of a zone in whole seconds, and any other value as is."""
+    if type(v) is str and _INSTANT.fullmatch(v):
+        with suppress(ValueError, OverflowError):  # the zone may move it out of the years 1 to 9999
+            local = datetime.fromisoformat(v).astimezone(zone)
+            return local.replace(tzinfo=None).isoformat(" ", "seconds")
+    return v
+
+
+def column_cells(
+    write: Callable[[Value], str], values: Sequence[Value], protects_ints: bool = False
+) -> list[str]:
     """Return `write` of each value. Ints need no escaping, and repeated Strings only one."""
     classes = set(map(type, values))
-    if classes == {int}:
+    if classes == {int} and not protects_ints:
         write = text
     elif classes <= {str, NoneType}:
         write = {value: write(value) for value in paced([*set(values)])}.__getitem__
@@ -161,8 +193,12 @@ def column_cells(write: Callable[[Value], str], values: Sequence[Value]) -> list
 
 
 def _written(dialect: Dialect, special: re.Pattern[str], v: Value) -> str:
-    v = _readable(v)
-    if dialect.protects_text:
+    if type(v) is str and not v:
+        return _QUOTE * 2  # as in PostgreSQL, only `()` is empty without quotes
+    v = readable(v if dialect.zone is None else in_zone(v, dialect.zone))
+    if type(v) in (int, Decimal) and dialect.protects_text and _LONG_NUMBER.search(text(v)):
+        v = _literal(text(v).replace(".", dialect.decimal)) or v
+    elif dialect.protects_text:
         v = _as_text(v)
     if dialect.decimal != ".":
         v = _with_comma(v)
@@ -179,8 +215,13 @@ def _as_text(v: Value) -> Value:
     if type(v) is not str or _ISO_TIME.match(v):
         return v
     if _CONVERTED.fullmatch(v) or _LOCAL_DATE.fullmatch(v) or v.lower() in TRUTH_WORDS:
-        return _Verbatim(literal) if _LITERAL.fullmatch(literal := f'="{v}"') else v
+        return _literal(v) or v
     return v
+
+
+def _literal(string: str) -> _Verbatim | None:
+    """Return a formula whose value is a string, if there is one."""
+    return _Verbatim(literal) if _LITERAL.fullmatch(literal := f'="{string}"') else None
 
 
 def _with_comma(v: Value) -> Value:
@@ -194,7 +235,7 @@ def _fields(name: str, position: int, row: Value) -> dict[str, Value]:
     return fields
 
 
-def _readable(v: Value) -> Value:
+def readable(v: Value) -> Value:
     """Return a value as the codec of its type reads it from a cell."""
     if type(v) in (list, dict):
         return to_json(v, walked)

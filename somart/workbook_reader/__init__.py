@@ -1,0 +1,1 @@
+"""Reads .xlsx files, on openpyxl. Read `archive`, then `cells` and `sheets`."""

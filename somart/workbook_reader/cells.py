@@ -1,0 +1,166 @@
+"""Turns the cells that openpyxl has parsed into fields, by their stored values and formats."""
+
+import re
+from collections.abc import Sequence
+from datetime import UTC, datetime, time, timedelta
+from decimal import Decimal
+from functools import lru_cache
+from typing import Any, NamedTuple
+from xml.etree.ElementTree import Element
+
+from openpyxl.cell.text import Text
+from openpyxl.styles.numbers import BUILTIN_FORMATS, STRIP_RE, is_date_format, is_timedelta_format
+from openpyxl.utils.datetime import from_excel
+from openpyxl.utils.escape import unescape
+from openpyxl.worksheet._reader import FORMULA_TAG, WorkSheetParser
+from openpyxl.xml.constants import ARC_STYLE, SHEET_MAIN_NS
+
+from ..core.std.csv.workbook_cells import (
+    ALL_DIGITS_FORMAT,
+    DIGITS,
+    BoolCell,
+    DateCell,
+    FaultyCell,
+    LiteralText,
+    NumberCell,
+    PaddedNumber,
+    RoundedNumber,
+)
+from ..core.std.texts.strings import WHITE_SPACE
+from ..core.validation.form_file_messages import CELL_ERROR, NO_RESULT
+from ..core.values.dates import datetime_text
+from .archive import Archive, too_large
+
+MAIN = f"{{{SHEET_MAIN_NS}}}"
+
+_ASIAN_DATES = {str(n): "yyyy-mm-dd" for n in (*range(27, 37), *range(50, 59))}
+"""Built-in formats that openpyxl does not know."""
+_ZEROS = re.compile(r"0[0 \\-]*0")
+_LONGEST_FORMAT = 255
+_MOST_STYLES = 100_000
+
+
+class Style(NamedTuple):
+    """What the format of a cell says about its value."""
+
+    is_date: bool = False
+    has_time: bool = False
+    is_duration: bool = False
+    is_utc: bool = False
+    width: int = 0
+    """The digits up to which a whole number has leading zeros."""
+    has_all_digits: bool = False
+    is_literal: bool = False
+    """Whether text was entered after an apostrophe, which is like quotes in CSV."""
+
+
+def read_styles(archive: Archive) -> list[Style]:
+    """Return the styles of cells by their numbers. openpyxl would also validate fonts and fills."""
+    codes = {str(number): code for number, code in BUILTIN_FORMATS.items()} | _ASIAN_DATES
+    styles = []
+    for parent, element in archive.elements(ARC_STYLE, 2) if ARC_STYLE in archive.names else ():
+        number = element.get("numFmtId", "0")
+        if parent == f"{MAIN}numFmts":
+            codes[number] = element.get("formatCode", "")[:_LONGEST_FORMAT]
+        elif parent == f"{MAIN}cellXfs":
+            styles.append(
+                _style(codes.get(number, ""), element.get("quotePrefix") in ("1", "true"))
+            )
+        if len(codes) + len(styles) > _MOST_STYLES:
+            raise too_large(f"more than {_MOST_STYLES:,} styles")
+    return styles
+
+
+@lru_cache(256)
+def _style(code: str, is_literal: bool) -> Style:
+    digits = STRIP_RE.sub("", code.partition(";")[0]).strip("\\- ")
+    return Style(
+        is_date=is_date_format(code),
+        has_time="h" in digits.lower(),
+        is_duration=is_timedelta_format(code),
+        is_utc="UTC" in code,
+        width=digits.count("0") if _ZEROS.fullmatch(digits) else 0,
+        has_all_digits=code == ALL_DIGITS_FORMAT,
+        is_literal=is_literal,
+    )
+
+
+def shared_text(element: Element) -> str:
+    """Return a shared string. openpyxl's own table of them damages escapes such as `_x005F_`."""
+    if len(element) == 1 and element[0].tag == f"{MAIN}t":
+        return element[0].text or ""
+    return str(Text.from_tree(element).content)  # type: ignore[union-attr]
+
+
+class CellParser(WorkSheetParser):
+    """Gives each cell as its column and its field.
+
+    openpyxl's public reader cannot tell a formula without a result from an empty cell. In a
+    workbook that `awaits_calculation`, a formula's 0 only stands in for the result.
+    """
+
+    def __init__(
+        self, strings: list[str], styles: Sequence[Style], epoch: datetime, awaits_calculation: bool
+    ) -> None:
+        super().__init__("", strings, data_only=True)  # type: ignore[arg-type]
+        self._styles = dict(enumerate(styles))
+        self._epoch, self._awaits_calculation = epoch, awaits_calculation
+
+    def parse_cell(self, element: Element) -> Any:  # type: ignore[override]
+        cell = super().parse_cell(element)  # type: ignore[arg-type]
+        value, column = cell["value"], cell["column"]
+        if value is None or (self._awaits_calculation and value == 0):
+            if element.find(FORMULA_TAG) is not None and element.get("t") not in ("str", "b"):
+                return column, FaultyCell(NO_RESULT)
+            if value is None:
+                return column, ""
+        if cell["data_type"] == "e":
+            return column, FaultyCell(f"{CELL_ERROR}: {value[:20]}")
+        style = self._styles.get(cell["style_id"]) or Style()
+        if type(value) is str:
+            return column, _text(value, style)
+        if type(value) is bool:
+            return column, BoolCell("true" if value else "false")
+        if type(value) not in (int, float):  # the file has it in ISO 8601
+            return column, _moment(value, style)
+        return column, self._date(value, style) if style.is_date else _number(value, style)
+
+    def _date(self, days: float, style: Style) -> str:
+        try:
+            return _moment(from_excel(days, self._epoch, style.is_duration), style)
+        except OverflowError, ValueError:
+            return _number(days, style)
+
+
+def _text(value: str, style: Style) -> str:
+    if "_x" in value:  # a character beyond 16 bits may be escaped as two
+        value = unescape(value).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+    if style.is_literal:
+        return LiteralText(value)
+    value = value.strip(WHITE_SPACE)
+    return LiteralText(value) if value.startswith(("'", "=")) else value
+
+
+def _number(value: float, style: Style) -> str:
+    digits = repr(float(value)) if style.has_all_digits else f"{value or 0:.{DIGITS}g}"
+    if "e" in digits:
+        return NumberCell(f"{Decimal(digits):f}") if "e-" in digits else RoundedNumber(digits)
+    if len(digits) < style.width and digits.isdigit():
+        return PaddedNumber(digits.zfill(style.width))
+    return NumberCell(digits)
+
+
+def _moment(value: Any, style: Style) -> str:
+    if isinstance(value, timedelta):
+        minutes, seconds = divmod(round(abs(value).total_seconds()), 60)
+        sign = "-" if value < timedelta() else ""
+        return LiteralText(f"{sign}{minutes // 60:02}:{minutes % 60:02}:{seconds:02}")
+    if isinstance(value, time):
+        return LiteralText(value.isoformat("seconds"))
+    if not isinstance(value, datetime):
+        return DateCell(value.isoformat())
+    if style.is_utc:
+        return DateCell(datetime_text(value.replace(tzinfo=UTC)))
+    if not style.has_time and value.time() == time():
+        return DateCell(value.date().isoformat())
+    return DateCell(value.isoformat(" ", "milliseconds" if value.microsecond else "seconds"))

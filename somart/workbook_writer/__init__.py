@@ -1,0 +1,1 @@
+"""Writes .xlsx files, on XlsxWriter."""

@@ -1,0 +1,5 @@
+"""What the core uses to write a workbook."""
+
+from .workbook import Workbook
+
+__all__ = ["Workbook"]
