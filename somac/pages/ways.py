@@ -49,9 +49,9 @@ class Way:
             notes += annotations_of(page, "scan", REVEALS)
         return annotated(self._scope.route(name, method, suffix, params, lines), notes)
 
-    def to(self, first: s.Lines, last: s.Lines, row: s.Lines | None = None) -> s.Lines:
+    def to(self, first: s.Lines, last: s.Lines, row: Sequence[n.Stmt] = ()) -> s.Lines:
         """Return `first`, the way, and at its end `last`. `row` binds the row of a table."""
-        lines = [*first, *self._through(self._scope.page.body.statements, last, row or [])]
+        lines = [*first, *self._through(self._scope.page.body.statements, last, [*row])]
         if not isinstance(lines[-1], n.Return):
             lines.append(s.reject(409, s.text(_IS_GONE)))
         return with_discards(lines)
@@ -100,7 +100,14 @@ class Way:
         lines: s.Lines = []
         for part in parts:
             match part:
-                case n.ExprStmt(value) | n.Heading(value) | n.Show(value):
+                case (
+                    n.ExprStmt(value)
+                    | n.Heading(value)
+                    | n.Show(value)
+                    | n.History(value)
+                    | n.Figure(_, value)
+                    | n.Chart(n.PageRows(source=value))
+                ):
                     lines += [s.do(value)] if pages.may_reject(value) else []
                 case n.If(condition, then, otherwise):
                     branches = self._guards(then.statements), self._guards(branch_of(otherwise))
