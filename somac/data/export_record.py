@@ -2,8 +2,8 @@
 
     {"table": "soma_export", "format": 2, "migrations": {"Shop": 1}}
 
-It is the first line of JSON Lines, a file beside CSV, a hidden sheet of a workbook, and a comment on
-each table in SQLite.
+It is the first line of JSON Lines, a file beside CSV, a hidden sheet of a workbook, and a comment
+on each table in SQLite.
 """
 
 import json

@@ -3,7 +3,6 @@
 from decimal import Decimal
 from pathlib import Path
 
-from somart.core.values import Value
 from somart.workbook_writer.workbook import Workbook
 
 from ..export_record import RECORD_TABLE

@@ -60,7 +60,10 @@ COPIES = {
         let entry = log[other] ?? fail(404, "None.")
         bills.set(id, { ...bill, title: «title»«entry.text» })""",
     ),
-    "as a whole row": ("log to drafts: row, text", "«»«drafts.set(id, log[other] ?? fail(404, 0))»"),
+    "as a whole row": (
+        "log to drafts: row, text",
+        "«»«drafts.set(id, log[other] ?? fail(404, 0))»",
+    ),
     "to another tenant's staff": ("bills to log: title", "note(«bill.org»«other», 0, bill.title)"),
     "after a sentence has stored it": ("log to bills: row, text", f"{MENTION}«»«{RETITLE}»"),
     "beside a field that has it too": (

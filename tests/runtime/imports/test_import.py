@@ -94,7 +94,8 @@ def test_an_assumed_code_page_is_named(shop):
         (CLEAN.replace("Bob", '"Bob'), "line 3: the quote"),
         (CLEAN.encode() + b"3,Zo\xeb,1\n", "line 4: byte 0xEB .*name the encoding"),
         (CLEAN.replace(",", "\t").replace("Bob", "\\N"), "--format copy"),
-        (b"PK\3\4\0\0xlsx.", "not text"),
+        (b"%PDF\0\0", "not text"),
+        (b"PK\3\4\0\0xlsx.", "damaged or incomplete"),
         ("", "empty"),
     ],
 )

@@ -91,7 +91,7 @@ def test_every_type_survives_every_format(tmp_path_factory, data, events, entity
         for event in events:
             old("log", event)
         old("pay", entity)
-        for form in ("csv", "jsonl", "sqlite"):
+        for form in ("csv", "jsonl", "sqlite", "xlsx"):
             new = Service(SOURCE)
             assert new.load(old.export(folder / f"out.{form}", form))[2] == 0, new.lines
             for pair in zip(old("everything", entity), new("everything", entity), strict=True):

@@ -10,9 +10,9 @@ WESTERN = "Windows-1252"
 
 _LETTER = r"[^\W\d_]"
 _WESTERN_CHARACTER = re.compile(
-    r"[äöüßéáíóúçëïôå]|â(?=[bcglmnprt])|î(?=[clmnt])"
+    r"[äöüßéáíóúçëïôå]|(?<=ha)ÿ\b|â(?=[bcfglmnpqrst])|î(?=[clmnt])"
     # The bytes of these are č, ě, ę, ű, ń, ă, ő, ř or ć further east, so their place counts.
-    r"|è(?=[b-df-hj-np-tv-z]{1,2}e|[gq]ue|s?\b)|(?<![ae])[àìòù]\b|ê(?=[lmnpstv]|ch|que|\b)"
+    r"|è(?=[b-df-hj-np-tv-z]{1,3}e|[gq]ue|s?\b)|(?<![ae])[àìòù]\b|ê(?=[lmnpstv]|ch|que|\b)"
     r"|û(?=[lmnrt]|ch|\b)|ñ(?=[aeiouáéíóú])|ã(?=[oe])|õ(?=e)|œ(?=[ui])|[øæ](?=[b-df-hj-np-tv-y])"
     r"|[’´–—€\xa0]|(?<![a-z])(?:[‘“„‚«¿¡•…°±µ½×¢§©®™]|[£¼¾](?![a-z]{2})|¥(?=[0-9 ]))"
     r"|[‘“”»•…°²×©®™](?![a-z])|(?<=[0-9 n])[ºª](?![a-z])|(?<=m)³(?![a-z])",
@@ -22,12 +22,15 @@ _WESTERN_CHARACTER = re.compile(
 _OTHER_SCRIPT = re.compile("[À-ÖØ-öø-ÿ]{4}")
 _GARBLED = re.compile(
     rf"[\x80-\x9f\u2500-\u259f]|[a-z][^\w\s\x00-\x7f’´–—·\u0300-\u036f\u3000-\uffef]+{_LETTER}"
-    r"|[a-z][¹²³¼½¾ºª][a-z]|[a-z][À-ÖØ-ÞŠŽŸŒ][a-z]"
+    r"|[a-z][¹²³¼½¾ºª][a-z]|[a-z][À-ÖØ-ÞŠŽŸŒ][a-z]|[a-z][\u0370-\u0e7f\u3400-\ud7ff]"
 )
-"""Control characters, parts of boxes, and a symbol or a capital in the middle of a word."""
+"""Control characters, parts of boxes, and a symbol, a capital or another script within a word."""
+_RARE = 20
+"""One oddity among so many characters that are not ASCII says nothing about the code page."""
 _CLEAR_LEAD = 2
 """How many times the score of any other reading the best one must have."""
 _MOST_CHOICES = 5
+_NOT_ASCII = re.compile(r"[^\x00-\x7f]")
 _WORD = re.compile(r'[^\s,;|"]{1,30}')
 
 
@@ -37,20 +40,32 @@ def plausible_code_pages(lines: Iterable[bytes]) -> dict[str, str]:
     if is_mostly_utf8(sample):
         return {"utf-8": ""}
     western = sample.decode("cp1252", "replace")
-    if _WESTERN_CHARACTER.sub("", western).isascii() and not _OTHER_SCRIPT.search(western):
+    tolerated = len(_NOT_ASCII.findall(western)) // _RARE
+    if _is_western(western, tolerated):
         return {WESTERN: ""}
     readings: dict[str, tuple[str, float]] = {}
     for name, score in ranked_code_pages(sample):
         with suppress(UnicodeDecodeError):
             readings.setdefault(sample.decode(name), (name, score))
-    texts = [text for text in readings if not _GARBLED.search(text)] or [*readings]
+    texts = [text for text in readings if len(_GARBLED.findall(text)) <= tolerated]
+    texts = texts or [*readings]
     if not texts:
         return {"utf-8": ""}  # which reports the first invalid byte
     texts = texts[:_MOST_CHOICES]
     if texts[0] != western:  # which has just failed the test of its characters
         best = readings[texts[0]][1]
         texts = [text for text in texts if readings[text][1] * _CLEAR_LEAD >= best]
+        likeliest = next(iter(readings))
+        if readings[likeliest][1] > best * _CLEAR_LEAD:  # although it looks garbled
+            texts.append(likeliest)
     return {readings[text][0]: _telling_word(text, texts) for text in texts}
+
+
+def _is_western(text: str, tolerated: int) -> bool:
+    """Return whether a text is ordinary, but for a few characters that Windows-1250 shares."""
+    odd = "".join(_NOT_ASCII.findall(_WESTERN_CHARACTER.sub("", text)))
+    is_shared = odd.encode("cp1252", "replace").decode("cp1250", "replace") == odd
+    return len(odd) <= tolerated and is_shared and not _OTHER_SCRIPT.search(text)
 
 
 def _telling_word(text: str, readings: list[str]) -> str:

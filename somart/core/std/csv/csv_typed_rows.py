@@ -325,8 +325,9 @@ def _workbook_value(kind: Type, read_text: Callable[[str], Value], cell: str) ->
         return read_text(cell)
     if type(cell) is FaultyCell:
         return cell.value()
-    is_typed_text = type(cell) is LiteralText and not is_string(kind)
-    return read_text(cell) if is_typed_text or kind.base.name in _CANONICAL else cell.read(kind)
+    if type(cell) is LiteralText and not is_string(kind):
+        return read_text(str(cell))
+    return read_text(cell) if kind.base.name in _CANONICAL else cell.read(kind)
 
 
 def cell_value(kind: Type, cell: str, rewrite: Rewrite = str) -> Value:

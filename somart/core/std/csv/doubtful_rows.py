@@ -20,6 +20,8 @@ _TOTAL_WORD = re.compile(
     r"|ergebnis|razem|celkem|összesen|yhteensä|toplam|итого|всего)\b|合計|合计|总计|합계",
     re.IGNORECASE,
 )
+_BLANK = WHITE_SPACE + "\ufeff"
+"""Files that were joined keep their byte-order marks."""
 _LONGEST_LABEL = 40
 _CONVINCING_TERMS, _CONVINCING_DIGITS = 4, 3
 """With fewer of both, a number is often the sum of those above it by chance."""
@@ -34,7 +36,7 @@ def with_repeats_marked(
     for record in records:
         cells = record.fields
         # One cell rules out almost every row.
-        may_repeat = at < len(cells) and names[at : at + 1] == [cells[at].strip().casefold()]
+        may_repeat = at < len(cells) and names[at : at + 1] == [cells[at].strip(_BLANK).casefold()]
         if not may_repeat or _folded(cells) != names:
             yield record
         elif choice is None:
@@ -42,7 +44,7 @@ def with_repeats_marked(
 
 
 def _folded(cells: Sequence[str]) -> list[str]:
-    names = [cell.strip(WHITE_SPACE + "\ufeff").casefold() for cell in cells]
+    names = [cell.strip(_BLANK).casefold() for cell in cells]
     while names and not names[-1]:
         names.pop()
     return names
