@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from somart.core.errors import SomaError
 from somart.core.model.time_zones import UnknownZone, zone_of
 from somart.core.std.csv.column_formats import ColumnFormats
+from somart.core.std.times.time_parser import InvalidFormat, checked_format
 
 from .import_options import ImportOptions
 from .import_sources import SourceTable
@@ -13,6 +14,18 @@ from .table_cells import UNIX_UNITS, CellReader
 
 class LossyConversion(Exception):
     """A value would change, and the user has not accepted that for its column."""
+
+
+def _require_date_format(pattern: str) -> None:
+    try:
+        has_year = "%y" in checked_format(pattern).lower()
+    except InvalidFormat as error:
+        raise SomaError(f"--date-format '{pattern}' {error}") from None
+    if not has_year:
+        raise SomaError(
+            "--date-format needs a year, as in '%d/%m/%Y' or 'born=%d/%m/%Y',"
+            " or is unix, unix_ms or unix_us"
+        )
 
 
 class ColumnReaders:
@@ -26,11 +39,8 @@ class ColumnReaders:
             raise SomaError("--timezone is a name such as UTC or Europe/Paris") from None
         self._formats = [given.rpartition("=")[::2] for given in options.date_formats]
         for _, pattern in self._formats:
-            if "%y" not in pattern.lower() and pattern not in UNIX_UNITS:
-                raise SomaError(
-                    "--date-format needs a year, as in '%d/%m/%Y' or 'born=%d/%m/%Y',"
-                    " or is unix, unix_ms or unix_us"
-                )
+            if pattern not in UNIX_UNITS:
+                _require_date_format(pattern)
 
     def of(self, table: SourceTable, name: str) -> CellReader:
         """Return the reader of a column. It raises LossyConversion."""

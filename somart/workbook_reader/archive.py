@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import IO, BinaryIO
-from xml.etree.ElementTree import Element, XMLPullParser
+from xml.etree.ElementTree import Element, TreeBuilder, XMLParser
 from xml.parsers import expat
 from zipfile import ZIP_DEFLATED, ZIP_STORED, ZipFile
 
@@ -89,26 +89,38 @@ class Archive:
 
     def elements(self, name: str, depth: int) -> Iterator[tuple[str, Element]]:
         """Yield the elements at a depth below the root of a part, each after its parent's tag."""
-        parser: XMLPullParser[Element] = XMLPullParser(("start", "end"))
-        ancestors: list[Element] = []
+        builder = TreeBuilder()
+        top = builder.start("part", {})  # through which the tree is visible while it grows
+        parser = XMLParser(target=builder)
         held = 0
         for chunk in self._chunks(name):
-            held += len(chunk)
+            parser.feed(chunk)
+            complete = list(_take_complete(top, depth, is_open=True))
+            held = 0 if complete else held + len(chunk)
             if held > _ELEMENT_BYTES:
                 raise too_large("more than 2 MiB in one row")
-            parser.feed(chunk)
-            for event, element in parser.read_events():  # type: ignore[misc]
-                assert isinstance(element, Element)
-                if event == "start":
-                    ancestors.append(element)
-                    continue
-                ancestors.pop()
-                if len(ancestors) == depth:
-                    yield ancestors[-1].tag, element
-                    held = 0
-                    for ancestor in ancestors:
-                        del ancestor[:]
+            yield from complete
+        parser.flush()
+        builder.end("part")
         parser.close()
+        yield from _take_complete(top, depth, is_open=False)
+
+
+def _take_complete(parent: Element, depth: int, is_open: bool) -> Iterator[tuple[str, Element]]:
+    """Remove the complete elements of a tree, and yield those at a depth below its children.
+
+    Only the last child of an open element may still grow.
+    """
+    children = parent[:]
+    last = children.pop() if is_open and children else None
+    del parent[: len(children)]
+    for child in children:
+        if depth:
+            yield from _take_complete(child, depth - 1, is_open=False)
+        else:
+            yield parent.tag, child
+    if depth and last is not None:
+        yield from _take_complete(last, depth - 1, is_open=True)
 
 
 class _Prolog:

@@ -123,13 +123,15 @@ class CellParser(WorkSheetParser):
             return column, BoolCell("true" if value else "false")
         if type(value) not in (int, float):  # the file has it in ISO 8601
             return column, _moment(value, style)
-        return column, self._date(value, style) if style.is_date else _number(value, style)
+        return column, _date(value, self._epoch, style) if style.is_date else _number(value, style)
 
-    def _date(self, days: float, style: Style) -> str:
-        try:
-            return _moment(from_excel(days, self._epoch, style.is_duration), style)
-        except OverflowError, ValueError:
-            return _number(days, style)
+
+@lru_cache(4096)
+def _date(days: float, epoch: datetime, style: Style) -> str:
+    try:
+        return _moment(from_excel(days, epoch, style.is_duration), style)
+    except OverflowError, ValueError:
+        return _number(days, style)
 
 
 def _text(value: str, style: Style) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from decimal import Decimal
+from functools import lru_cache
 from tempfile import TemporaryDirectory
 from typing import IO, Any, Self
 
@@ -24,6 +25,7 @@ _NOT_IN_NAMES = re.compile(r"[\[\]:*?/\\'\x00-\x1f\ud800-\udfff\U00010000-\U0010
 _TIME = re.compile(r"(?a)\d{4}-\d\d-\d\d(?:( \d\d:\d\d:\d\d)|(T\d\d:\d\d:\d\d\.\d{3}Z))?")
 _TIME_FORMATS = {None: "yyyy-mm-dd", 1: "yyyy-mm-dd hh:mm:ss", 2: UTC_FORMAT}
 """For a Date, a local time and a DateTime, by the group of `_TIME` that matches."""
+_LONGEST_TIME = 24
 _FIRST_DAY = "1900-03-01"
 """Spreadsheets disagree about earlier ones."""
 _DAY_ZERO = datetime(1899, 12, 30)
@@ -145,15 +147,11 @@ class Sheet:
         if string[:1].isalpha() and string[-1] not in WHITE_SPACE:
             self._write_text(column, string, None)
             return
-        if (shape := _TIME.fullmatch(string)) and string >= _FIRST_DAY and string[11:13] < "24":
-            with suppress(ValueError):
-                moment = datetime.fromisoformat(string).replace(tzinfo=None)
-                days = (moment - _DAY_ZERO).total_seconds() / 86_400
-                form = self._formats[_TIME_FORMATS[shape.lastindex]]
-                self._sheet.write_number(self._row, column, days, form)
-                return
-        # The mark keeps it text when somebody edits the cell, and keeps its spaces when it is read.
-        self._write_text(column, string, self._formats.literal)
+        if len(string) <= _LONGEST_TIME and (stored := _as_time(string)):
+            days, code = stored
+            self._sheet.write_number(self._row, column, days, self._formats[code])
+        else:  # the mark keeps it text when somebody edits it, and keeps its spaces when it is read
+            self._write_text(column, string, self._formats.literal)
 
     def _write_text(self, column: int, string: str, form: Any) -> None:
         """Write text as text. XlsxWriter's `write` would make a formula or a link of some."""
@@ -180,10 +178,23 @@ class Sheet:
             self._sheet.write_number(self._row, column, _AllDigits(number), form)
 
 
+@lru_cache(4096)
+def _as_time(string: str) -> tuple[float, str] | None:
+    """Return the days and the format of the cell for a string that is a date or a time."""
+    if (shape := _TIME.fullmatch(string)) and string >= _FIRST_DAY and string[11:13] < "24":
+        with suppress(ValueError):
+            moment = datetime.fromisoformat(string).replace(tzinfo=None)
+            return (moment - _DAY_ZERO).total_seconds() / 86_400, _TIME_FORMATS[shape.lastindex]
+    return None
+
+
 def _fits_cell(number: int | float | Decimal) -> bool:
     """Return whether a cell can hold a number exactly."""
     if isinstance(number, float):
         return math.isfinite(number) and (abs(number) > _NUMBER_RANGE[0] or repr(number) == "0.0")
-    if number and not _NUMBER_RANGE[0] < abs(number) < _NUMBER_RANGE[1]:
-        return False
-    return isinstance(number, int) or Decimal(f"{float(number):.{DIGITS}g}") == number
+    if isinstance(number, int):
+        return abs(number) < _NUMBER_RANGE[1]
+    if len(str(number)) <= DIGITS and abs(number.adjusted()) < DIGITS:
+        return True
+    is_in_range = _NUMBER_RANGE[0] < abs(float(number)) < _NUMBER_RANGE[1]
+    return is_in_range and Decimal(f"{float(number):.{DIGITS}g}") == number

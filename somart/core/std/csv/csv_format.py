@@ -15,6 +15,7 @@ from ...validation.form_file_messages import NOT_TEXT, WRONG_ENCODING, at_line
 from ...values.string_format import excerpt
 from ...values.value_types import Value
 from ..times.dates import time_zone
+from ..times.time_parser import InvalidFormat, checked_format
 from .csv_records import SEPARATORS, CSVError, SheetChoice, UnreadableFile
 lazy from .csv_reader import read_rows
 lazy from .csv_sheet import CSVOptions
@@ -35,7 +36,11 @@ def _is_encoding(v: Value) -> bool:
 
 
 def _is_date_format(v: Value) -> bool:
-    return type(v) is str and "%y" in v.lower() and any(code in v for code in _MONTH_CODES)
+    try:
+        basic = checked_format(v) if type(v) is str else ""
+    except InvalidFormat:
+        return False
+    return "%y" in basic.lower() and any(code in basic for code in _MONTH_CODES)
 
 
 def _is_names(v: Value) -> bool:
@@ -49,7 +54,7 @@ _OPTIONS: _Rules = {
     "decimal": (lambda v: v in (".", ","), 'decimal is "." or ","'),
     "date_format": (
         lambda v: all(map(_is_date_format, v.values() if type(v) is dict else [v])),
-        'date_format is a format with a year and a month, such as "%d.%m.%Y", or a Map of those'
+        'date_format is a valid format with a year and a month, such as "%d.%m.%Y", or a Map of those'
         " by field",
     ),
     "timezone": (lambda v: type(v) is str, 'timezone is a name such as "UTC" or "Europe/Paris"'),

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import replace
 from datetime import datetime, time, tzinfo
-from functools import partial
+from functools import lru_cache, partial
 from typing import NamedTuple
 
 from ...errors import invalid_value
@@ -41,7 +41,7 @@ from .csv_reader import read_records, row_problem
 from .csv_records import CSVError, Record, UnreadableFile
 from .csv_sheet import CSVOptions, FileRows, folded_name, renamed_columns
 from .csv_writer import unescape_formula
-from .workbook_cells import DateCell, FaultyCell, LiteralText, StoredCell
+from .workbook_cells import DateCell, FaultyCell, LiteralText, NumberCell, StoredCell
 
 MAX_ERRORS = 20
 """The most invalid cells that one error lists."""
@@ -52,6 +52,8 @@ Rewrite = Callable[[str], str]
 
 _NUMBERS = IntType | FloatType | DecimalType
 _SHORT_INT = 19
+_REMEMBERED_CELLS = 4096
+"""The days of eleven years."""
 _ISO_DATE = r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
 _STARTS_AS_ISO = re.compile(_ISO_DATE)
 _CANONICAL = {
@@ -105,7 +107,7 @@ class _TypedTable:
             has_default = not (kind.optional or row_type.needs(field) or _accepts_empty(kind))
             read = _reader(kind, rewrite)
             if self._is_workbook:
-                read = partial(_workbook_value, kind, read)
+                read = _workbook_reader(kind, read)
             self._columns.append(_Column(field, kind, position, rewrite, read, has_default))
 
     def _fields(self) -> Iterator[list[str]]:
@@ -319,15 +321,24 @@ def _reader(kind: Type, rewrite: Rewrite) -> Callable[[str], Value]:
     return integer if kind.exact is int else lambda cell: cell_value(kind, cell, rewrite)
 
 
-def _workbook_value(kind: Type, read_text: Callable[[str], Value], cell: str) -> Value:
-    """Read a cell of a workbook. Raises TypeMismatch."""
-    if not isinstance(cell, StoredCell):
-        return read_text(cell)
-    if type(cell) is FaultyCell:
-        return cell.value()
-    if type(cell) is LiteralText and not is_string(kind):
-        return read_text(str(cell))
-    return read_text(cell) if kind.base.name in _CANONICAL else cell.read(kind)
+def _workbook_reader(kind: Type, read_text: Callable[[str], Value]) -> Callable[[str], Value]:
+    """Return the reader of a workbook's column, given that of its text. It raises TypeMismatch."""
+    is_time, is_text = kind.base.name in _CANONICAL, is_string(kind)
+
+    @lru_cache(_REMEMBERED_CELLS, typed=True)
+    def read_stored(cell: StoredCell) -> Value:
+        if type(cell) is FaultyCell:
+            return cell.value()
+        return read_text(cell) if is_time else cell.read(kind)
+
+    def read(cell: str) -> Value:
+        if type(cell) is LiteralText and not is_text:
+            return read_text(str(cell))
+        if type(cell) is NumberCell and kind.exact is int and cell.isdigit():
+            return int(cell)
+        return read_stored(cell) if isinstance(cell, StoredCell) else read_text(cell)
+
+    return read
 
 
 def cell_value(kind: Type, cell: str, rewrite: Rewrite = str) -> Value:
