@@ -39,7 +39,8 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _UNIX_TIME = re.compile(r"-?[0-9]{1,18}(?:\.[0-9]{1,18})?")
 _ARRAY_ITEM = re.compile(r'(?:"((?>[^"\\]|\\.)*+)"|([^",{}]++))(?:,|\Z)', re.DOTALL)
 _ISO_TIME = re.compile(
-    r"\d{4}-\d\d-\d\d(?:[T ](?!24)\d\d:\d\d(?::\d\d(?:\.\d++)?)?(?:Z| ?[+-]\d\d(?::?[0-5]\d){0,2})?)?"
+    r"\d{4}-\d\d-\d\d(?:[T ](?!24)\d\d:\d\d(?::\d\d(?:\.\d++)?)?"
+    r"(?:Z| ?[+-]\d\d(?::?[0-5]\d){0,2})?)?"
 )
 _BARE_UUID = re.compile("[0-9a-fA-F]{32}")
 _NOT_FINITE = ("NaN", "Infinity", "-Infinity")

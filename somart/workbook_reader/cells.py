@@ -56,9 +56,11 @@ class Style(NamedTuple):
 
 def read_styles(archive: Archive) -> list[Style]:
     """Return the styles of cells by their numbers. openpyxl would also validate fonts and fills."""
+    if ARC_STYLE not in archive.names:
+        return []
     codes = {str(number): code for number, code in BUILTIN_FORMATS.items()} | _ASIAN_DATES
     styles = []
-    for parent, element in archive.elements(ARC_STYLE, 2) if ARC_STYLE in archive.names else ():
+    for parent, element in archive.elements(ARC_STYLE, 2):
         number = element.get("numFmtId", "0")
         if parent == f"{MAIN}numFmts":
             codes[number] = element.get("formatCode", "")[:_LONGEST_FORMAT]
@@ -89,10 +91,10 @@ def shared_text(element: Element) -> str:
     """Return a shared string. openpyxl's own table of them damages escapes such as `_x005F_`."""
     if len(element) == 1 and element[0].tag == f"{MAIN}t":
         return element[0].text or ""
-    return str(Text.from_tree(element).content)  # type: ignore[union-attr]
+    return str(Text.from_tree(element).content)
 
 
-class CellParser(WorkSheetParser):
+class CellParser(WorkSheetParser):  # type: ignore[misc]
     """Gives each cell as its column and its field.
 
     openpyxl's public reader cannot tell a formula without a result from an empty cell. In a
@@ -102,12 +104,12 @@ class CellParser(WorkSheetParser):
     def __init__(
         self, strings: list[str], styles: Sequence[Style], epoch: datetime, awaits_calculation: bool
     ) -> None:
-        super().__init__("", strings, data_only=True)  # type: ignore[arg-type]
+        super().__init__("", strings, data_only=True)
         self._styles = dict(enumerate(styles))
         self._epoch, self._awaits_calculation = epoch, awaits_calculation
 
-    def parse_cell(self, element: Element) -> Any:  # type: ignore[override]
-        cell = super().parse_cell(element)  # type: ignore[arg-type]
+    def parse_cell(self, element: Element) -> tuple[int, str]:
+        cell = super().parse_cell(element)
         value, column = cell["value"], cell["column"]
         if value is None or (self._awaits_calculation and value == 0):
             if element.find(FORMULA_TAG) is not None and element.get("t") not in ("str", "b"):

@@ -33,7 +33,7 @@ from .cells import MAIN, CellParser, read_styles, shared_text
 _AWAITS_CALCULATION = re.compile(rb'fullCalcOnLoad="(?:1|true)"')
 _MOST_COLUMNS = 16_384
 _DAMAGE = (
-    *(BadZipFile, zlib.error, EOFError, NotImplementedError, OSError, SyntaxError, ExpatError),
+    *(BadZipFile, zlib.error, EOFError, RuntimeError, OSError, SyntaxError, ExpatError),
     *(ArithmeticError, AttributeError, LookupError, TypeError, ValueError),
 )
 """What zipfile and openpyxl raise for a malformed file."""
@@ -73,7 +73,7 @@ class _Workbook:
         contents = archive.read(ARC_WORKBOOK)
         if SHEET_MAIN_NS.encode() not in contents:
             raise UnreadableFile(OTHER_FORMAT, "Strict Open XML")
-        book: Any = WorkbookParser(archive, ARC_WORKBOOK, keep_links=False)  # type: ignore[arg-type]
+        book: Any = WorkbookParser(archive, ARC_WORKBOOK, keep_links=False)
         book.parse()
         sheets = [sheet for sheet in book.sheets if sheet.id]
         sheets = [sheet for sheet in sheets if book.rels[sheet.id].Type.endswith("/worksheet")]

@@ -29,10 +29,12 @@ _LONGEST_TIME = 24
 _FIRST_DAY = "1900-03-01"
 """Spreadsheets disagree about earlier ones."""
 _DAY_ZERO = datetime(1899, 12, 30)
+_CREATED = datetime(2000, 1, 1)
+"""In place of the clock, so that the same rows give the same bytes."""
 _MOST_PLACES = 30
 _SHORT_NUMBER = 10**11
 """The default format shows a larger one with an exponent."""
-_NUMBER_RANGE = 1e-300, 10**DIGITS
+_NUMBER_RANGE: tuple[float, float] = 1e-300, 10**DIGITS
 _WIDTHS = 10, 50
 _MEASURED_ROWS = 100
 
@@ -53,6 +55,7 @@ class Workbook:
         self._folder = TemporaryDirectory(prefix="soma-workbook-", dir=temporary)
         options = {"constant_memory": True, "tmpdir": self._folder.name}
         self._book = xlsxwriter.Workbook(file, options)
+        self._book.set_properties({"created": _CREATED})
         self._formats = _Formats(self._book)
         self._names: set[str] = set()
 

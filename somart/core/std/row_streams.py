@@ -27,7 +27,7 @@ from ..values.value_types import Lambda, Value
 from .csv.csv_format import csv_dialect
 from .streamed_files import attachment
 lazy from .csv.csv_writer import Dialect, write_rows
-lazy from .workbook_body import WorkbookBody
+lazy from .csv.workbook_body import WorkbookBody
 
 OpenStream = Callable[[Pause], Awaitable[Stream]]
 

@@ -74,6 +74,7 @@ FULL = {
     "text_search": (ROWS, "1", "a", "b"),
     "normalize": ("\u00e9", "NFD"),
     "stream_csv": ([], "a.csv", {"excel": 1}),
+    "stream_xlsx": ([], "a.xlsx", {"header": 1}),
     "stream_jsonl": ([], "a.jsonl"),
     "to_csv": ([{"a": 1, "b": 2}], ";"),
     "sha256": ("a", "base64"),

@@ -40,7 +40,7 @@ WRITES = f"{STATE} next_id publish progress hand_over reset_rate_limit {IRREVOCA
 CHANGES = f"{WRITES} sign_in sign_out link ws_connect"
 VARYING = "now_ms utc_now today random shuffle uuid job_status hidden_fields"
 EXTERNAL = f"""{CHANGES} env call_key issue_token hash_password sleep delegate read_file read_csv
-    read_files load_template stream_csv stream_jsonl send_file within_tenant"""
+    read_files load_template stream_csv stream_xlsx stream_jsonl send_file within_tenant"""
 HARMLESS = "print check_password sse_progress join_files"
 PASSWORDS = {"hash_password", "check_password"}
 EXPECTED = {

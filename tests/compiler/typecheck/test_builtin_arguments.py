@@ -37,7 +37,7 @@ DEPEND_ON_THE_VALUE = {
     # Another record, with the names of options as its fields, would work.
     *("format_number.record", "from_csv.record", "read_csv.record", "http_request.record"),
     *("csv_report.record", "csv_report.file", "stream_csv.record", "stream_csv.file"),
-    *("to_csv.record", "to_csv.file"),
+    *("to_csv.record", "to_csv.file", "stream_xlsx.record", "stream_xlsx.file"),
     *("format_number.file", "from_csv.file", "read_csv.file", "http_request.file"),
     *("send_request.record", "send_request.file"),
     "join_files.records",  # so do those with the fields of a File

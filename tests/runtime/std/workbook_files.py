@@ -39,8 +39,8 @@ def rewritten(data, name, rewrite):
     ):
         for part in old.namelist():
             with new.open(part, "w", force_zip64=part == name) as target:
-                for chunk in rewrite(old.read(part)) if part == name else [old.read(part)]:
-                    target.write(chunk)
+                content = old.read(part)
+                target.writelines(rewrite(content) if part == name else [content])
     return file.getvalue()
 
 

@@ -54,8 +54,8 @@ _OPTIONS: _Rules = {
     "decimal": (lambda v: v in (".", ","), 'decimal is "." or ","'),
     "date_format": (
         lambda v: all(map(_is_date_format, v.values() if type(v) is dict else [v])),
-        'date_format is a valid format with a year and a month, such as "%d.%m.%Y", or a Map of those'
-        " by field",
+        'date_format is a valid format with a year and a month, such as "%d.%m.%Y", or a Map of'
+        " those by field",
     ),
     "timezone": (lambda v: type(v) is str, 'timezone is a name such as "UTC" or "Europe/Paris"'),
     "skip": (lambda v: type(v) is int and v >= 0, "skip is a number of lines"),

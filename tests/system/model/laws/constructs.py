@@ -580,6 +580,7 @@ def downloads(program, rng):
     rows = f'items.values |> sort_by("{_ordered_field(program).name}")'
     rows = rng.choice([rows, "items.values |> filter(r => r.edits >= least)"])
     program.add_route("GET download", {"least": "Int"}, f'{rows} |> stream_csv("items.csv")')
+    program.add_route("GET workbook", {"least": "Int"}, f'{rows} |> stream_xlsx("items.xlsx")')
     program.add_slot("attachments", "Map<Int, File>")
     program.excluded_laws.add("weak_scale")  # it cannot store a streamed file
     body = """if attachments.has(1) { attachments.set(2, attachments[1] ?? file) }

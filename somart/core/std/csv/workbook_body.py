@@ -4,12 +4,12 @@ import weakref
 from collections.abc import AsyncIterator, Sequence
 from tempfile import TemporaryFile
 
-from .. import parts
-from ..base.worker_threads import Work, in_thread
-from ..errors import SomaError
-from ..txn.preempt import paced
-from ..values.value_types import Value
-from .csv.csv_writer import Dialect, columns_of, in_zone, titles_of
+from ... import parts
+from ...base.worker_threads import Work, in_thread
+from ...errors import SomaError
+from ...txn.preempt import paced
+from ...values.value_types import Value
+from .csv_writer import Dialect, columns_of, in_zone, titles_of
 
 _BUILTIN = "stream_xlsx"
 _CHUNK_BYTES = 64 * 1024
