@@ -151,7 +151,7 @@ def test_states_and_variants_are_badges_and_filters(firm):
 def test_a_button_is_hidden_in_a_state_that_rules_out_its_transition(firm):
     _, key = firm.invoice("1"), firm.invoice("2")
     stale = firm.page()
-    assert stale.press("Pay", "2").texts("tbody button") == ["Pay"]
+    assert firm.page().press("Pay", "2").texts("tbody button") == ["Pay"]
     assert firm.ann.get(f"/{firm.id}/invoices/{key}").buttons == []
     assert stale.press("Pay", "2").status == 409
 

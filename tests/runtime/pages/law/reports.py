@@ -145,7 +145,8 @@ class ReportTrial:
         page = await self._show(f"{path}?{urlencode(query | typo)}")
         export = await self._show(f"{path}/-/export.csv?{urlencode(query | typo)}")
         offers = page.document.select("tbody tr, tfoot, .ui-selection, [rel=next]")
-        require(not offers and export.status == 422, f"{page.address} ignores an invalid filter")
+        require(not offers, f"{page.address} ignores an invalid filter")
+        require(export.status == 422, f"{export.address} is invalid, but gets {export.status}")
         if page.status == 200:
             require(page.errors.keys() >= typo.keys(), f"{page.address} does not show its error")
             self.counts["invalid filters"] += 1
