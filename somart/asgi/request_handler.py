@@ -73,6 +73,8 @@ class AsgiExchange:
             response = rejection_reply(
                 rejection.status, rejection.reason, headers=rejection.headers
             )
+            if request is not None:
+                response = self._site.errors.pages.for_unread_body(request, response)
             self._site.add_common_headers(Exchange(self._headers()), response)
         self._log(response)
         if response.application is not None:

@@ -40,6 +40,7 @@ _HEADERS = (
     ("Cache-Control", "no-store"),
 )
 _WITHHELD = "Passwords, other secrets and files were not kept."
+TOO_LARGE_HINT = "Go back to the form, and choose a smaller file or shorten the text."
 _LONGEST_HEADER = 1000
 
 
@@ -141,12 +142,19 @@ def _choice(path: list[_Input], value: str) -> str | None:
 
 
 def error_page(
-    message: str, submission: Submission, wording: Wording, request: Request, login: str = ""
+    message: str,
+    submission: Submission,
+    wording: Wording,
+    request: Request,
+    login: str = "",
+    hint: str = "",
 ) -> Response:
     """Return the page for an error. With the address of the `login` page, it can send again."""
     word, root = wording.word, request.root
     site = request.headers.get(b"host", b"")[:_LONGEST_HEADER].decode("latin-1")
     content = [] if submission.is_complete else [f"<p>{word(_WITHHELD)}</p>"]
+    if hint:
+        content.append(f"<p>{word(hint)}</p>")
     if login:
         link = f'<a href="{escaped(login)}" target="_blank" rel="noopener">'
         content.append(f"<p>{link}{word('Log in again in a new tab')}</a>.")

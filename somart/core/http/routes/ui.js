@@ -615,6 +615,15 @@
     target.closest(".ui-field")?.querySelector(".ui-error")?.scrollIntoView({ block: "nearest" });
   }
 
+  /** Repeat the notice at the bottom of the window, if the anchor has scrolled it out of sight. */
+  function repeatNotice() {
+    const notice = document.querySelector(".ui-title + .ui-notice");
+    if (!notice || notice.getBoundingClientRect().top >= 0) return;
+    const toast = element("p", { className: "ui-toast", ariaHidden: "true", textContent: notice.textContent });
+    notice.parentNode.append(toast);
+    setTimeout(() => toast.remove(), NOTICE_TIME);
+  }
+
   function fitToWidth() {
     fitTables();
     all(CHOICES).forEach(showWholeChoice);
@@ -632,7 +641,7 @@
   fitToWidth();
   addEventListener("resize", fitToWidth);
   document.addEventListener("toggle", fitTables, true);
-  setTimeout(() => all("main > .ui-notice").forEach(notice => notice.classList.add("ui-seen")), NOTICE_TIME);
   addEventListener("hashchange", fillFromFragment);
   addEventListener("load", placeFocus); // a browser moves the focus when it scrolls to the anchor
+  addEventListener("load", repeatNotice);
 })();

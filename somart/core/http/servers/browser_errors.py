@@ -16,9 +16,9 @@ from ...validation.handler_signature import HandlerContract, ValidationError
 from ...values import Value
 from ...values.markup import is_markup
 from ..messages.body_parsing import parse_query
-from ..messages.browser_requests import is_from_browser, submitted_fields
+from ..messages.browser_requests import has_form_type, is_from_browser, submitted_fields
 from ..messages.message import READING, Caller, Request, RequestRejected, Response
-from ..routes.rejection_pages import Submission, Wording, error_page
+from ..routes.rejection_pages import TOO_LARGE_HINT, Submission, Wording, error_page
 from ..routes.response_builder import reply
 from ..routes.routing import HandlerRoute, path_of
 from ..routes.site_routing import NO_HANDLER, SiteRouting
@@ -100,9 +100,19 @@ class BrowserErrors:
             submission = Submission.of(submitted_fields(exchange.request), info, self._codecs)
             login = request.root + self._login if needs_login else ""
             wording = Wording.of(request, self._codecs)
-            page = error_page(message, submission, wording, request, login)
-        headers = default.headers + page.headers
-        return replace(default, body=page.body, content_type=page.content_type, headers=headers)
+            hint = TOO_LARGE_HINT if default.status == 413 else ""
+            page = error_page(message, submission, wording, request, login, hint)
+        return _with_page(default, page)
+
+    def for_unread_body(self, head: Request, default: Response) -> Response:
+        """Return a page in place of the 413 for a form that has not reached its route."""
+        has_pages = self._login or self._redraws
+        is_shown = b"text/html" in head.headers.get(b"accept", b"") and has_form_type(head)
+        if default.status != 413 or not (has_pages and is_shown):
+            return default
+        wording = Wording.of(head, self._codecs)
+        message, nothing = status_message(default.status), Submission([], True)
+        return _with_page(default, error_page(message, nothing, wording, head, hint=TOO_LARGE_HINT))
 
     def for_unknown_address(self, exchange: Exchange, default: Response) -> Response:
         """Return a page in place of the 404 for an address that no route has."""
@@ -110,8 +120,7 @@ class BrowserErrors:
             return default
         wording = Wording.of(exchange.request, self._codecs)
         page = error_page("There is no such page.", Submission([], True), wording, exchange.request)
-        headers = default.headers + page.headers
-        return replace(default, body=page.body, content_type=page.content_type, headers=headers)
+        return _with_page(default, page)
 
     def _login_redirect(self, request: Request, default: Response) -> Response:
         # A browser reads `//host` and `/\host` as the address of another site.
@@ -200,6 +209,11 @@ class BrowserErrors:
             if not (isinstance(error, InvalidForm) and form is error.form):
                 values[name] = with_rejection(form, kind, blamed, message)
         return [values[name] for name in redraw.params]
+
+
+def _with_page(default: Response, page: Response) -> Response:
+    headers = default.headers + page.headers
+    return replace(default, body=page.body, content_type=page.content_type, headers=headers)
 
 
 def _needs_login(info: HandlerInfo, error: Exception, status: int) -> bool:

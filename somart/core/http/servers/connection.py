@@ -483,7 +483,9 @@ class HttpConnection:
         self._abandon(rejection)
         status = rejection.status
         response = rejection_reply(status, rejection.reason, headers=rejection.headers)
-        self._server.site.add_common_headers(Exchange(self._parser.unfinished()), response)
+        head = self._parser.unfinished()
+        response = self._server.site.errors.pages.for_unread_body(head, response)
+        self._server.site.add_common_headers(Exchange(head), response)
         if not rejection.silent:
             self._server.site.log.request(*self._parser.request_line(), status, 0.0, None)
         with trio.move_on_after(self._server.limits.reap_seconds * 4):
