@@ -258,6 +258,7 @@ class _Operations:
                 about = t.Derived(use.name, [t.Part(rows, Step.KEY)])
                 fields: dict[str | int, Term] = {"old": version, "new": version}
                 fields |= {"at": about, "author": about, "by": about, "action": about}
+                fields["transition"] = about
                 return value_of(t.list_of(t.Entries(fields)))
             case "set" | "append":
                 return value_of(t.ABSENT)

@@ -10,15 +10,23 @@ becomes
             { stored: [_row.rent], shown: [display(_row.rent)] }
         }),
     }))
+
+With a state among the fields, it reads `leases.history(id, 100, ["stage"])`, and the `rows` of a
+transition have only that state.
 """
+
+from collections.abc import Mapping, Sequence
+
+from somart.core.base.limits import HISTORY_CHANGES
 
 from ..frontend import nodes as n
 from ..workflows import syntax as s
 from .columns import Cells, columns_in
 from .page_scope import PageScope
-from .syntax import InvalidPage, choice, displayed, items, pipe, placed, unknown_field
+from .states import StateField, state_fields
+from .syntax import InvalidPage, choice, displayed, items, pipe, placed, texts, unknown_field
 
-_CHANGE, _ROW = "_change", "_row"
+_CHANGE, _ROW, _TRANSITION = "_change", "_row", "_transition"
 _AUTHOR = "author"
 """The lookup that gives the users in a history their names."""
 
@@ -29,29 +37,72 @@ def history_of(scope: PageScope, history: n.History) -> n.Expr:
         case n.Method(owner, "get", (key,)) if slot := scope.pages.types.slot(
             owner, scope.variables
         ):
-            changes = placed(s.method(owner, "history", key), history.subject.span)
+            declared = s.item_of(slot.type)
         case _:
             fix = "write it like `history leases[id] { rent }`"
             raise InvalidPage("`history` takes a slot and a key", history.subject, fix)
-    declared = s.item_of(slot.type)
-    columns = _fields(scope, history, declared)
+    columns, states = _fields(scope, history, declared, state_fields(scope.pages, [slot]))
+    options = (n.Int(HISTORY_CHANGES), texts(states)) if states else ()
+    changes = placed(s.method(owner, "history", key, *options), history.subject.span)
     cells = Cells(scope, n.Name(_ROW), declared, [slot])
-    stored = items(cells.stored(column.field) for column in columns)
-    version = s.map_of({"stored": stored, "shown": items(map(cells.value, columns))})
-    rows = items(s.field(_CHANGE, name) for name in ("old", "new"))
+    values = [
+        (n.Unit(), n.Unit()) if x.field in states else (cells.stored(x.field), cells.value(x))
+        for x in columns
+    ]
+    rows = _old_and_new(_CHANGE, values)
+    if states:
+        rows = _unless_transition(rows, columns, states)
     author, lookup = s.field(_CHANGE, _AUTHOR), scope.lookup(_AUTHOR, ())
     entry = {
         "action": s.field(_CHANGE, "action"),
         "by": s.field(_CHANGE, "by"),
         "author": lookup.label(author) if lookup else author,
         "at": displayed(s.field(_CHANGE, "at")),
-        "rows": pipe(rows, "map", n.Lambda(_ROW, choice(s.is_absent(_ROW), n.Unit(), version))),
+        "rows": rows,
     }
     entries = pipe(changes, "map", n.Lambda(_CHANGE, s.map_of(entry)))
     return scope.pages.draw("changes", items(map(cells.label, columns)), entries)
 
 
-def _fields(scope: PageScope, history: n.History, declared: n.TypeRef) -> list[n.Column]:
+def _old_and_new(owner: str, values: Sequence[tuple[n.Expr, n.Expr]]) -> n.Expr:
+    """Return the stored and the shown `values` of `_row`, for `owner.old` and `owner.new`."""
+    stored, shown = items(x for x, _ in values), items(x for _, x in values)
+    version = choice(s.is_absent(_ROW), n.Unit(), s.map_of({"stored": stored, "shown": shown}))
+    sides = items(s.field(owner, name) for name in ("old", "new"))
+    return pipe(sides, "map", n.Lambda(_ROW, version))
+
+
+def _unless_transition(
+    rows: n.Expr, columns: Sequence[n.Column], states: Mapping[str, StateField]
+) -> n.Expr:
+    """Return the `rows` of a change, or for a transition those that have its states."""
+    values: list[tuple[n.Expr, n.Expr]] = []
+    for column in columns:
+        if column.field not in states:
+            values.append((n.Unit(), n.Unit()))
+            continue
+        is_its_own = s.equal(s.field(_TRANSITION, "machine"), s.text(column.field))
+        badge = _PastState(states[column.field]).badge(n.Name(_ROW))
+        values.append((choice(is_its_own, n.Name(_ROW), n.Unit()), badge))
+    either = choice(s.is_absent(_TRANSITION), rows, _old_and_new(_TRANSITION, values))
+    arm = n.Arm((n.Binding(_TRANSITION),), None, either)
+    return n.Match(s.field(_CHANGE, "transition"), (arm,))
+
+
+class _PastState(StateField):
+    """Draws a state that it is given, instead of the current one of a key."""
+
+    def __init__(self, current: StateField) -> None:
+        vars(self).update(vars(current))
+
+    def of(self, key: n.Expr) -> n.Call:
+        return s.call("to_string", key)
+
+
+def _fields(
+    scope: PageScope, history: n.History, declared: n.TypeRef, tied: Mapping[str, StateField]
+) -> tuple[list[n.Column], dict[str, StateField]]:
+    """Return the columns, and the states among them. Raises InvalidPage."""
     columns = columns_in(history.columns, "history")
     fields = scope.pages.types.fields(declared)
     if not fields:
@@ -61,6 +112,7 @@ def _fields(scope: PageScope, history: n.History, declared: n.TypeRef) -> list[n
         with scope.pages.recovering():
             if column.value is not None:
                 raise InvalidPage("`history` only shows stored fields", column, "name a field")
-            if column.field not in fields:
+            if column.field not in fields and column.field not in tied:
                 raise unknown_field(declared, column.field, fields, column)
-    return columns
+    names = (column.field for column in columns if column.field not in fields)
+    return columns, {name: tied[name] for name in names if name in tied}

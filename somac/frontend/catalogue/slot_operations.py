@@ -34,7 +34,7 @@ _OPERATIONS = (
     SlotOperation("has", 1, False, "Bool", "has() requires a key argument"),
     SlotOperation("append", 1, True, "Unit", "append() requires a value argument"),
     SlotOperation("set", 2, True, "Unit", "set() requires key and value arguments"),
-    SlotOperation(HISTORY, 1, False, "List", "history() requires a key argument", optional=1),
+    SlotOperation(HISTORY, 1, False, "List", "history() requires a key argument", optional=2),
     SlotOperation("backend", result="String"),
 )
 OPERATIONS = {operation.name: operation for operation in _OPERATIONS}

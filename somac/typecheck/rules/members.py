@@ -324,7 +324,10 @@ def _slot_operation(
     if operation.name == HISTORY:
         for limit in args[1:2]:
             context.expect(limit, t.INT, f"limit of `{slot.name}.history`", converts=False)
-        return t.list_of(_change(context, stored))
+        for names in args[2:3]:
+            label = f"machines of `{slot.name}.history`"
+            context.expect(names, t.list_of(t.STRING), label, converts=False)
+        return t.list_of(_change(context, stored, has_transitions=len(args) > 2))
     if operation.name == "delete":
         context.narrowing.delete(node.target, args[0])
         for one in (slot, *(key.slot for key in cascades_from(context.resolution.program, slot))):
@@ -339,11 +342,14 @@ def _slot_operation(
     return _SLOT_RESULTS.get(operation.name, t.ANY)
 
 
-def _change(context: BodyContext, row: Type) -> Type:
+def _change(context: BodyContext, row: Type, has_transitions: bool) -> Type:
     """Return the type of the items of `slot.history(key)`."""
     version = t.ANY if row.dynamic else row.optional()
     at = context.declarations.formatted("DateTime").optional()
     about = {"at": at, "author": t.STRING.optional(), "by": t.STRING, "action": t.STRING}
+    if has_transitions:
+        states = {"machine": t.STRING, "old": t.STRING.optional(), "new": t.STRING}
+        about["transition"] = t.shape(states).optional()
     return t.shape({**about, "old": version, "new": version})
 
 

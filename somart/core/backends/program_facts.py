@@ -5,7 +5,7 @@ A restore has no program, and needs these facts to convert between the layouts o
 
 from typing import Any
 
-from .history.history_rows import DAYS
+from ..storage.entities import DAYS
 from .placement import distribution_of
 lazy from ..txn.program import ProgramSpec
 

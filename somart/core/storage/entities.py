@@ -7,6 +7,11 @@ from .overlay import Overlay
 from .readers import Reader, TableHandle
 from .rows import Key, Move, TableEntry
 
+KEEP, DAYS = 12, 90
+"""The defaults for `[history]` in soma.toml: the transitions retained per entity, and the days for
+which each is retained.
+"""
+
 
 class MachineLayout(NamedTuple):
     """A state machine's declaration. `history` is the `[history]` section of soma.toml.

@@ -7,9 +7,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError
-from somart.core.backends.history.history_rows import KEEP
 from somart.core.protocols.wire.messages import VersionWire, Write, _Message
-from somart.core.storage.entities import HistoryRecord
+from somart.core.storage.entities import KEEP, HistoryRecord
 from tests.backends.cluster_unit.cluster_cells import EngineNode, ManualClock
 
 NAMES = "abc"

@@ -7,7 +7,7 @@ from typing import Any
 from ...base.limits import HISTORY_KEEP
 from ...context.call_context import BY_HAND
 from ...model.slot_properties import SlotRules
-from ...storage.entities import HistoryRecord, parse_history_row
+from ...storage.entities import DAYS, KEEP, HistoryRecord, parse_history_row
 from ...storage.interface import Reader, TableHandle
 from ...storage.overlay import Overlay
 from ...storage.rows import Move, TableEntry
@@ -15,11 +15,6 @@ from .line_codec import encode_origin, join_lines
 
 HISTORY = ".#history"
 """The name suffix of such a table."""
-
-KEEP, DAYS = 12, 90
-"""The defaults for `[history]` in soma.toml: the transitions retained per entity, and the days for
-which each is retained.
-"""
 
 _DAY_MS = 86_400_000
 

@@ -55,8 +55,8 @@ class SharedSlot:
     def as_map(self) -> Awaitable[dict[str, Any]]:
         return fetched(self.local.as_map)
 
-    def changes(self, key: Value, *limit: Value) -> Awaitable[Values]:
-        return fetched(self.local.changes, key, *limit)
+    def changes(self, key: Value, *options: Value) -> Awaitable[Values]:
+        return fetched(self.local.changes, key, *options)
 
     def backend(self) -> Awaitable[str]:
         return fetched(self.local.backend)

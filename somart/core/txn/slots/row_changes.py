@@ -7,7 +7,7 @@ next record, or the row itself. So a history is read backwards from the row.
 from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from itertools import islice
-from typing import Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from ...base import limits
 from ...context.call_context import BY_HAND
@@ -20,6 +20,7 @@ from ...values.slot_keys import unescaped
 from ...values.string_format import excerpt
 from ..owner import RowGuard
 from ..transaction import CURRENT, Transaction, notes_of
+from .row_transitions import Transition, transitions_since
 from .secret_fields import SecretFields
 from .slot_history import (
     Position,
@@ -41,6 +42,7 @@ class Change(NamedTuple):
     version: Version | None = None
     old: Value = None
     new: Value = None
+    transition: Value = None
 
 
 _GAP = Change("gap")
@@ -78,9 +80,17 @@ class RowChanges:
         self._secrets = SecretFields(types, name, declared)
 
     def of(
-        self, key: str, row: TableEntry | None, limit: Value, policy: RowGuard | None
+        self,
+        key: str,
+        row: TableEntry | None,
+        limit: Value,
+        policy: RowGuard | None,
+        machines: Sequence[Any] | None = None,
     ) -> list[Value]:
-        """Return the newest changes under a stored key, whose `row` the caller has just read."""
+        """Return the newest changes under a stored key, whose `row` the caller has just read.
+
+        With `machines`, their transitions are among them.
+        """
         if type(limit) is not int or not 1 <= limit <= limits.VERSIONS_PER_ROW:
             raise invalid_value(
                 f"the limit of {self._name}.history is an Int from 1 to {limits.VERSIONS_PER_ROW},"
@@ -90,13 +100,35 @@ class RowChanges:
             return []
         stored = CURRENT.get().get(self._history.rows, key)
         now = _State(row, row_digest(stored.value) if stored else None, self._history.form)
-        records = list(self._records(key, now, limit))
-        if policy is not None:
-            records = _until_hidden(records, key, policy)
+        retained = list(self._records(key, now, limit))
+        records = retained if policy is None else _until_hidden(retained, key, policy)
         if row is None and not records:
             return []
-        changes = _without_repeated_gaps(self._changes(now, records))
-        return [self._as_value(change) for change in islice(changes, limit)]
+        changes = list(self._changes(now, records))
+        if machines and row is not None:
+            is_restricted = policy is not None and policy.hides_rows()
+            since = self._visible_since(now, retained, len(records)) if is_restricted else 0
+            if since is not None:
+                changes = list(_with_transitions(changes, machines, unescaped(key), since))
+        listed = islice(_without_repeated_gaps(changes), limit)
+        if machines is None:
+            return [self._as_value(change) for change in listed]
+        return [{**self._as_value(change), "transition": change.transition} for change in listed]
+
+    def _visible_since(self, state: _State, records: Sequence[_Record], visible: int) -> int | None:
+        """Return since when the row is known to be readable. The first `visible` records are."""
+        since = None
+        for version, old in records[: visible + 1]:
+            if version.get("deleted") or not self._has_led_to(version, state):
+                break  # an unrecorded write may have handed the row over, at any time
+            since = int(version["replaced_at"])
+            if old is None:
+                return since
+            state = _State(old, version.get("replaced"), version.get("form", ""))
+        if since is None or visible == len(records):
+            return since
+        # A transition that came with the handover, or on a node whose clock is ahead, is later.
+        return max(since, int(records[visible].version["replaced_at"]) + limits.HISTORY_SKEW_MS)
 
     def _records(self, key: str, now: _State, limit: int) -> Iterator[_Record]:
         """Yield a row's retained records, newest first, until one cannot be read."""
@@ -150,7 +182,7 @@ class RowChanges:
         is_comparable = state.digest is not None and version.get("form", "") == state.form
         return not is_comparable or bool(version["stored"] == state.digest)
 
-    def _as_value(self, change: Change) -> Value:
+    def _as_value(self, change: Change) -> dict[str, Value]:
         at, author, by = None, None, "system"
         if (version := change.version) is not None:
             at = datetime_text(_EPOCH + timedelta(milliseconds=version["replaced_at"]))
@@ -214,6 +246,33 @@ def _until_hidden(records: list[_Record], key: str, policy: RowGuard) -> list[_R
     return records[: positions[visible]] if visible < len(positions) else records
 
 
+def _with_transitions(
+    changes: Sequence[Change], machines: Sequence[Any], entity: str, since: int
+) -> Iterator[Change]:
+    """Yield changes, newest first, and among them the transitions from the time `since` on."""
+    *newer, oldest = changes
+    is_creation = False
+    if oldest.version is not None:  # Earlier transitions would be those of another row.
+        is_creation = since <= oldest.version["replaced_at"]
+        since = max(since, oldest.version["replaced_at"])
+    pending: list[Transition] = []
+    for machine in machines:
+        pending += transitions_since(machine, entity, since, is_creation)
+    pending.sort(key=lambda transition: transition.at)
+    for change in newer:
+        while pending and change.version and pending[-1].at >= change.version["replaced_at"]:
+            yield _as_change(pending.pop())
+        yield change
+    yield from map(_as_change, reversed(pending))
+    yield oldest
+
+
+def _as_change(transition: Transition) -> Change:
+    if transition.states is None:
+        return _GAP
+    return Change("changed", transition.version, transition=transition.states)
+
+
 def _is_restoration(records: Sequence[_Record]) -> bool:
     """Return whether, in the first of two records, an operator has undone the second."""
     if len(records) < 2:
@@ -224,7 +283,7 @@ def _is_restoration(records: Sequence[_Record]) -> bool:
     return bool(creation.get("stored") == row_digest(earlier["value"]))
 
 
-def _without_repeated_gaps(changes: Iterator[Change]) -> Iterator[Change]:
+def _without_repeated_gaps(changes: Sequence[Change]) -> Iterator[Change]:
     previous = None
     for change in changes:
         if not (change is _GAP and previous is _GAP):

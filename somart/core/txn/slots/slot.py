@@ -45,6 +45,7 @@ from ..prefetch.row_decoder import RowDecoder
 from ..transaction import CURRENT, Transaction, drive
 from .key_ranges import KeyBounds, string_bounds
 from .row_changes import RowChanges, has_masked
+from .row_transitions import named_machines
 from .slot_history import SlotHistory
 from .slot_index import SlotIndex
 from .slot_queries import SlotQueries
@@ -344,8 +345,11 @@ class Slot:
         """Return the slot as a Map, which is what a bare slot name means in a guard."""
         return {unescaped(key): entry.value for key, entry in self.view().scan(self._table)}
 
-    def changes(self, key: Value, limit: Value = limits.HISTORY_CHANGES) -> Values:
-        """Return `slot.history(key, limit)`. Raises SomaError for an invalid limit."""
+    def changes(
+        self, key: Value, limit: Value = limits.HISTORY_CHANGES, names: Value = None
+    ) -> Values:
+        """Return `slot.history(key, limit, names)`. Raises SomaError for an invalid argument."""
+        machines = None if names is None else named_machines(self.name, self.states, names)
         try:
             stored = self.row_key(key)
         except SomaError as error:
@@ -355,7 +359,7 @@ class Slot:
         row = self.view().get(self._table, stored)
         if row is not None and self._parses:
             row = TableEntry(self.get(key))
-        return self._row_changes.of(stored, row, limit, self.policy)
+        return self._row_changes.of(stored, row, limit, self.policy, machines)
 
     @cached_property
     def _row_changes(self) -> RowChanges:
