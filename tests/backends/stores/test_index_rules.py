@@ -1,13 +1,14 @@
 """New rules of time zones or of Unicode rebuild the indexes that depend on them, and no others."""
 
 import sqlite3
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import cache
 
 import pytest
+import trio
 import tzdata
 
-from somart import App, StandaloneEngine
+from somart import App, SomaError, StandaloneEngine
 from somart.core.backends.sqlite import index_tables
 from somart.core.model import time_zones
 from somart.core.storage import indexes
@@ -120,7 +121,7 @@ def test_postgres_indexes(change, rebuilt, day, database_url, tmp_path, monkeypa
         await calls.apps[0].engine.build_indexes(print)
         await calls("put", 20, "new")
         assert await calls("east", day) == await calls("normal", "Ann") == 21
-        with pytest.raises(Exception, match="another row has the same"):
+        with pytest.raises(SomaError, match="another row has the same"):
             await calls("put", 21, "A3")
 
     run(on_postgres(database_url, 1), spec(), fill)
@@ -131,6 +132,35 @@ def test_postgres_indexes(change, rebuilt, day, database_url, tmp_path, monkeypa
     # A restore fails on a definition that its backup names twice.
     run_soma("backup", "--database", database_url, "-o", tmp_path / "backup.json").check()
     assert (tmp_path / "backup.json").read_text().partition("\n")[0].count("|lowercase") == 1
+
+
+def test_a_field_stays_unique_among_nodes_of_two_unicode_versions(database_url, monkeypatch):
+    index_id, newer_tables = table.PostgresTable.index_id, []
+
+    def id_on_its_node(self, index):
+        if self.name.endswith("rows") and not newer_tables:
+            newer_tables.append(self)
+        with pytest.MonkeyPatch.context() as patch:
+            if self in newer_tables:
+                new_unicode(patch)
+            return index_id(self, index)
+
+    async def put(calls, node, number):
+        with suppress(SomaError):
+            await calls.at(node, "put", 2 * number + node, f"{'aA'[node]}{number}")
+
+    async def race(calls):
+        async with trio.open_nursery() as nursery:
+            for number in range(20):
+                for node in (0, 1):
+                    nursery.start_soon(put, calls, node, number)
+        assert await calls.everywhere("named", "Ann") == [20, 20]
+
+    monkeypatch.setattr(table.PostgresTable, "index_id", id_on_its_node)
+    run(on_postgres(database_url), spec(), race)
+    with pytest.importorskip("psycopg").connect(database_url) as connection:
+        stored = connection.execute("select id, definition from soma.indexes").fetchall()
+    assert kinds_of(row for row in stored if "lowercase" in row[1]) == ["lowercase"] * 2
 
 
 def test_a_node_that_may_not_scan_is_ready_after_the_rebuild(tmp_path, monkeypatch):
