@@ -78,12 +78,13 @@ class _Collector:
             for param, argument in zip(piece.params, call.args, strict=False):
                 if param.name in _TEXT_PARAMETERS:
                     yield from self._texts(body, argument)
-        elif not (call.args and self._resolution.builtin(body, call)):
-            return
-        elif call.name in ("display", "display_cell", "export_cell"):
-            yield from self._variant_labels(call.args[0])
-        elif call.name == "translate":
-            yield from self._translated(body, call.args[:2] if call.args[2:] else call.args[:1])
+        elif call.args and self._resolution.builtin(body, call):
+            match call.name:
+                case "display" | "display_cell" | "export_cell":
+                    yield from self._variant_labels(call.args[0])
+                case "translate":
+                    texts = call.args[:2] if call.args[2:] else call.args[:1]
+                    yield from self._translated(body, texts)
 
     def _translated(self, body: Body, args: tuple[n.Expr, ...]) -> Iterator[PageText]:
         literals = [self._resolution.scopes(body).parts(x) for x in args if isinstance(x, n.Str)]

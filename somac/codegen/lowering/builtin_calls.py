@@ -84,8 +84,9 @@ def builtin_call(
         listed = argument_list(lowering.operands(args))
         bound = f"{lowering.use('std')}.typed_bind_form({form}, {listed})"
         return PyExpr(f"self.soma_binding({bound})", k.MAP)
-    if name in ("display", "display_cell", "export_cell"):
-        return display(lowering, name, args)
+    match name:
+        case "display" | "display_cell" | "export_cell":
+            return display(lowering, name, args)
     if name == "translate" and (lowered := translate(lowering, args)):
         return lowered
     if name == "decimal" and isinstance(args[0], n.Float) and args[0].digits:

@@ -3,7 +3,7 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from ._somart import FAILURES, Cell, ScaleSpec, Value, handler, ops, std
+from ._somart import FAILURES, Cell, ScaleSpec, Value, handler, ops, preempt, std
 from .types import FormOfLoginInput, FormOfRequestLinkInput, FormOfSetPasswordInput
 lazy from .entry_pages import EntryPages
 lazy from .program import App
@@ -168,7 +168,20 @@ class _EntryPagesBase(Cell):
         _parts = _parts + [
             self.app.Ui.link(std.translate("Sign up, or reset your password", _view), "/link")
         ]
-        return self.app.Ui.page(_view, _title, _parts)
+        return std.without_notice(
+            self.app.Ui.page(
+                _view,
+                _title,
+                ops.typed(
+                    [
+                        self.app.Ui.notice(_view, std.to_string(_notice))
+                        for _notice in preempt.paced(std.notices_in(ops.entry(_req, "cookies")))
+                    ]
+                    + _parts
+                ),
+            ),
+            ops.entry(_req, "cookies"),
+        )
 
     @handler("link_page", "_req: Request", http_route="GET /link", page="get")
     def link_page(self: EntryPages, _req: Value) -> Value:
@@ -192,19 +205,26 @@ class _EntryPagesBase(Cell):
             )
         ]
         _parts = _parts + [self.app.Ui.link(std.translate("Log in", _view), "/login")]
-        return self.app.Ui.page(
-            _view,
-            _title,
-            ops.typed(
-                [
-                    (
-                        self.app.Ui.notice(_view, "A link is on its way to you.")
-                        if ops.eq(_view["done"], "request_link")
-                        else None
-                    )
-                ]
-                + _parts
+        return std.without_notice(
+            self.app.Ui.page(
+                _view,
+                _title,
+                ops.typed(
+                    [
+                        (
+                            self.app.Ui.notice(_view, "A link is on its way to you.")
+                            if ops.eq(_view["done"], "request_link")
+                            else None
+                        )
+                    ]
+                    + [
+                        self.app.Ui.notice(_view, std.to_string(_notice))
+                        for _notice in preempt.paced(std.notices_in(ops.entry(_req, "cookies")))
+                    ]
+                    + _parts
+                ),
             ),
+            ops.entry(_req, "cookies"),
         )
 
     @handler("password_page", "_req: Request", http_route="GET /password", page="get")
@@ -238,7 +258,20 @@ class _EntryPagesBase(Cell):
             )
         ]
         _parts = _parts + [self.app.Ui.link(std.translate("Get a new link", _view), "/link")]
-        return self.app.Ui.page(_view, _title, _parts)
+        return std.without_notice(
+            self.app.Ui.page(
+                _view,
+                _title,
+                ops.typed(
+                    [
+                        self.app.Ui.notice(_view, std.to_string(_notice))
+                        for _notice in preempt.paced(std.notices_in(ops.entry(_req, "cookies")))
+                    ]
+                    + _parts
+                ),
+            ),
+            ops.entry(_req, "cookies"),
+        )
 
     @handler("_login_page_error", "_req: Request", "error: Map")
     def _login_page_error(self: EntryPages, _req: Value, error: dict[str, Value]) -> Value:
@@ -342,7 +375,9 @@ class _EntryPagesBase(Cell):
                 "parameter 'password' of 'login'",
             ),
         )
-        return std.redirect_after(result, std.redirect(back, "/login", 303))
+        return std.redirect_after(
+            result, std.with_notice(std.redirect(back, "/login", 303), "Done.")
+        )
 
     @handler("_link_page_error", "_req: Request", "error: Map")
     def _link_page_error(self: EntryPages, _req: Value, error: dict[str, Value]) -> Value:
@@ -541,4 +576,6 @@ class _EntryPagesBase(Cell):
                 "parameter 'password' of 'set_password'",
             ),
         )
-        return std.redirect_after(result, std.redirect("/", "/password", 303))
+        return std.redirect_after(
+            result, std.with_notice(std.redirect("/", "/password", 303), "Done.")
+        )
