@@ -246,7 +246,7 @@ cell A [user] {
         ("on f() { plain.history(1) }", "'plain' keeps no history"),
         ("on f() { log.history(1) }", "'log' has no rows with a history"),
         ("on f() { notes.history() }", "history() requires a key"),
-        ("on f() { notes.history(1, 2, 3) }", "takes at most 2 arguments"),
+        ("on f() { notes.history(1, 2, [], 4) }", "takes at most 3 arguments"),
         ('on f() { notes.history(1, "all") }', "limit of `notes.history`"),
         ("on f() { notes.history(1) |> map(c => c.old?.txet) }", "txet"),
         ('rule "few" for (id, note) in notes { edits(id) < 3 }', 'rule "few" cannot use `history`'),

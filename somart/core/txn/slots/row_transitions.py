@@ -34,7 +34,8 @@ class Transition(NamedTuple):
 
 def named_machines(slot: str, states: TiedStates | None, names: Value) -> list[Any]:
     """Return the machines with these names. Raises SomaError unless each has `rows(slot)`."""
-    tied = {machine.decl.name: machine for machine in (states.machines if states else ())}
+    machines = states.machines if states else ()
+    tied = {machine.decl.name: machine for machine in machines}
     if type(names) is not list or not all(type(name) is str and name in tied for name in names):
         raise invalid_value(
             f"{slot}.history takes a List of the names of machines with `rows({slot})`,"
