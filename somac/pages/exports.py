@@ -1,8 +1,8 @@
-"""Lowers the option `export` to a route of the page, which streams all matches of a table.
+"""Lowers the option `export` to two routes of the page, which send all matches of a table.
 
-GET /invoices/-/export.csv?q=…     the way to the table, its query, and then
+GET /invoices/-/export.xlsx?q=…    the way to the table, its query, and then
 
-stream_csv(_matches |> sort_by(…) |> map(i => { c0: export_cell(i.number, _view), … }), …)
+stream_xlsx(_matches |> sort_by(…) |> map(i => { c0: export_cell(i.number, _view), … }), …)
 """
 
 from dataclasses import replace
@@ -15,37 +15,47 @@ from .syntax import VIEW, builtin, items, keyword_span, pipe
 from .table_queries import PageQuery, TableQuery
 from .ways import Way
 
+_FORMATS = {"xlsx": ("Export", "workbook"), "csv": ("CSV", "export")}
+"""The text of each link, and the last word of its handler's name."""
 _MOST_FOUND = 100_000
 """A search holds its matches in memory, unlike any other download."""
 _TOO_MANY = "This search has too many matches for an export."
 
 
 def add_export(scope: PageScope, table: n.Table, query: TableQuery, state: PageQuery) -> n.Expr:
-    """Add the route of a table's export, and return the link to it. Raises InvalidPage."""
-    way, suffix = Way(scope, table), f"/-/{query.rows.prefix}export.csv"
+    """Add the routes of a table's export, and return the links to them. Raises InvalidPage."""
+    return items([_add_route(scope, table, query, state, form) for form in _FORMATS])
+
+
+def _add_route(
+    scope: PageScope, table: n.Table, query: TableQuery, state: PageQuery, form: str
+) -> n.Expr:
+    label, word = _FORMATS[form]
+    way, suffix = Way(scope, table), f"/-/{query.rows.prefix}export.{form}"
     lines = [*query.bindings(), *query.reading(), *query.order_checks()]
     if query.search:
         is_few = s.binary(builtin("len", query.local("matches")), "<=", n.Int(_MOST_FOUND))
         is_small = s.either(s.equal(query.local("q"), s.text("")), is_few)
         lines.append(s.require(is_small, 422, s.text(_TOO_MANY)))
-    lines += [s.let("_ordered", query.ordered()), s.returning(_file(scope, query))]
+    lines += [s.let("_ordered", query.ordered()), s.returning(_file(scope, query, form))]
     first: s.Lines = [scope.view(), *state.bindings(), *way.whole_page()]
-    name = f"{scope.page.name}_{query.rows.prefix}export"
+    name = f"{scope.page.name}_{query.rows.prefix}{word}"
     route = way.route(name, "GET", suffix, [state.param], way.to(first, lines))
     own = {param.name for param in state.own_filters}
     route = replace(route, params=tuple(x for x in route.params if x.name not in own))
     scope.pages.add(scope.with_error_page(route), keyword_span(table))
     address = scope.pages.ui("address", scope.address(suffix), s.field(VIEW, "query"))
-    return scope.pages.draw("download", s.text("Export"), address)
+    return scope.pages.draw("download", s.text(label), address)
 
 
-def _file(scope: PageScope, query: TableQuery) -> n.Expr:
-    """Return the response with the rows in `_ordered`. Only this knows the format."""
+def _file(scope: PageScope, query: TableQuery, form: str) -> n.Expr:
+    """Return the response with the rows in `_ordered`."""
     rows, cells, columns = query.rows, query.cells, query.columns
     row = s.map_of({f"c{at}": cells.exported(column) for at, column in enumerate(columns)})
     labels = items(builtin("translate", cells.label(column), VIEW) for column in columns)
-    language = s.binary(s.field(VIEW, "language"), "??", s.text("en"))
+    options: dict[str, n.Expr] = {"header": labels}
+    if form == "csv":
+        options["excel"] = s.binary(s.field(VIEW, "language"), "??", s.text("en"))
     name = bare_name(rows.slot.name) if rows.slot else scope.page.name
-    options = s.map_of({"header": labels, "excel": language})
     listed = pipe("_ordered", "map", rows.function(row))
-    return builtin("stream_csv", listed, s.text(f"{name}.csv"), options)
+    return builtin(f"stream_{form}", listed, s.text(f"{name}.{form}"), s.map_of(options))

@@ -75,4 +75,4 @@ class Served:
         response = trio.run(respond, self.site, request, False, sender)
         content = trio.run(whole_body, response) if is_download(response) else response.body
         found = {name.lower(): value for name, value in response.headers}
-        return Answer(response.status, found, content.decode())
+        return Answer(response.status, found, content.decode(errors="surrogateescape"))

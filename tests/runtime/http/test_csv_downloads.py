@@ -71,6 +71,12 @@ def test_excel_gets_strings_that_it_cannot_convert():
     assert [row["text"] for row in std.from_csv(content, {"strings": True})] == cells
 
 
+def test_only_the_name_of_a_month_makes_a_date():
+    rows = [{"a": cell} for cell in ("Rex 10", "12 apples", "Okt", "Okt 10")]
+    lines = std.to_csv(rows, {"excel": True}).splitlines()
+    assert lines[1:] == ["Rex 10", "12 apples", "Okt", '"=""Okt 10"""']
+
+
 def test_an_unknown_option_is_an_error():
     with pytest.raises(SomaError, match='unknown option "exel"'):
         std.to_csv([], {"exel": True})

@@ -5,6 +5,7 @@ import sqlite3
 from contextlib import closing
 from decimal import Decimal
 
+import openpyxl
 import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
@@ -111,6 +112,16 @@ def test_numbers_compare_as_numbers_in_sqlite(notes, tmp_path):
     with closing(sqlite3.connect(notes.export(tmp_path / "a.db", "sqlite"))) as database:
         query = "select max(total), sum(total > 100), sum(key = 2), min(text) from shop_notes"
         assert database.execute(query).fetchall() == [(149.5, 3, 1, " a")]
+
+
+def test_an_edited_cell_of_a_workbook_is_imported(notes, tmp_path):
+    book = openpyxl.load_workbook(file := notes.export(tmp_path / "out.xlsx", "xlsx"))
+    sheet = book["shop_notes"]
+    assert [cell.value for cell in sheet[2]][:3] == [0, "007", 9.5]
+    sheet["C2"] = 10.25
+    book.save(file)
+    assert notes.load(file, existing="replace") == (1, 7, 0)
+    assert [str(note["total"]) for note in notes("all_notes")[:2]] == ["10.25", "29.50"]
 
 
 def test_text_is_marked_for_spreadsheets_and_an_edited_cell_is_imported(notes, tmp_path):

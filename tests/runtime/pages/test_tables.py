@@ -1,11 +1,14 @@
 """The options of tables: totals, ranges, references, states, exports and selections."""
 
 import csv
+import io
 import json
+from datetime import datetime
 from itertools import count
 from pathlib import Path
 from urllib.parse import urlencode
 
+import openpyxl
 import pytest
 
 from somac.frontend.source import Source
@@ -121,7 +124,7 @@ def test_a_hidden_reference_is_a_dash_and_cannot_be_searched(firm):
     firm.invoice("1", payer=firm.add("people", name="Spy", is_secret=True))
     assert (firm.numbers(q="spy"), firm.numbers(firm.bob, q="spy")) == (["1"], [])
     assert firm.page(firm.bob).column(PAYER) == ["—"]
-    assert cells_of(firm.page(firm.bob).press("Export"))[1][PAYER] == "—"
+    assert cells_of(firm.page(firm.bob).press("CSV"))[1][PAYER] == "—"
 
 
 def test_states_and_variants_are_badges_and_filters(firm):
@@ -179,7 +182,7 @@ def test_an_export_has_all_matches_with_the_labels_and_the_order_of_the_table(fi
     payer = firm.add("people", name="=1+1")
     firm.invoice("Z <b>", payer=payer, amount="2.5", note='@a,"b"', sent="2027-03-01T20:00:00Z")
     firm.invoice("Other", kind="Repair")
-    export = firm.page(kind="Rent", dir="desc", page=2).press("Export")
+    export = firm.page(kind="Rent", dir="desc", page=2).press("CSV")
     header, first, *others = cells_of(export)
     assert "invoices.csv" in export.headers["content-disposition"]
     assert header == firm.page().texts("th[scope=col]")[:-1]
@@ -188,6 +191,19 @@ def test_an_export_has_all_matches_with_the_labels_and_the_order_of_the_table(fi
         *('\'@a,"b"', "2.50", "0", "Z <b>"),
     ]
     assert [row[NUMBER] for row in others] == [f"C{at:04}" for at in reversed(range(30))]
+
+
+def test_an_export_as_a_workbook_has_typed_cells_and_the_rights_of_its_caller(served):
+    firm = Firm(served, "de")
+    payer = firm.add("people", name="=1+1", secret=True)
+    firm.invoice("007", payer=payer, amount="2.5", sent="2027-03-01T20:00:00Z")
+    for user, name in ((firm.ann, "=1+1"), (firm.bob, "—")):
+        address = firm.page(user).element("Exportieren")["href"]
+        file = user.api("GET", address).body.encode(errors="surrogateescape")
+        sheet = openpyxl.load_workbook(io.BytesIO(file), data_only=True).active
+        header, row = sheet.values
+        assert (header[NUMBER], *row[:2], row[7]) == ("Number", "007", name, 2.5)
+        assert row[4:6] == (datetime(2027, 1, 1), datetime(2027, 3, 2, 5))
 
 
 def test_an_export_is_in_the_dialect_of_the_page_and_keeps_its_header_without_rows(served):

@@ -50,6 +50,6 @@ def test_ticked_rows_and_then_all_matches_are_emptied(tmp_path):
         page.goto("/")
         expect(page.locator(".ui-notice")).to_have_count(0)
         with page.expect_download() as download:
-            page.get_by_role("link", name="Export").click()
+            page.get_by_role("link", name="CSV").click()
         lines = download.value.path().read_text("utf-8-sig").splitlines()
         assert lines == ["Id,Size", "1,1", "2,2", "3,3", "4,4"]
