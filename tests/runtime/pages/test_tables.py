@@ -195,7 +195,7 @@ def test_an_export_has_all_matches_with_the_labels_and_the_order_of_the_table(fi
 
 def test_an_export_as_a_workbook_has_typed_cells_and_the_rights_of_its_caller(served):
     firm = Firm(served, "de")
-    payer = firm.add("people", name="=1+1", secret=True)
+    payer = firm.add("people", name="=1+1", is_secret=True)
     firm.invoice("007", payer=payer, amount="2.5", sent="2027-03-01T20:00:00Z")
     for user, name in ((firm.ann, "=1+1"), (firm.bob, "—")):
         address = firm.page(user).element("Exportieren")["href"]

@@ -67,7 +67,7 @@ def test_a_date_format_fills_dates_and_times(app):
     [
         ("day\n31.02.2026", "%d.%m.%Y", 'line 2: column "day": expected a Date as "%d.%m.%Y"'),
         ("day,at\n04.03.2026,04.03.2026", "%d.%m.%Y", "a DateTime with its offset"),
-        ("day\n04.03.", "%d.%m.", "date_format is a format with a year"),
+        ("day\n04.03.", "%d.%m.", "date_format is a valid format with a year"),
         ("day\n04.03.2026", "%d.%M.%Y", "with a year and a month"),
     ],
 )

@@ -151,7 +151,7 @@ def test_a_format_has_an_example_and_a_skipped_time_its_zone(ann, language, mess
         ),
         ("de", b"payer,sum\nAnn,1\n", "In Zeile 1, Spalte „amount“: Diese Spalte fehlt."),
         ("en", b'payer,amount\n"A"n,1\n', 'In line 2, column "1": A quotation mark is not closed.'),
-        ("en", b"PK\3\4\0\0", "This is not a text file. Save the spreadsheet as CSV."),
+        ("en", b"PK\3\4\0\0", "This workbook is damaged or incomplete. Save it again."),
     ],
 )
 def test_an_error_in_a_file_is_at_its_control(served, ann, language, content, message):

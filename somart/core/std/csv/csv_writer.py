@@ -45,11 +45,11 @@ _ISO_TIME = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}(?:T|\Z| [0-9]{2}:[0-9]{2}:[0
 _INSTANT = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:]{8}\.[0-9]++Z")
 _LONG_NUMBER = re.compile(r"(?<![.0-9])[0-9]{16}|[1-9](?:\.?[0-9]){14,}\.?[1-9]")
 """A number with more digits than a spreadsheet keeps."""
-_MONTH_STEMS = """jan jän ene gen feb fév fev mar mär már maa mrt apr ápr avr abr mai may mei maj máj
+_MONTH_STEMS = """jan jän ene gen feb fév fev mar mär már maa mrt apr ápr avr abr mai may mei maj
     mag jun jún jul júl jui giu lug iun iul ian aug aoû ago sep set sze oct okt ott out nov noi dec
     déc dez des dic sty lut kwi cze lip sie wrz paź lis gru led úno bře dub kvě čer čvn čvc srp zář
     říj pro tam hel huh tou kes hei elo syy lok jou oca şub nis haz tem ağu eyl eki kas ara
-    янв фев мар апр май июн июл авг сен окт ноя дек"""
+    máj янв фев мар апр май июн июл авг сен окт ноя дек"""
 _LOCAL_DATE = re.compile(
     rf"(?:[0-9]{{1,2}}\.? |(?=.* ))(?:{'|'.join(_MONTH_STEMS.split())})[^\W\d]{{0,8}}\.?"
     r"(?: [0-9]{2,4})?",
