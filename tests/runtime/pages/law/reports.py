@@ -146,7 +146,8 @@ class ReportTrial:
         export = await self._show(f"{path}/-/export.csv?{urlencode(query | typo)}")
         offers = page.document.select("tbody tr, tfoot, .ui-selection, [rel=next]")
         require(not offers, f"{page.address} ignores an invalid filter")
-        require(export.status == 422, f"{export.address} is invalid, but gets {export.status}")
+        status = 422 if page.status == 200 else page.status  # the frame rejects an outsider
+        require(export.status == status, f"{export.address} is invalid, but gets {export.status}")
         if page.status == 200:
             require(page.errors.keys() >= typo.keys(), f"{page.address} does not show its error")
             self.counts["invalid filters"] += 1
