@@ -131,14 +131,14 @@ class Search:
         is_new: list[n.Expr] = []
         for variable, name in partners.items():
             refers = builtin("contains", variable, rows.field(name))
-            matches = self.tested(whole.where(whole.query(), refers), rest)
-            adding = n.Assign(_LISTED, "+=", reduce(whole.where, is_new, matches))
+            referring = self.tested(whole.where(whole.query(), refers), rest)
+            adding = n.Assign(_LISTED, "+=", reduce(whole.where, is_new, referring))
             lines.append(s.when(s.binary(variable, "!=", none), [adding]))
             is_new.append(s.negated(refers))
         is_listed = s.binary(_LISTED if self._own else _TERMS, "!=", none)
         lines.append(s.let("_is_listed", is_listed))
         if self._own:
-            own = pipe(whole.query(), "text_search", _WORDS, *self._own)
+            own: n.Expr = pipe(whole.query(), "text_search", _WORDS, *self._own)
             adding = n.Assign(_LISTED, "+=", reduce(whole.where, is_new, own))
             lines.append(s.when("_is_listed", [adding]))
         words = choice("_is_listed", blank, _WORDS)

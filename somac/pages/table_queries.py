@@ -54,9 +54,9 @@ class PageQuery(NamedTuple):
     @property
     def is_valid(self) -> n.Expr:
         """The test that no filter has an error. A form without any input has no value either."""
-        errors = (s.is_absent(_error_of(name)) for name in self.names)
-        is_blank = reduce(s.both, errors, s.equal(s.field(FILTERS, "errors"), items(())))
-        return s.either(s.is_present(s.field(FILTERS, "value")), is_blank)
+        tests: list[n.Expr] = [s.equal(s.field(FILTERS, "errors"), items(()))]
+        tests += (s.is_absent(_error_of(name)) for name in self.names)
+        return s.either(s.is_present(s.field(FILTERS, "value")), reduce(s.both, tests))
 
     def bindings(self) -> s.Lines:
         """Return the code that binds `QUERY` and the page's own filters, or rejects them."""

@@ -208,8 +208,10 @@ class Target:
     def _state_test(self) -> n.Handler | None:
         if self.has_secret_messages:  # it may see other states than the page's user does
             return None
-        name, test = f"_{self.handler.name}_is_possible", self._checks.transition_test()
-        return test and self._add(checks_handler(self.handler, name, [s.returning(test)]))
+        if (test := self._checks.transition_test()) is None:
+            return None
+        name = f"_{self.handler.name}_is_possible"
+        return self._add(checks_handler(self.handler, name, [s.returning(test)]))
 
     @cached_property
     def _checks(self) -> OpeningChecks:
