@@ -107,7 +107,7 @@ class Cells:
         if column.value is not None:
             return displayed(column.value)
         if column.field in self.states:
-            return self.states[column.field].badge(self.stored(self._key))
+            return self.states[column.field].badge(self.stored(column.field))
         if label := self.looked_up(column.field):
             return placed(label, column.span)
         stored = placed(self.stored(column.field), column.span)

@@ -82,21 +82,11 @@ def _unless_transition(
             values.append((n.Unit(), n.Unit()))
             continue
         is_its_own = s.equal(s.field(_TRANSITION, "machine"), s.text(column.field))
-        badge = _PastState(states[column.field]).badge(n.Name(_ROW))
+        badge = states[column.field].badge(n.Name(_ROW))
         values.append((choice(is_its_own, n.Name(_ROW), n.Unit()), badge))
     either = choice(s.is_absent(_TRANSITION), rows, _old_and_new(_TRANSITION, values))
     arm = n.Arm((n.Binding(_TRANSITION),), None, either)
     return n.Match(s.field(_CHANGE, "transition"), (arm,))
-
-
-class _PastState(StateField):
-    """Draws a state that it is given, instead of the current one of a key."""
-
-    def __init__(self, current: StateField) -> None:
-        vars(self).update(vars(current))
-
-    def of(self, key: n.Expr) -> n.Call:
-        return s.call("to_string", key)
 
 
 def _fields(

@@ -33,8 +33,8 @@ class StateField:
             pages.shared[self._cell.name, name] = reader
         return s.call(f"{self._cell.name}.{reader}", key)
 
-    def badge(self, key: n.Expr) -> n.Expr:
-        position = builtin("index_of", texts(self._states), self.of(key))
+    def badge(self, state: n.Expr) -> n.Expr:
+        position = builtin("index_of", texts(self._states), state)
         label = s.method(texts(self._labels), n.INDEX, "_position")
         drawn = self._pages.draw("badge", label, "_position")
         return n.Match(position, (n.Arm((n.Binding("_position"),), None, drawn),))

@@ -150,8 +150,9 @@ class LoweredTable:
             chosen = texts([f"{prefix}sort", field, f"{prefix}dir", order]).items
             address = ui("address", s.field(VIEW, "path"), n.Update((others, *chosen)))
             label = s.text(label_of(self._rows.fields.get(field) or n.Param(field, s.ANY)))
-            text = s.binary(s.text("Sort by "), "+", builtin("translate", label, VIEW))
-            link = ui("link", self._pages.draw("word", text), address)
+            template = builtin("translate", s.text("Sort by {field}"), VIEW)
+            name = builtin("translate", label, VIEW)
+            link = ui("link", builtin("replace", template, s.text("{field}"), name), address)
             links.append(choice(s.equal(self._local("sort"), s.text(field)), n.Unit(), link))
         return links
 

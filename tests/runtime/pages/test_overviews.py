@@ -54,6 +54,10 @@ cell Office [user, frame(german)] {
         history leases[id] { stage, deposit, rent }
     }
 
+    page people_list(org: Int) [GET "/{org}/people", scan] {
+        table [sort(id, name)] for p in people { name }
+    }
+
     page lease_page(org: Int, id: Int) [GET "/{org}/leases/{id}"] {
         figure "Total" total()
         figure "Leases" (1 + 1) * 600
@@ -94,6 +98,10 @@ def test_figures_and_charts_have_the_notation_and_the_labels_of_the_page(users):
     page = users["ann"].get("/1/leases/1")
     assert texts(page, ".ui-figures dl") == ["Summe 1.280,50 €", "Leases 1200"]
     assert texts(page, ".ui-chart tr") == ["Person Rent Twice", "<b>Person 1 1.200,50 € 2.401,00 €"]
+
+
+def test_the_link_to_an_order_without_a_column_is_translated(users):
+    assert "Sortieren nach Id" in texts(users["ann"].get("/1/people?sort=name"), "main a")
 
 
 def test_a_history_has_the_changes_of_its_fields(users):
