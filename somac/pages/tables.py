@@ -21,7 +21,18 @@ from .exports import add_export
 from .page_scope import PageScope
 from .selections import Selection, takes_selection
 from .statements import branch_of
-from .syntax import VIEW, InvalidPage, builtin, choice, items, names_in, pipe, texts, unknown_field
+from .syntax import (
+    VIEW,
+    InvalidPage,
+    builtin,
+    choice,
+    interpolated,
+    items,
+    names_in,
+    pipe,
+    texts,
+    unknown_field,
+)
 from .table_queries import ORDERS, QUERY, PageQuery, TableQuery
 from .totals import totals_of
 
@@ -150,9 +161,10 @@ class LoweredTable:
             chosen = texts([f"{prefix}sort", field, f"{prefix}dir", order]).items
             address = ui("address", s.field(VIEW, "path"), n.Update((others, *chosen)))
             label = s.text(label_of(self._rows.fields.get(field) or n.Param(field, s.ANY)))
-            template = builtin("translate", s.text("Sort by {field}"), VIEW)
-            name = builtin("translate", label, VIEW)
-            link = ui("link", builtin("replace", template, s.text("{field}"), name), address)
+            # Soma's catalogue has the placeholder `{field}`.
+            text = builtin("translate", interpolated(["Sort by ", s.field("_by", "field")]), VIEW)
+            arm = n.Arm((n.Binding("_by"),), None, ui("link", text, address))
+            link = n.Match(s.map_of({"field": builtin("translate", label, VIEW)}), (arm,))
             links.append(choice(s.equal(self._local("sort"), s.text(field)), n.Unit(), link))
         return links
 
