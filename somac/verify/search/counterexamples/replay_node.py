@@ -13,7 +13,7 @@ from types import MethodType
 from typing import Any
 
 from somart.core.backends.sqlite.engine import StandaloneEngine
-from somart.core.context.call_context import SYSTEM, call_scope
+from somart.core.context.call_context import SYSTEM, Identity, call_scope
 from somart.core.context.external_effects import begin_effect
 from somart.core.errors import SomaError
 from somart.core.executor.app import App
@@ -173,7 +173,7 @@ class ReplayNode:
         cell = self.app.cells[step.event.cell]
         info = cell.soma_handlers[event.handler]
         given = iter(event.args)
-        request = request_of(info, step.caller, event.args)
+        request = request_of(info, step.caller or Identity(), event.args)
         args = [request if name in info.requests else next(given) for name in info.params]
         caller = SYSTEM if info.runs_as == "system" else step.caller
         error = None
