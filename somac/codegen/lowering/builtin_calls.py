@@ -98,16 +98,23 @@ def builtin_call(
         return lowering.string_of(values[0])
     kind = target.builtin.result or k.ANY
     listed = ", ".join(v.text for v in values)
-    if name in ("to_csv", "stream_csv", "stream_xlsx") and not lowering.types.has_invalid_operand(
-        args
-    ):
-        route = None if name == "to_csv" else lowering.routine.source.handler
-        row = lowering.types.of(args[0]).element
-        if columns := lowering.types.declarations.csv_columns(row, route):
-            listed += f", columns={tuple_of([*map(string, columns)])}"
+    listed += _columns_argument(lowering, name, args)
     callee = lowering.std_function(std_name(target.builtin), args)
     callee = with_own_values(lowering.routines.program, lowering.routine.source, callee, name, args)
     return lowering.awaited(f"{callee}({listed})", target.builtin.convention == "async", kind)
+
+
+def _columns_argument(lowering: Lowering, name: str, args: tuple[n.Expr, ...]) -> str:
+    """Return what tells a writer of tables its columns, so that it has a header without rows."""
+    match name:
+        case "to_csv" | "stream_csv" | "stream_xlsx" if not lowering.types.has_invalid_operand(
+            args
+        ):
+            route = None if name == "to_csv" else lowering.routine.source.handler
+            row = lowering.types.of(args[0]).element
+            if columns := lowering.types.declarations.csv_columns(row, route):
+                return f", columns={tuple_of([*map(string, columns)])}"
+    return ""
 
 
 def _is_scalar(lowering: Lowering, node: n.Expr, value: PyExpr) -> bool:

@@ -125,13 +125,28 @@ def changes_since_release(folder, name="main.cell", old="", new=""):
     return changes_since(recorded, table_of(program, manifest), program, manifest)
 
 
-def test_an_unchanged_project_of_format_3_has_no_changes(tmp_path):
-    assert changes_since_release(tmp_path) == []
+PAGES = {
+    "AccountPages.home",
+    "NotePages.note_list",
+    "NotePages.org_settings",
+    "OrgPages.member_list",
+}
+"""These are lowered to other code than in Soma 0.9.0, so they must be recorded again."""
+
+
+def beside_pages(changes):
+    pages = [change for change in changes if change.sentence.split("`")[1] in PAGES]
+    assert [change.kind.value for change in pages] == ["changed"] * len(PAGES)
+    return [change for change in changes if change not in pages]
+
+
+def test_only_the_pages_of_an_unchanged_project_of_format_3_have_changed(tmp_path):
+    assert beside_pages(changes_since_release(tmp_path)) == []
 
 
 def test_a_rename_only_warns_against_format_3(tmp_path):
     changes = changes_since_release(tmp_path, "lib/orgs.cell", "sender", "inviter")
-    assert [change.kind.value for change in changes] == ["renamed"]
+    assert [change.kind.value for change in beside_pages(changes)] == ["renamed"]
 
 
 SINCE_RELEASE = {

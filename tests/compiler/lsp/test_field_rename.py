@@ -117,7 +117,7 @@ def test_a_cell_completes_to_its_handlers_slots_and_constants(tmp_path):
         (
             "form.fields.rank.",
             "name text texts checked error code limit minimum maximum step notation currency zone"
-            " files label kind required optional multiple secret choices parts",
+            " help group accept files label kind required optional multiple secret choices parts",
         ),
     ],
 )

@@ -58,7 +58,7 @@ REACHABLE = [
     ('file: File [max_size("1KB")]', "len(file.content) > 0"),
     ("", "new_form(Place).value?.zip_code == 7"),
     ("p: Place [query]", "p.zip_code > 0"),
-    ("req: Request", 'req.headers["Host"] == () && req.user != ""'),
+    ("req: Request", 'req.headers["Accept"] == () && req.user != ""'),
 ]
 
 
