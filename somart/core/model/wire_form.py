@@ -87,6 +87,8 @@ class WireForm:
         kind, convert = type(value), self._converted
         if kind is dict:
             converted = value.copy()
+            if _NESTED.isdisjoint(map(type, walked(value.values()))):
+                return converted
             for key, item in walked(value.items()):
                 if type(item) in _NESTED:
                     converted[key] = convert(item)

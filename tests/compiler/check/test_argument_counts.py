@@ -206,7 +206,7 @@ def test_check_rejects_an_extra_argument(name):
 
 @pytest.mark.parametrize("written", OPERATIONS)
 def test_check_rejects_an_extra_slot_argument(written):
-    takes = OPERATIONS[written].arguments
+    takes = OPERATIONS[written].most_arguments
     text = "cell A {{ memory {{ s: Map<String, Int> [versioned] }} on f(p: Int) {{ s.{}({}) }} }}"
     assert errors(text.format(written, ", ".join(["p"] * takes))) == []
     assert errors(text.format(written, ", ".join(["p"] * (takes + 1)))) == ["E203"]

@@ -11,9 +11,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequen
 from contextlib import asynccontextmanager, closing, contextmanager, nullcontext, suppress
 from functools import partial
 from io import BytesIO
-from itertools import takewhile
+from itertools import chain, takewhile
 from struct import Struct, pack
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 import psycopg
 import trio
@@ -114,12 +114,12 @@ def bigints(values: Sequence[int]) -> Array:
 def byteas(values: Sequence[bytes | None], oid: int = _BYTEA) -> Array:
     buffer = BytesIO()  # `join` needs all parts at once, and 80 more bytes for each
     buffer.write(_HEADER.pack(1, 1, oid, len(values), 1))
-    for value in values:
-        if value is None:
-            buffer.write(_NULL)
-        else:
-            buffer.write(_LENGTH.pack(len(value)))
-            buffer.write(value)
+    lengths: Iterator[bytes]
+    if None in values:
+        lengths = (_NULL if value is None else _LENGTH.pack(len(value)) for value in values)
+    else:  # A commit sends hundreds of index entries, which this packs without a loop in Python.
+        lengths = map(_LENGTH.pack, map(len, cast("Sequence[bytes]", values)))
+    buffer.writelines(filter(None, chain.from_iterable(zip(lengths, values, strict=True))))
     return Array(buffer.getvalue())
 
 
