@@ -58,6 +58,8 @@ class PythonFiles:
             compiled.append(self.root / frontend)
         self._compiled = {path.resolve() for path in compiled}
         if own or self._patterns:
+            for folder in _folders_above(self.root):
+                self._read_ignore_file(folder)
             self._visit(self.root, self._uses.reads_root)
         for pattern in self._patterns:
             matches = GitIgnoreSpec.from_lines([pattern]).match_file
@@ -75,9 +77,7 @@ class PythonFiles:
 
     def _visit(self, folder: Path, is_named: bool) -> None:
         """Visit a folder. If a module names it but none of its entries, it may read them all."""
-        if (rules := folder / ".gitignore").is_file():
-            lines = rules.read_text("utf-8-sig", "replace").splitlines()
-            self._ignore_files[folder] = GitIgnoreSpec.from_lines(lines)
+        self._read_ignore_file(folder)
         entries = sorted(path for path in folder.iterdir() if path.name != "__pycache__")
         named = [path for path in entries if path.name in self._uses.joined]
         if not named and folder != self.root:
@@ -89,6 +89,14 @@ class PythonFiles:
                 self._visit(path, is_named and path in named)
             else:
                 self._decide(path, is_named and path in named)
+
+    def _read_ignore_file(self, folder: Path) -> None:
+        lines = []
+        for rules in (folder / ".git/info/exclude", folder / ".gitignore"):  # later rules win
+            if rules.is_file():
+                lines += rules.read_text("utf-8-sig", "replace").splitlines()
+        if lines:
+            self._ignore_files[folder] = GitIgnoreSpec.from_lines(lines)
 
     def _may_matter(self, path: Path) -> bool:
         """Spare the walk through a large folder, such as a home, that no module reads."""
@@ -160,6 +168,14 @@ class PythonFiles:
 
     def _name(self, path: Path) -> PurePosixPath:
         return PurePosixPath(path.relative_to(self.root).as_posix())
+
+
+def _folders_above(project: Path) -> Sequence[Path]:
+    """Return the folders above a project that are in its git repository."""
+    for depth, folder in enumerate([project, *project.parents]):
+        if os.path.exists(folder / ".git"):
+            return project.parents[:depth]
+    return ()
 
 
 class _Uses:

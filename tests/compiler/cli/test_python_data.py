@@ -25,6 +25,12 @@ SECRETS = {
     "settings.ini": "[smtp]\npassword = MARKER",
     "stripe.txt": "MARKER0123456789abcdef\n",
     "copy.db": "SQLite format 3\0MARKER",
+    "signing.der": "0\0MARKER",
+    "dev_accessKeys.csv": "MARKER",
+    "users.csv": "User name,Secret access key\nann,MARKER",
+    "settings.prod": "SMTP_PASSWORD=MARKER",
+    "smtp.config": "SMTP_PASSWORD=MARKER",
+    "app.xml": '<add key="SmtpPassword" value="MARKER"/>',
     "local.toml": "MARKER",
     "local_settings.py": "MARKER = 1",
 }
@@ -144,3 +150,14 @@ def test_linked_modules_and_packages_are_included(tmp_path):
     (root / "src/kit/loop").symlink_to(root / "src")
     files = {"letters.py": "import shared, kit", "src/kit/__init__.py": ""}
     assert chosen(root, files) == ({"shared.py", "kit/__init__.py"}, {"kit/loop"})
+
+
+@pytest.mark.parametrize("rules", [".gitignore", "apps/.gitignore", ".git/info/exclude"])
+def test_the_rules_of_the_repository_above_a_project_apply(rules, tmp_path):
+    (tmp_path / ".gitignore").write_text("*.txt")  # outside the repository
+    repository = tmp_path / "repository"
+    (repository / ".git/info").mkdir(parents=True)
+    (repository / "apps").mkdir()
+    (repository / rules).write_text("local*")
+    files = {"letters.py": HERE + 'HERE / "forms"', "forms/a.txt": "", "forms/local.txt": ""}
+    assert chosen(repository / "apps/bills", files) == ({"forms/a.txt"}, {"forms/local.txt"})
