@@ -688,7 +688,7 @@ _Trim = Annotated[
     bool | None,
     typer.Option("--trim/--no-trim", help="Remove or keep padding and text marks in CSV cells."),
 ]
-_Totals = Annotated[str | None, _text("ACTION", "For a last row of totals: skip or keep.")]
+_Totals = Annotated[str | None, _text("ACTION", "For rows of totals: skip or keep.")]
 _RepeatedHeader = Annotated[str | None, _text("ACTION", "For a repeated header: skip or keep.")]
 _AcceptLoss = Annotated[
     list[str] | None, _text("COLUMN", "Allow a lossy conversion ('*': in all columns).")

@@ -37,6 +37,7 @@ from .table_cells import Padded
 
 TITLE_HINT = "pass --skip N for title lines above the header, or --header NAMES if there is none"
 
+_MOST_LISTED = 50
 _ESCAPED_BYTE = re.compile("[\udc80-\udcff]")
 _FORMS = {".jsonl": "jsonl", ".ndjson": "jsonl", ".json": "jsonl", ".copy": "copy"}
 _COPY_ESCAPE = re.compile(r"\\([Nbfnrtv\\])")
@@ -102,14 +103,14 @@ def read_source(
                 raise SomaError("--query needs an SQLite file or a PostgreSQL URL")
             file = path if path.is_file() else _spooled(path, stack)
             if is_workbook_file(file):
-                yield from _workbook_rows(file, options, csv, names_of)
+                yield from _workbook_rows(file, options, csv, names_of, warn)
                 continue
             open_lines = partial(_lines, file, _codec(file, csv.encoding, warn))
             table = SourceTable(path.stem, f"{path.name} line")
             if form == "csv":
                 own = _as_exported(csv) if path.with_name(CSV_RECORD).is_file() else csv
                 rows = TextRows(open_lines, own, trims=False)
-                yield from _sheet_rows(path, table, rows, options, own, names_of(path.stem))
+                yield from _sheet_rows(path, table, rows, options, own, names_of(path.stem), warn)
             else:
                 yield from _line_rows(
                     form, table, islice(enumerate(open_lines(), 1), csv.skip, None), options
@@ -142,7 +143,11 @@ def _as_exported(csv: CSVOptions) -> CSVOptions:
 
 
 def _workbook_rows(
-    path: Path, options: ImportOptions, csv: CSVOptions, names_of: Callable[[str], Container[str]]
+    path: Path,
+    options: ImportOptions,
+    csv: CSVOptions,
+    names_of: Callable[[str], Container[str]],
+    warn: Callable[[str], None],
 ) -> Iterator[SourceRow]:
     """Yield the rows of one sheet, or of all sheets of an export."""
     tables: dict[str | None, str] = {csv.sheet: path.stem}
@@ -153,7 +158,7 @@ def _workbook_rows(
         with path.open("rb") as file:
             rows = WorkbookRows(file, replace(csv, sheet=sheet))
         table = SourceTable(name, f"{path.name} {sheet} row" if sheet else f"{path.name} row")
-        yield from _sheet_rows(path, table, rows, options, csv, names_of(name))
+        yield from _sheet_rows(path, table, rows, options, csv, names_of(name), warn)
 
 
 def _sheet_rows(
@@ -163,6 +168,7 @@ def _sheet_rows(
     options: ImportOptions,
     csv: CSVOptions,
     expected: Container[str],
+    warn: Callable[[str], None],
 ) -> Iterator[SourceRow]:
     sheet = Sheet(rows, csv, expected)
 
@@ -181,7 +187,11 @@ def _sheet_rows(
     found = map(_with_nulls, sheet.records) if sheet.quotes_all else sheet.records
     if not sheet.separator:
         found = map(partial(_widened, len(sheet.header.fields)), found)
-    return _named(table, None if sheet.is_empty else sheet.header, found, options)
+    yield from _named(table, None if sheet.is_empty else sheet.header, found, options)
+    if lines := sorted(record.line for record in sheet.skipped):
+        listed = ", ".join(map(str, lines[:_MOST_LISTED]))
+        more = f" and {len(lines) - _MOST_LISTED:,} more" if lines[_MOST_LISTED:] else ""
+        warn(f"skipped as a total or a repeated header: {table.label} {listed}{more}")
 
 
 def _widened(width: int, record: Record) -> Record:
@@ -271,7 +281,8 @@ def _named(
             raise CSVError(line, f"a backslash may begin an escape: {hint}")
         if doubt := record.doubt:
             option = f"--{doubt.option.replace('_', '-')}"
-            yield table, line, ValueError(f"{doubt.reason}: pass {option} skip, or {option} keep")
+            choices = " or ".join(f"{option} {choice}" for choice in doubt.choices)
+            yield table, line, ValueError(f"{doubt.reason}: delete it, or pass {choices}")
         elif (
             len(fields) != len(names)
             and "".join(given[len(fields) :] + fields[len(names) :]).strip()

@@ -10,6 +10,7 @@ from xml.etree.ElementTree import Element
 
 from openpyxl.cell.text import Text
 from openpyxl.styles.numbers import BUILTIN_FORMATS, STRIP_RE, is_date_format, is_timedelta_format
+from openpyxl.utils import get_column_letter
 from openpyxl.utils.datetime import from_excel
 from openpyxl.utils.escape import unescape
 from openpyxl.worksheet._reader import FORMULA_TAG, WorkSheetParser
@@ -36,6 +37,14 @@ MAIN = f"{{{SHEET_MAIN_NS}}}"
 _ASIAN_DATES = {str(n): "yyyy-mm-dd" for n in (*range(27, 37), *range(50, 59))}
 """Built-in formats that openpyxl does not know."""
 _ZEROS = re.compile(r"0[0 \\-]*0")
+_SUM = re.compile(
+    r"""\+?(?:ROUND\()?
+    (?: (?:SUM\(|SUBTOTAL\((?:9|10\d),[ ]?) (?P<column>[A-Z]+)\d+:(?P=column)\d+
+      | SUBTOTAL\(1\d\d,[ ]?[\w.]*\[[^\[\]@]+\]  # the total row of a table
+    )\) (?:,[ ]?\d+\))?""",
+    re.VERBOSE,
+)
+"""A whole formula, without `$`. A running balance has further terms."""
 _LONGEST_FORMAT = 255
 _MOST_STYLES = 100_000
 
@@ -98,7 +107,8 @@ class CellParser(WorkSheetParser):  # type: ignore[misc]
     """Gives each cell as its column and its field.
 
     openpyxl's public reader cannot tell a formula without a result from an empty cell. In a
-    workbook that `awaits_calculation`, a formula's 0 only stands in for the result.
+    workbook that `awaits_calculation`, a formula's 0 only stands in for the result. `sums` gains
+    the position of each formula that adds up its own column.
     """
 
     def __init__(
@@ -107,12 +117,16 @@ class CellParser(WorkSheetParser):  # type: ignore[misc]
         super().__init__("", strings, data_only=True)
         self._styles = dict(enumerate(styles))
         self._epoch, self._awaits_calculation = epoch, awaits_calculation
+        self.sums: list[int] = []
 
     def parse_cell(self, element: Element) -> tuple[int, str]:
         cell = super().parse_cell(element)
         value, column = cell["value"], cell["column"]
+        formula = element.find(FORMULA_TAG)
+        if formula is not None and _adds_up(column, formula.text or ""):
+            self.sums.append(column - 1)
         if value is None or (self._awaits_calculation and value == 0):
-            if element.find(FORMULA_TAG) is not None and element.get("t") not in ("str", "b"):
+            if formula is not None and element.get("t") not in ("str", "b"):
                 return column, FaultyCell(NO_RESULT)
             if value is None:
                 return column, ""
@@ -126,6 +140,11 @@ class CellParser(WorkSheetParser):  # type: ignore[misc]
         if type(value) not in (int, float):  # the file has it in ISO 8601
             return column, _moment(value, style)
         return column, _date(value, self._epoch, style) if style.is_date else _number(value, style)
+
+
+def _adds_up(column: int, formula: str) -> bool:
+    found = _SUM.fullmatch(formula.replace("$", ""))
+    return found is not None and found["column"] in (None, get_column_letter(column))
 
 
 @lru_cache(4096)

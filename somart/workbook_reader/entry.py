@@ -1,5 +1,5 @@
 """What the core uses to read a workbook."""
 
-from .sheets import read_sheet
+from .sheets import is_unedited, read_sheet
 
-__all__ = ["read_sheet"]
+__all__ = ["is_unedited", "read_sheet"]

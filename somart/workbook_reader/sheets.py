@@ -13,13 +13,19 @@ from zipfile import BadZipFile
 from openpyxl.packaging.manifest import Manifest
 from openpyxl.reader.workbook import WorkbookParser
 from openpyxl.utils import get_column_letter, range_boundaries
-from openpyxl.xml.constants import ARC_CONTENT_TYPES, ARC_WORKBOOK, SHARED_STRINGS, SHEET_MAIN_NS
+from openpyxl.xml.constants import (
+    ARC_CONTENT_TYPES,
+    ARC_CORE,
+    ARC_WORKBOOK,
+    SHARED_STRINGS,
+    SHEET_MAIN_NS,
+)
 from openpyxl.xml.functions import fromstring
 
 from ..core.base import limits
 from ..core.base.pacing import worked
 from ..core.std.csv.csv_records import CSVError, Record, SheetChoice, UnreadableFile
-from ..core.std.csv.workbook_cells import FaultyCell, LiteralText
+from ..core.std.csv.workbook_cells import WRITTEN_AT, FaultyCell, LiteralText
 from ..core.validation.form_file_messages import (
     DAMAGED_WORKBOOK,
     MERGED_CELL,
@@ -47,6 +53,14 @@ def read_sheet(file: BinaryIO, name: str | None) -> list[Record]:
     with _reporting_damage():
         book = _Workbook(file)
         return book.records(book.choose(name))
+
+
+def is_unedited(file: BinaryIO) -> bool:
+    """Return whether Soma has written a workbook, and nothing has saved it since."""
+    with _reporting_damage():
+        archive = Archive(file)
+        mark = f">{WRITTEN_AT.isoformat()}Z</dcterms:modified>".encode()
+        return ARC_CORE in archive.names and mark in archive.read(ARC_CORE)
 
 
 def sheet_names(file: BinaryIO) -> list[str]:
@@ -102,7 +116,7 @@ class _Workbook:
         merged: list[str] = []
         records: list[Record] = []
         width = characters = 0
-        for row, fields in self._rows(sheet, merged):
+        for row, fields, sums in self._rows(sheet, merged):
             width = max(width, len(fields))
             characters += sum(map(len, fields))  # many cells may share one long string
             if row * width > limits.WORKBOOK_CELLS or row > limits.WORKBOOK_ROWS:
@@ -113,13 +127,15 @@ class _Workbook:
             if row <= (records[-1].row if records else 0):
                 raise UnreadableFile(DAMAGED_WORKBOOK)
             quoted = [at for at, field in enumerate(fields) if type(field) is LiteralText]
-            records.append(Record(row, fields, quoted or (), row))
+            records.append(Record(row, fields, quoted or (), row, sums=sums))
         for area in merged:
             _mark_merged(records, area)
         return records
 
-    def _rows(self, sheet: str, merged: list[str]) -> Iterator[tuple[int, list[str]]]:
-        """Yield the number and the fields of each row with data, and fill `merged` with areas."""
+    def _rows(
+        self, sheet: str, merged: list[str]
+    ) -> Iterator[tuple[int, list[str], tuple[int, ...]]]:
+        """Yield the number, fields and `sums` of each row with data. Fill `merged` with areas."""
         parser: Any = self._cell_parser()
         parser.row_counter = 0
         for parent, element in self._archive.elements(self.parts[sheet], 2):
@@ -129,6 +145,7 @@ class _Workbook:
                 continue
             if len(element) > _MOST_COLUMNS:
                 raise UnreadableFile(DAMAGED_WORKBOOK)
+            parser.sums.clear()
             row, cells = parser.parse_row(element)
             parser.row_dimensions.clear()
             fields: list[str] = []
@@ -138,7 +155,7 @@ class _Workbook:
                         fields += [""] * (column - len(fields))
                     fields[column - 1] = field
             if fields:
-                yield row, fields
+                yield row, fields, tuple(parser.sums)
 
     def _cell_parser(self) -> CellParser:
         if self._parser is None:

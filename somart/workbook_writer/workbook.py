@@ -14,7 +14,7 @@ import xlsxwriter
 
 from ..core.errors import invalid_value
 from ..core.std.csv.csv_writer import readable
-from ..core.std.csv.workbook_cells import ALL_DIGITS_FORMAT, DIGITS, UTC_FORMAT
+from ..core.std.csv.workbook_cells import ALL_DIGITS_FORMAT, DIGITS, UTC_FORMAT, WRITTEN_AT
 from ..core.std.texts.strings import WHITE_SPACE
 from ..core.values.string_format import excerpt, text
 from ..core.values.value_types import Value
@@ -29,8 +29,6 @@ _LONGEST_TIME = 24
 _FIRST_DAY = "1900-03-01"
 """Spreadsheets disagree about earlier ones."""
 _DAY_ZERO = datetime(1899, 12, 30)
-_CREATED = datetime(2000, 1, 1)
-"""In place of the clock, so that the same rows give the same bytes."""
 _MOST_PLACES = 30
 _SHORT_NUMBER = 10**11
 """The default format shows a larger one with an exponent."""
@@ -55,7 +53,7 @@ class Workbook:
         self._folder = TemporaryDirectory(prefix="soma-workbook-", dir=temporary)
         options = {"constant_memory": True, "tmpdir": self._folder.name}
         self._book = xlsxwriter.Workbook(file, options)
-        self._book.set_properties({"created": _CREATED})
+        self._book.set_properties({"created": WRITTEN_AT})
         self._formats = _Formats(self._book)
         self._names: set[str] = set()
 

@@ -532,7 +532,8 @@ def _csv_report(call: Call) -> Type:
     row = t.shape({"row": t.INT, "value": _decoded(call).optional(), "errors": errors})
     outcome = {"rows": t.list_of(row), "encoding": t.STRING, "error": t.STRING.optional()}
     encodings = t.list_of(t.shape({"name": t.STRING, "word": t.STRING}))
-    return t.shape(outcome | {"encodings": encodings, "sheets": t.list_of(t.STRING)})
+    choices = {"encodings": encodings, "sheets": t.list_of(t.STRING)}
+    return t.shape(outcome | choices | {"skipped": t.list_of(t.INT)})
 
 
 def _backfill_slot(call: Call) -> Type:

@@ -1,11 +1,15 @@
 """Rows and encodings that would have to be guessed are rejected, until an option decides."""
 
+import io
+
 import pytest
+import xlsxwriter
 
 from somart import SomaError, std
+from somart.workbook_writer.entry import Workbook
 from tests.runtime.imports.import_service import Service
 
-from .workbook_files import PROGRAM, reader
+from .workbook_files import PROGRAM, reader, workbook
 
 HEADER = "ID,Postcode,Joined,Fee\n"
 ROWS = "1,A,2027-01-08,10.50\n2,B,2027-01-09,20\n"
@@ -38,36 +42,113 @@ def test_a_repeated_header(read):
 
 def test_a_row_of_totals(read):
     content = f"{HEADER}{ROWS},Total,,30.50\n"
-    with pytest.raises(SomaError, match=r"line 4: the last row has the totals.*skip"):
+    with pytest.raises(SomaError, match=r"line 4: this row has the totals.*skip"):
         read(content)
     assert read(content, totals="skip") == read(HEADER + ROWS, totals="skip")
     assert len(std.from_csv(content, {"totals": "keep"})) == 3
 
 
+def table(rows):
+    return ";".join("abc"[: rows.partition("|")[0].count(";") + 1]) + "\n" + rows.replace("|", "\n")
+
+
 @pytest.mark.parametrize(
-    ("rows", "is_totals"),
+    "rows",
     [
-        ("Ann;25|Bob;12|Summe;37", True),
-        ("Ann;25|Total:;25", True),
-        ("Ann;25|Bob;12|;37", True),
-        ("Ann;1.200,50 €|Bob;-0,25 €|All members;1.200,25 €", True),
-        ("a;1|b;2|c;3|d;4|All;10", True),
-        ("a;0,33|b;0,33|c;0,33|Total;1,00", True),
-        ("Ann;10|Bob;20|Cleo;30", False),
-        ("Ann;125|Bob;125", False),
-        ("Ann;0|Bob;0|Total;0", False),
-        ("Esso;25|Shell;12|Total;40", False),
-        ("1;a|2;b|3;", False),
-        ("1;Esso|2;Shell|3;Total", False),
+        "Ann;25|Bob;12|*Summe;37",
+        "a;x;25|*Total:;;25",
+        "a;25|b;12|c;100|*;137",
+        "Ann;1.200,50 €|Bob;-0,25 €|*Grand total;1.200,25 €",
+        "a;0,33|b;0,33|c;0,33|*Total;1,00",
+        "a;x;10,00|b;y;20,00|*Nettosumme;;30,00",
+        "*Total;37|Ann;25|Bob;12",
+        "a;x;1|b;x;2|*x Total;;3|c;y;4|*y Total;;4|*Total;;7",
+        "08.01.2027;Lidl;-12,50|09.01.2027;EDF;-80,00|*31.01.2027;Total;-92,50",
     ],
 )
-def test_totals_are_told_from_chance(rows, is_totals):
-    content = "a;b\n" + rows.replace("|", "\n")
-    if is_totals:
-        with pytest.raises(SomaError, match="totals of the others"):
-            std.from_csv(content)
-    kept = std.from_csv(content, {"totals": "skip"} if is_totals else {})
-    assert len(kept) == rows.count("|") + (not is_totals)
+def test_a_certain_total_is_rejected_or_skipped(rows):
+    content = table(rows).replace("*", "")
+    with pytest.raises(SomaError, match="totals of others"):
+        std.from_csv(content)
+    data = "|".join(row for row in rows.split("|") if row[0] != "*")
+    assert std.from_csv(content, {"totals": "skip"}) == std.from_csv(table(data))
+
+
+@pytest.mark.parametrize(
+    ("rows", "line"),
+    [
+        ("Ann;25|Bob;12|;37", 4),
+        ("Ann;25|Total;25", 3),
+        ("a;1|b;2|c;3|d;4|All;10", 6),
+        ("a;x;1|b;y;2|Total;;9", 4),
+        ("A1;Tea;1|A2;Ink;2|A3;Soma;3", 4),
+        ("a;x;1,50|b;y;2,75|Summe;;4,25|MwSt;;0,81", 5),
+        ("a;10|b;20|Subtotal;30|VAT;6|Total;36", 5),
+    ],
+)
+def test_a_possible_total_or_footer_is_never_skipped(rows, line):
+    with pytest.raises(SomaError, match=f'line {line}: this row may be.*totals: "keep"'):
+        std.from_csv(table(rows), {"totals": "skip"})
+
+
+@pytest.mark.parametrize("options", [{}, {"totals": "skip"}])
+@pytest.mark.parametrize(
+    "rows",
+    [
+        "Ann;10|Bob;20|Cleo;30",
+        "S;125|M;250|L;375",
+        "A;19,99|B;19,99|C;39,98",
+        "Ann;125|Bob;125",
+        "Ann;0|Bob;0|Total;0",
+        "Esso;25|Shell;12|Total;40",
+        "08.01.2027;Lidl;-12,50|10.01.2027;TOTAL;-61,20",
+        "A1;Tea;1,50|A2;Ink;2,50|A3;Soma;9,90",
+        "A;Colgate;2|B;Elmex;3|C;Colgate Total;5",
+        "1;a|2;b|3;",
+        "1;Esso|2;Shell|3;Total",
+    ],
+)
+def test_data_that_resembles_a_total_is_kept(rows, options):
+    assert len(std.from_csv(table(rows), options)) == rows.count("|") + 1
+
+
+@pytest.mark.parametrize(
+    ("cell", "formula", "is_total"),
+    [
+        ("B4", "SUBTOTAL(109,B2:B3)", True),
+        ("B4", "ROUND(SUM($B$2:B3),2)", True),
+        ("B4", "SUBTOTAL(109,Prices[b])", True),
+        ("B4", "SUM(C2:C3)", False),
+        ("B4", "SUM(B2:B3)+C4", False),
+        ("C4", "SUM(C2:C3)", False),
+    ],
+)
+def test_a_formula_over_its_own_column_is_a_total(cell, formula, is_total):
+    with xlsxwriter.Workbook(file := io.BytesIO(), {"in_memory": True}) as book:
+        sheet = book.add_worksheet()
+        for at, row in enumerate([("a", "b", "", "d"), ("x", 1), ("y", 2), ("z", 9)]):
+            sheet.write_row(at, 0, row)
+        sheet.write_formula(cell, formula, None, 9)
+    assert len(std.from_csv(file.getvalue(), {"totals": "skip"})) == (2 if is_total else 3)
+
+
+def test_all_rows_of_an_unedited_download_are_data():
+    rows = [["x", 1], ["y", 2], ["Total", 3], ["a", "b"]]
+    with Workbook(file := io.BytesIO()) as book:
+        book.add_sheet("Prices", ["a", "b"]).append(rows)
+        book.finish()
+    assert [[*row.values()] for row in std.from_csv(file.getvalue())] == rows
+    with pytest.raises(SomaError, match="totals of others"):
+        std.from_csv(workbook(["a", "b"], *rows))
+
+
+def test_skipped_rows_are_reported(tmp_path):
+    content = f"{HEADER}{ROWS}{HEADER},Total,,30.50\n"
+    shop, options = Service(PROGRAM), {"totals": "skip", "repeated_header": "skip"}
+    assert shop("report", content.encode(), options)["skipped"] == [4, 5]
+    (path := tmp_path / "members.csv").write_text(content)
+    shop.load(path, csv=options)
+    assert "repeated header: members.csv line 4, 5" in "\n".join(shop.lines)
 
 
 def test_a_file_that_is_cut_off(read):

@@ -144,7 +144,7 @@ def typed_csv_report(source: Value, row: str, *rest: Value) -> dict[str, Value]:
     """Evaluate `csv_report(source, Row, options)`. A file that cannot be read gives an `error`."""
     given = rest[0] if rest else None
     report: dict[str, Value] = {"rows": [], "encoding": "UTF-8", "error": None}
-    report |= {"encodings": [], "sheets": []}
+    report |= {"encodings": [], "sheets": [], "skipped": []}
     # The label comes from the person who uploads the file, so a wrong one is their error.
     label = given.get("encoding") if type(given) is dict else None
     if type(label) is str and label and not _is_encoding(label):
@@ -153,7 +153,7 @@ def typed_csv_report(source: Value, row: str, *rest: Value) -> dict[str, Value]:
     report["encoding"] = options.encoding or "UTF-8"
     try:
         file, report["encoding"] = rows_in(_content("csv_report", source), options)
-        report["rows"] = report_rows(file, options, row_type)
+        report |= report_rows(file, options, row_type)
     except UnreadableFile as error:
         report["error"] = str(error)
         if isinstance(error, SheetChoice):

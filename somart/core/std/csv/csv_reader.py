@@ -87,7 +87,8 @@ def row_problem(record: Record, header: Record) -> tuple[str, str] | None:
     """Return why a record of `read_records` is no row, for a developer and for a form."""
     width = len(header.fields)
     if doubt := record.doubt:
-        remedy = f'Delete the row, or pass {doubt.option}: "skip" or "keep"'
+        choices = " or ".join(f'"{choice}"' for choice in doubt.choices)
+        remedy = f"Delete the row, or pass {doubt.option}: {choices}"
         return f"{doubt.reason}. {remedy}", doubt.sentence
     if len(record.fields) <= width:
         return None

@@ -58,6 +58,7 @@ class RowDoubt(NamedTuple):
     option: str
     reason: str
     sentence: str
+    choices: tuple[str, ...] = ("skip", "keep")
 
 
 class Record(NamedTuple):
@@ -71,6 +72,8 @@ class Record(NamedTuple):
     is_unended: bool = False
     """Whether the file ends in it, without a line break."""
     doubt: RowDoubt | None = None
+    sums: Sequence[int] = ()
+    """The positions of a workbook's formulas that add up their own columns."""
 
 
 def records(
@@ -105,7 +108,7 @@ def records(
                     yield Record(line, fields, quoted, row, is_unended)
             elif source.strip(blank):
                 fields = [field.strip(WHITE_SPACE) for field in fields]
-                yield Record._make((line, fields, (), row, is_unended, None))
+                yield Record._make((line, fields, (), row, is_unended, None, ()))
             line += len(consumed)
             row += 1
             consumed.clear()

@@ -8,12 +8,13 @@ from typing import Protocol
 
 from ...base.pacing import in_parts
 from ...txn.preempt import paced
-from ...validation.form_file_messages import ROW_ABOVE_HEADER, at_line
+from ...validation.form_file_messages import MERGED_CELL, ROW_ABOVE_HEADER, at_line
 from ...values.string_format import excerpt
 from ..texts.strings import WHITE_SPACE
 from .csv_records import CSVError, Record
 from .csv_writer import unescape_formula
-from .doubtful_rows import Choice, with_repeats_marked, with_totals_marked
+from .doubtful_rows import REPEATED, Choice, with_repeats_marked, without
+from .total_rows import TOTALS, with_totals_marked
 
 _NOT_IN_NAMES = re.compile(r"[\s_-]")
 _END_OF_CODE = ["```"]
@@ -50,6 +51,8 @@ class FileRows(Protocol):
 
     separator: str
     """Empty for a workbook. For CSV, it is known after the first call."""
+    is_all_data: bool
+    """Whether Soma has written the file, so that no row is a total or a repeated header."""
 
     def records(self) -> Iterator[Record]: ...
 
@@ -76,7 +79,8 @@ def _listed(names: list[str]) -> str:
 class Sheet:
     """The header of a table, and an iterator over the `records` below it. Raises CSVError.
 
-    The header is recognized by the `expected` names, which are folded.
+    The header is recognized by the `expected` names, which are folded. `skipped` gains the rows
+    that `totals` and `repeated_header` leave out.
     """
 
     def __init__(self, rows: FileRows, options: CSVOptions, expected: Container[str] = ()) -> None:
@@ -85,6 +89,7 @@ class Sheet:
         self.separator = rows.separator
         self.header = Record(1, [])
         self.is_empty = False
+        self.skipped: list[Record] = []
         if isinstance(options.header, list):
             self.header = Record(1 + options.skip, options.header)
         elif not (seen := self._up_to_header(expected if options.header else None)):
@@ -99,10 +104,18 @@ class Sheet:
         else:  # the first record is data, and gives the number of columns
             self.header = Record(seen[0].line, [str(at) for at in range(len(seen[0].fields))])
             self.records = chain(seen, self.records)
+        if not rows.is_all_data:
+            self._mark_doubts(options)
+
+    def _mark_doubts(self, options: CSVOptions) -> None:
         if options.header is True and options.repeated_header != "keep":
-            self.records = with_repeats_marked(self.records, self.header, options.repeated_header)
+            self.records = with_repeats_marked(self.records, self.header)
+        if options.repeated_header == "skip":
+            self.records = without(REPEATED, self.records, self.skipped)
         if options.totals != "keep":
-            self.records = with_totals_marked(self.records, self._records_again, options.totals)
+            self.records = with_totals_marked(self.records, self.header, self._records_again)
+        if options.totals == "skip":
+            self.records = without(TOTALS, self.records, self.skipped)
 
     def reread(self) -> Iterator[list[str]]:
         """Yield the texts of all records below the header, in another pass over the file."""
@@ -154,7 +167,7 @@ def _require_titles(above: list[Record], header: Record, below: list[Record]) ->
 
 
 def _filled(record: Record) -> int:
-    return sum(1 for field in record.fields if field.strip(WHITE_SPACE))
+    return sum(1 for field in record.fields if field.strip(WHITE_SPACE) not in ("", MERGED_CELL))
 
 
 def _known_names(record: Record, expected: Container[str]) -> int:

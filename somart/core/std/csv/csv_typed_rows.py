@@ -91,6 +91,7 @@ class _TypedTable:
         if sheet.is_empty and any(map(row_type.needs, row_type.fields)):
             raise UnreadableFile(EMPTY_FILE)
         self.header = sheet.header
+        self.skipped = sorted(record.row for record in sheet.skipped)
         self._is_workbook, self._quotes_all = not sheet.separator, sheet.quotes_all
         reread = sheet.reread if self._is_workbook else self._fields
         formats = ColumnFormats(lambda: paced(reread()), sheet.separator, options.decimal)
@@ -178,8 +179,8 @@ def _valid_rows(table: _TypedTable) -> list[Value]:
 
 
 @keeping_digits()
-def report_rows(file: FileRows, options: CSVOptions, row_type: Type) -> list[Value]:
-    """Return `{ row, value, errors }` for each row, in the words of forms. Raises CSVError."""
+def report_rows(file: FileRows, options: CSVOptions, row_type: Type) -> dict[str, Value]:
+    """Return the `rows` and `skipped` of `csv_report`, in the words of forms. Raises CSVError."""
     report: list[Value] = []
     with closing(_TypedTable("csv_report", file, options, row_type)) as table:
         for record, row, invalid in table.rows():
@@ -187,7 +188,7 @@ def report_rows(file: FileRows, options: CSVOptions, row_type: Type) -> list[Val
             if row is None and (problem := row_problem(record, table.header)):
                 errors.append(problem[1])
             report.append({"row": record.row, "value": None if errors else row, "errors": errors})
-    return report
+    return {"rows": report, "skipped": table.skipped}
 
 
 def _is_empty_string(record: Record, position: int | None) -> bool:

@@ -92,6 +92,8 @@ def _lines_of(content: str) -> Iterator[str]:
 class TextRows:
     """The `FileRows` of CSV. Each call of `open_lines` reads the file from its start."""
 
+    is_all_data = False
+
     def __init__(
         self, open_lines: Callable[[], Iterator[str]], options: CSVOptions, trims: bool = True
     ) -> None:
@@ -128,7 +130,9 @@ class WorkbookRows:
     separator = ""
 
     def __init__(self, file: BinaryIO, options: CSVOptions) -> None:
-        sheet: list[Record] = parts.load("workbook_reader").read_sheet(file, options.sheet)
+        reader = parts.load("workbook_reader")
+        sheet: list[Record] = reader.read_sheet(file, options.sheet)
+        self.is_all_data: bool = reader.is_unedited(file)
         self._records = [record for record in sheet if record.row > options.skip]
 
     def records(self) -> Iterator[Record]:

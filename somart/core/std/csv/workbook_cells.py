@@ -4,6 +4,8 @@ Ordinary text is a `str`, and is read like a field of CSV. Any other cell is a `
 notation is never inferred.
 """
 
+from datetime import datetime
+
 from ...validation.declared_types import DecimalType, FloatType, Type, is_string
 from ...validation.form_file_messages import LOST_DIGITS
 from ...validation.mismatch import TypeMismatch
@@ -15,6 +17,8 @@ DIGITS = 15
 """The significant digits that spreadsheets keep."""
 ALL_DIGITS_FORMAT = r"General;\-General"
 """Marks a Float that needs more digits. It looks like the default format."""
+WRITTEN_AT = datetime(2000, 1, 1)
+"""When Soma's workbooks say they were saved, so that the same rows give the same bytes."""
 UTC_FORMAT = 'yyyy-mm-dd hh:mm:ss "UTC"'
 """Marks a time as an instant, since a cell has no zone."""
 
