@@ -375,9 +375,7 @@ class _EntryPagesBase(Cell):
                 "parameter 'password' of 'login'",
             ),
         )
-        return std.redirect_after(
-            result, std.with_notice(std.redirect(back, "/login", 303), "Done.")
-        )
+        return std.redirect_after(result, std.redirect(back, "/login", 303))
 
     @handler("_link_page_error", "_req: Request", "error: Map")
     def _link_page_error(self: EntryPages, _req: Value, error: dict[str, Value]) -> Value:
@@ -576,6 +574,4 @@ class _EntryPagesBase(Cell):
                 "parameter 'password' of 'set_password'",
             ),
         )
-        return std.redirect_after(
-            result, std.with_notice(std.redirect("/", "/password", 303), "Done.")
-        )
+        return std.redirect_after(result, std.redirect("/", "/password", 303))
