@@ -6,7 +6,7 @@ from typing import Any
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
-from ..frontend.expansion.wire_notes import label_of
+from ..frontend.expansion.wire_notes import currency_field, label_of
 from ..frontend.program import bare_name
 from ..workflows import syntax as s
 from .page_scope import PageScope
@@ -87,6 +87,12 @@ class Cells:
         owners = {id(part.target) for part in parts if isinstance(part, n.Field)}
         passes_row = any(part == self._row and id(part) not in owners for part in parts)
         return s.field(self._row, name) in parts or (passes_row and not is_quantity)
+
+    def currencies(self, column: n.Column) -> list[str]:
+        """Return the fields that have the currencies of the amounts in a column."""
+        used = [node.name for node in walk(column) if isinstance(node, n.Field)]
+        notes = (*self._field(name).type.constraints for name in (column.field, *used))
+        return list(filter(None, map(currency_field, notes)))
 
     def stored(self, name: str) -> n.Expr:
         """Return the value of a field, or the state with that name."""

@@ -109,6 +109,10 @@ class DeclaredTypes:
                 return n.TypeRef(name)
             case n.Call(name) if callee := self.handler(name):
                 return callee[1].returns or ANY
+            case n.Call(
+                "map", (_, n.Lambda(_, n.Record(name) | n.Block((*_, n.ExprStmt(n.Record(name))))))
+            ):
+                return list_of(n.TypeRef(name))
             case n.Call(name, (first, *_)) if name in BUILTINS:
                 if BUILTINS[name].items is Items.SOME:
                     return self.of(first, variables)

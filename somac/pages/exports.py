@@ -50,7 +50,7 @@ def _add_route(
 
 def _file(scope: PageScope, query: TableQuery, form: str) -> n.Expr:
     """Return the response with the rows in `_ordered`."""
-    rows, cells, columns = query.rows, query.cells, query.columns
+    rows, cells, columns = query.rows, query.cells, _columns(query)
     row = s.map_of({f"c{at}": cells.exported(column) for at, column in enumerate(columns)})
     labels = items(builtin("translate", cells.label(column), VIEW) for column in columns)
     options: dict[str, n.Expr] = {"header": labels}
@@ -59,3 +59,12 @@ def _file(scope: PageScope, query: TableQuery, form: str) -> n.Expr:
     name = bare_name(rows.slot.name) if rows.slot else scope.page.name
     listed = pipe("_ordered", "map", rows.function(row))
     return builtin(f"stream_{form}", listed, s.text(f"{name}.{form}"), s.map_of(options))
+
+
+def _columns(query: TableQuery) -> list[n.Column]:
+    """Return the table's columns, and the currencies that a plain number would lose."""
+    shown = {column.field for column in query.columns if column.value is None}
+    codes = dict.fromkeys([*query.cells.currencies(column) for column in query.columns])
+    span = query.rows.name.span
+    added = [n.Column(code, None, None, span=span) for code in codes if code not in shown]
+    return [*query.columns, *added]

@@ -46,7 +46,7 @@ def history_of(scope: PageScope, history: n.History) -> n.Expr:
     changes = placed(s.method(owner, "history", key, *options), history.subject.span)
     cells = Cells(scope, n.Name(_ROW), declared, [slot])
     values = [
-        (n.Unit(), n.Unit()) if x.field in states else (cells.stored(x.field), cells.value(x))
+        (n.Unit(), n.Unit()) if x.field in states else (_compared(cells, x), cells.value(x))
         for x in columns
     ]
     rows = _old_and_new(_CHANGE, values)
@@ -62,6 +62,12 @@ def history_of(scope: PageScope, history: n.History) -> n.Expr:
     }
     entries = pipe(changes, "map", n.Lambda(_CHANGE, s.map_of(entry)))
     return scope.pages.draw("changes", items(map(cells.label, columns)), entries)
+
+
+def _compared(cells: Cells, column: n.Column) -> n.Expr:
+    """Return what tells whether a field has changed. An amount changes with its currency."""
+    stored, codes = cells.stored(column.field), cells.currencies(column)
+    return items([stored, *map(cells.stored, codes)]) if codes else stored
 
 
 def _old_and_new(owner: str, values: Sequence[tuple[n.Expr, n.Expr]]) -> n.Expr:

@@ -73,7 +73,7 @@ class LoweredPage:
         lines: s.Lines = [scope.view()]
         if state:
             params = [*(x for x in params if x not in state.own_filters), state.param]
-            lines += state.bindings_or_defaults()
+            lines += state.page_bindings()
         lines.append(s.let(_TITLE, s.text(label_of(n.Param(page.name, s.ANY)))))
         lines.append(s.let(_PARTS, items(()), n.TypeRef(s.LIST.name, (s.ANY,))))
         parts = self._lines(page.body.statements)

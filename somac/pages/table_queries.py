@@ -63,10 +63,20 @@ class PageQuery(NamedTuple):
         return [s.require(self.is_valid, 422, s.text(_INVALID)), *self.bindings_or_defaults()]
 
     def bindings_or_defaults(self) -> s.Lines:
-        """Return the `bindings` of a page, which shows the error of a filter at its control."""
+        """Return the `bindings` that let a page show the error of a filter at its control."""
         valid = s.binary(s.field(FILTERS, "value"), "??", s.record(self.record.name, {}))
         own = (n.Let(x.name, s.field(QUERY, x.name), span=x.span) for x in self.own_filters)
         return [s.let(QUERY, valid), *own]
+
+    def page_bindings(self) -> s.Lines:
+        """Return the bindings of a page. Its figures and buttons must not get a wrong default."""
+        if not self.own_filters:
+            return self.bindings_or_defaults()
+        fields = s.field(FILTERS, "fields")
+        texts = (s.field(s.field(fields, param.name), "text") for param in self.own_filters)
+        are_absent = reduce(s.both, [s.equal(text, s.text("")) for text in texts])
+        is_usable = s.either(self.is_valid, are_absent)
+        return [s.require(is_usable, 422, s.text(_INVALID)), *self.bindings_or_defaults()]
 
 
 class TableQuery:

@@ -22,7 +22,7 @@ def check_row_histories(context: CheckContext) -> Iterator[Diagnostic]:
         return
     for read in reads:
         yield from _slot_errors(context.program, read)
-        yield from _policies_of_states(context, read)
+        yield from _policies_of_today(context, read)
     conditions = [
         (body, body.name) for body in context.bodies if body.kind in ("rule", "invariant")
     ]
@@ -52,13 +52,13 @@ def _slot_errors(program: Program, read: Operation) -> Iterator[Diagnostic]:
         yield error("E660", _KIND, f"'{slot.name}' keeps no history", read.node, fix)
 
 
-def _policies_of_states(context: CheckContext, read: Operation) -> Iterator[Diagnostic]:
-    """A policy would judge an old version by today's state, and so reveal a draft later."""
+def _policies_of_today(context: CheckContext, read: Operation) -> Iterator[Diagnostic]:
+    """A policy would judge an old version by today's state or time, and so reveal a draft later."""
     assert read.slot is not None
     for policy in restricting(context.program, read.slot[1]):
-        if any(context.effects.reached(policy.body, Effect.READ_STATE)):
+        if any(context.effects.reached(policy.body, Effect.READ_STATE | Effect.CLOCK)):
             message = (
                 f'`history` would show the versions that policy "{policy.node.name}" has hidden'
             )
-            fix = "a version does not record its state, so let the policy test a field of the row"
+            fix = "let the policy test a field of the row, and neither a state nor the clock"
             yield error("E660", _KIND, message, read.node, fix)

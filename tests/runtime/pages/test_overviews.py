@@ -182,6 +182,7 @@ def test_a_row_that_changes_its_owner_or_tenant_leaves_nothing_behind(users, id,
         ("person, kind, rent }", "rnet }", "Lease has no field 'rnet'"),
         ("person, kind, rent }", "rent: 1 }", "only shows stored fields"),
         (", versioned]", "]", "keeps no history"),
+        ("l.owner == caller.user }", "date(2027, 1, 1) <= today() }", "has hidden"),
         (
             "l.owner == caller.user }",
             'get_status(l.id, "stage") == "signed" }',
@@ -197,3 +198,46 @@ def test_a_mistake_has_its_own_error(old, new, message):
 def test_the_formatter_keeps_the_statements():
     page = SOURCE[SOURCE.index("    page lease_page") :]
     assert format_text(SOURCE).text.endswith(page)
+
+
+FEES = """cell type Fee {
+    id: Int, term: Int, amount: Decimal [places(2), currency(code)], code: String
+}
+cell type Sum { term: Int, eur: Int [label("In euros")] }
+cell Fees [public] {
+    memory { fees: Map<Int, Fee> [versioned] }
+    on save(fee: Fee) [POST "/api/fees"] { fees.set(fee.id, fee) }
+    page fee_list(term: Int = 1) [GET "/", scan] {
+        figure "Term" term
+        chart for x in [1] |> map(n => Sum { term, eur: n }) { term, eur }
+        table [between(amount), export] for f in fees where f.term == term {
+            amount
+            "Both": markup("No. {f.id}<br><b>T</b>erm")
+        }
+        history fees[1] { amount }
+    }
+}"""
+
+
+@pytest.fixture(scope="module")
+def clerk():
+    clerk = Visitor(Served(FEES))
+    for code in ("EUR", "CHF"):
+        clerk.api("POST", "/api/fees", {"id": 1, "term": 1, "amount": "100", "code": code})
+    return clerk
+
+
+def test_an_amount_keeps_its_currency_in_a_history_and_in_an_export(clerk):
+    assert texts(clerk.get("/"), ".ui-history dd")[0] == "100.00 EUR → 100.00 CHF"
+    lines = clerk.api("GET", "/-/export.csv").body.splitlines()
+    assert [line.lstrip("\ufeff") for line in lines] == ["Amount,Both,Code", "100.00,No. 1 Term,CHF"]
+
+
+def test_an_invalid_filter_never_resets_a_parameter_of_the_page(clerk):
+    assert texts(clerk.get("/?amount_from=x"), ".ui-figures dd") == ["1"]
+    assert texts(clerk.get("/?term=2"), ".ui-figures dd") == ["2"]
+    assert clerk.api("GET", "/?term=2&amount_from=x").status == 422
+
+
+def test_rows_that_a_map_makes_have_the_labels_of_their_type(clerk):
+    assert texts(clerk.get("/"), ".ui-legend li") == ["In euros"]

@@ -13,6 +13,7 @@ from .page_locale import zone_in
 
 _TAG = re.compile(r"<[^<>]*>")
 """Markup has escaped each `<` and `>` of its text and of its interpolated attributes."""
+_BREAK = re.compile(r"(?i)(?:</?(?:br|p|div|li|ul|ol|tr|td|th|dt|dd)\b[^<>]*>)+")
 
 
 def export_cell(value: Value, locale: Value, *_: Value) -> Value:
@@ -28,7 +29,9 @@ def typed_export_cell(declared: str, _currency: Value, value: Value, locale: Val
     if value is None or kind in (int, float):
         return value
     shown = typed_display(declared, None, value, {} if kind is Decimal else locale)
-    return unescape(_TAG.sub("", text(shown))).strip() if is_markup(shown) else shown
+    if not is_markup(shown):
+        return shown
+    return unescape(_TAG.sub("", _BREAK.sub(" ", text(shown)))).strip()
 
 
 def _local_time(instant: str, locale: Value) -> str:
