@@ -31,12 +31,12 @@ from ..core.std.texts.strings import WHITE_SPACE
 from ..core.validation.form_file_messages import CELL_ERROR, NO_RESULT
 from ..core.values.dates import datetime_text
 from .archive import Archive, too_large
+from .leading_zeros import Section, sections_of, with_zeros
 
 MAIN = f"{{{SHEET_MAIN_NS}}}"
 
 _ASIAN_DATES = {str(n): "yyyy-mm-dd" for n in (*range(27, 37), *range(50, 59))}
 """Built-in formats that openpyxl does not know."""
-_ZEROS = re.compile(r"0[0 \\-]*0")
 _SUM = re.compile(
     r"""\+?(?:ROUND\()?
     (?: (?:SUM\(|SUBTOTAL\((?:9|10\d),[ ]?) (?P<column>[A-Z]+)\d+:(?P=column)\d+
@@ -45,6 +45,8 @@ _SUM = re.compile(
     re.VERBOSE,
 )
 """A whole formula, without `$`. A running balance has further terms."""
+_FIRST_DAY = 61
+"""1 March 1900. A smaller number in the format of a clock has no date."""
 _LONGEST_FORMAT = 255
 _MOST_STYLES = 100_000
 
@@ -56,8 +58,9 @@ class Style(NamedTuple):
     has_time: bool = False
     is_duration: bool = False
     is_utc: bool = False
-    width: int = 0
-    """The digits up to which a whole number has leading zeros."""
+    is_clock: bool = False
+    """Whether it shows a time without a date."""
+    zeros: tuple[Section, ...] = ()
     has_all_digits: bool = False
     is_literal: bool = False
     """Whether text was entered after an apostrophe, which is like quotes in CSV."""
@@ -84,13 +87,14 @@ def read_styles(archive: Archive) -> list[Style]:
 
 @lru_cache(256)
 def _style(code: str, is_literal: bool) -> Style:
-    digits = STRIP_RE.sub("", code.partition(";")[0]).strip("\\- ")
+    symbols = STRIP_RE.sub("", code.partition(";")[0]).lower()
     return Style(
         is_date=is_date_format(code),
-        has_time="h" in digits.lower(),
+        has_time="h" in symbols,
         is_duration=is_timedelta_format(code),
         is_utc="UTC" in code,
-        width=digits.count("0") if _ZEROS.fullmatch(digits) else 0,
+        is_clock=":" in symbols and not {"d", "y"} & {*symbols},
+        zeros=sections_of(code),
         has_all_digits=code == ALL_DIGITS_FORMAT,
         is_literal=is_literal,
     )
@@ -149,8 +153,9 @@ def _adds_up(column: int, formula: str) -> bool:
 
 @lru_cache(4096)
 def _date(days: float, epoch: datetime, style: Style) -> str:
+    is_duration = style.is_duration or (style.is_clock and days < _FIRST_DAY)  # such as 24:00
     try:
-        return _moment(from_excel(days, epoch, style.is_duration), style)
+        return _moment(from_excel(days, epoch, is_duration), style)
     except OverflowError, ValueError:
         return _number(days, style)
 
@@ -168,8 +173,10 @@ def _number(value: float, style: Style) -> str:
     digits = repr(float(value)) if style.has_all_digits else f"{value or 0:.{DIGITS}g}"
     if "e" in digits:
         return NumberCell(f"{Decimal(digits):f}") if "e-" in digits else RoundedNumber(digits)
-    if len(digits) < style.width and digits.isdigit():
-        return PaddedNumber(digits.zfill(style.width))
+    if style.zeros and digits.isdigit() and (shown := with_zeros(digits, style.zeros)) != digits:
+        padded = PaddedNumber(shown)
+        padded.digits = digits
+        return padded
     return NumberCell(digits)
 
 

@@ -129,7 +129,7 @@ class _Workbook:
             quoted = [at for at, field in enumerate(fields) if type(field) is LiteralText]
             records.append(Record(row, fields, quoted or (), row, sums=sums))
         for area in merged:
-            _mark_merged(records, area)
+            _mark_merged(records, area, width)
         return records
 
     def _rows(
@@ -175,15 +175,19 @@ class _Workbook:
         return strings
 
 
-def _mark_merged(records: list[Record], area: str) -> None:
-    """Make faults of the cells that show the value of one above, but are empty."""
-    column, top, _, bottom = (bound or 0 for bound in range_boundaries(area))
+def _mark_merged(records: list[Record], area: str, width: int) -> None:
+    """Make faults of the cells that show the value of a cell over several rows, but are empty."""
+    column, top, right, bottom = (bound or 0 for bound in range_boundaries(area))
     first, end = (bisect_right(records, row, key=attrgetter("row")) for row in (top, bottom))
     worked(1 + end - first)
     above = records[first - 1] if first else None
-    if above is None or above.row != top or not any(above.fields[column - 1 : column]):
+    if above is None or above.row != top or first == end:
         return
-    fault = FaultyCell(MERGED_CELL)
-    for record in records[first:end]:
-        record.fields.extend([""] * (column - len(record.fields)))
-        record.fields[column - 1] = fault
+    if not any(above.fields[column - 1 : column]):
+        return
+    right = min(right, width)
+    for record in records[first - 1 : end]:
+        start = column if record is above else column - 1
+        worked(right - start)
+        record.fields.extend([""] * (start - len(record.fields)))
+        record.fields[start:right] = [FaultyCell(MERGED_CELL)] * (right - start)

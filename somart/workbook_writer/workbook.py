@@ -11,6 +11,7 @@ from tempfile import TemporaryDirectory
 from typing import IO, Any, Self
 
 import xlsxwriter
+from xlsxwriter.worksheet import Worksheet
 
 from ..core.errors import invalid_value
 from ..core.std.csv.csv_writer import readable
@@ -22,6 +23,7 @@ from ..core.values.value_types import Value
 _MOST_ROWS, _MOST_COLUMNS, _LONGEST_TEXT, _LONGEST_NAME = 1_048_576, 16_384, 32_767, 31
 """The limits of the format."""
 _NOT_IN_NAMES = re.compile(r"[\[\]:*?/\\'\x00-\x1f\ud800-\udfff\U00010000-\U0010ffff]")
+_NEEDS_ESCAPE = re.compile(r"_(?=x[0-9a-fA-F]{4})|[\x00-\x08\x0b-\x1f\ufffe\uffff]")
 _TIME = re.compile(r"(?a)\d{4}-\d\d-\d\d(?:( \d\d:\d\d:\d\d)|(T\d\d:\d\d:\d\d\.\d{3}Z))?")
 _TIME_FORMATS = {None: "yyyy-mm-dd", 1: "yyyy-mm-dd hh:mm:ss", 2: UTC_FORMAT}
 """For a Date, a local time and a DateTime, by the group of `_TIME` that matches."""
@@ -44,6 +46,15 @@ class _AllDigits(float):
 
     def __format__(self, _spec: str) -> str:
         return repr(float(self))
+
+
+class _Worksheet(Worksheet):  # type: ignore[misc]
+    @staticmethod
+    def _escape_control_characters(data: object) -> object:
+        """Escape text like XlsxWriter, but also the escapes that overlap: `_x0041_x0042_`."""
+        if not isinstance(data, str):
+            return data
+        return _NEEDS_ESCAPE.sub(lambda found: f"_x{ord(found[0]):04X}_", data)
 
 
 class Workbook:
@@ -73,7 +84,7 @@ class Workbook:
             number += 1
             free = f"{stem[: _LONGEST_NAME - len(str(number)) - 1]}_{number}"
         self._names.add(free.lower())
-        worksheet = self._book.add_worksheet(free)
+        worksheet = self._book.add_worksheet(free, _Worksheet)
         if is_hidden:
             worksheet.hide()
         return Sheet(worksheet, self._formats, header)

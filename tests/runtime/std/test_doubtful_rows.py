@@ -179,6 +179,7 @@ def test_plausible_code_pages_are_named(read):
         "Jürgen Weiß, Köln „Süd“ 5 €",
         "Hélène Côté à Nîmes, l’août d’un cœur « sûr »",
         "Thérèse",
+        "Rohr Ø 12 mm, Dübel ø8",
         "Öztürk, José Muñoz, Søren, João, Niccolò",
         "Müller " * 20 + "Šimon",
     ],

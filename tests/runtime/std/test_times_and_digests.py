@@ -182,6 +182,7 @@ def test_no_code_reads_the_afternoon_as_the_morning(clock, half):
     "pattern",
     [
         *("%c", "%D %r", "%x%n%X", "%e %h %Y %l:%M %P", "%Y %j %R", "%G-W%V-%u %R %:z"),
+        *("%Y%m%d%H%M%S%f", "%y%j %H%M%z", "%a%d%b%Y %I%M%p", "%F %j %A %R"),
         *("%Y %U %w %T %Z", "%-d.%-m.%y%t%k.%M %%p %%Z %z", "%A, %B %d, %Y %T.%f"),
     ],
 )
@@ -195,6 +196,14 @@ def test_a_format_reads_what_it_has_written(pattern):
     [
         ("05.01.", "%d.%m.", "has a day but no year"),
         ("5 Jan", "%e %b", "has a day but no year"),
+        ("2027 8", "%Y %d", "has a day but no month"),
+        ("2027 366", "%Y %j", "name no day together"),
+        ("2027-01-08 200", "%F %j", "name no day together"),
+        ("Mon 2027-01-08", "%a %F", "name no day together"),
+        ("26 2027-01-08", "%y %F", "name no day together"),
+        ("Mon, 8 Jan 2027 10:00 GMT", "", "is a Friday"),
+        ("2027111", "%Y%m%d", "too few digits"),
+        ("20270108 130", "%Y%m%d %H%M", "too few digits"),
         ("12:30", "%I:%M", "has no AM or PM"),
         ("3:30 PM", "%l:%M PM", "has no AM or PM"),
         ("2027-01-05 PM", "%F %p", "but no hour"),

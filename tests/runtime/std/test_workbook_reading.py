@@ -94,6 +94,33 @@ def test_cells_without_a_row_type():
         std.from_csv(workbook(["a"], ["#REF!"]))
 
 
+@pytest.mark.parametrize(
+    ("code", "shown"),
+    [
+        *((code, "01067") for code in (r"\D\-00000", "0####", r"00\.000", '"0"0', '0#" "##" "#')),
+        ('"0049 "General', "00491067"),
+        (r"[<=99999]00000;00000\-0000", "01067"),
+        (r"[<=999]000;000\-000", "001067"),
+        *((code, "1067") for code in ("#,##0.00", "0.00000", "[$-0407]0", '0" 000"', "0;00000")),
+    ],
+)
+def test_a_string_has_the_leading_zeros_of_its_format(read, code, shown):
+    data = workbook(HEADER, [1067, 1067, *ANN[2:]], change=formatted(A2=code, B2=code))
+    assert read(data) == [MEMBER | {"id": 1067, "postcode": shown}]
+
+
+def test_a_clock_beyond_midnight_has_no_date():
+    data = workbook(["a", "b"], [1, 1.25], change=formatted(A2="h:mm", B2="h:mm"))
+    assert std.from_csv(data) == [{"a": "24:00:00", "b": "30:00:00"}]
+
+
+def test_each_column_of_a_cell_over_several_rows_is_an_error():
+    rows = [["Note", *HEADER[1:], "ID"], ["a", *ANN[1:], 1], ["b", *ANN[1:], 7]]
+    data = workbook(*rows, change=lambda sheet: sheet.merge_cells("A2:B3"))
+    report = Service(PROGRAM)("report", data, {})
+    assert ["is merged" in row["errors"][0] for row in report["rows"]] == [True, True]
+
+
 def uncalculated():
     """Return a workbook from a library that writes 0 as the result of each formula."""
     with xlsxwriter.Workbook(file := io.BytesIO(), {"in_memory": True}) as book:

@@ -39,6 +39,7 @@ TEXTS += [
     "a\r\nb",
     "\t",
     "_x0041_",
+    "_x0041_x0042_",
     "\x01",
     "#N/A",
     "TRUE",
@@ -202,3 +203,17 @@ def test_libreoffice_sees_the_types_and_its_copy_is_read(tmp_path):
     assert re.findall(r'table:formula="(.*?)"', document) == ["of:=TRUE()"] * 2  # its Booleans
     first, second = shop("read", converted(path, "xlsx"))
     assert (first, second["ratio"]) == (shop("stored")[0], pytest.approx(1 / 3, rel=1e-14))
+
+
+@pytest.mark.parametrize(
+    "string", ["_x0041_x0042_", "_x0001\x01", "<r>a & b</r>", "<r><t>a</t></r>", "\ufffe"]
+)
+def test_a_string_like_the_markup_of_a_workbook_is_read_back(string):
+    data = downloaded(shop_with(), "listed", [{"a": string}])
+    assert std.from_csv(data) == [{"a": string}]
+
+
+@pytest.mark.parametrize("ratio", [1e300, -1.5e300, 1.25e-300])
+def test_an_extreme_float_with_a_decimal_comma_is_read_back(ratio):
+    shop = shop_with(ROW | {"ratio": ratio})
+    assert shop("read", downloaded(shop, "text", {"excel": "de"}))[0]["ratio"] == ratio

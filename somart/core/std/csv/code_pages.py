@@ -14,6 +14,7 @@ _WESTERN_CHARACTER = re.compile(
     # The bytes of these are č, ě, ę, ű, ń, ă, ő, ř or ć further east, so their place counts.
     r"|è(?=[b-df-hj-np-tv-z]{1,3}e|[gq]ue|s?\b)|(?<![ae])[àìòù]\b|ê(?=[lmnpstv]|ch|que|\b)"
     r"|û(?=[lmnrt]|ch|\b)|ñ(?=[aeiouáéíóú])|ã(?=[oe])|õ(?=e)|œ(?=[ui])|[øæ](?=[b-df-hj-np-tv-y])"
+    rf"|(?<!{_LETTER})ø(?!{_LETTER})"  # a diameter
     r"|[’´–—€\xa0]|(?<![a-z])(?:[‘“„‚«¿¡•…°±µ½×¢§©®™]|[£¼¾](?![a-z]{2})|¥(?=[0-9 ]))"
     r"|[‘“”»•…°²×©®™](?![a-z])|(?<=[0-9 n])[ºª](?![a-z])|(?<=m)³(?![a-z])",
     re.IGNORECASE,

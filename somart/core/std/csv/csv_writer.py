@@ -43,6 +43,8 @@ _CONVERTED = re.compile(
 """A String that a spreadsheet would turn into a number, a date, a truth value or an error."""
 _ISO_TIME = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}(?:T|\Z| [0-9]{2}:[0-9]{2}:[0-9]{2}\Z)")
 _INSTANT = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:]{8}\.[0-9]++Z")
+_LONGEST_FLOAT = 40
+"""A longer one gets an exponent, since no reader takes hundreds of digits for an amount."""
 _LONG_NUMBER = re.compile(r"(?<![.0-9])[0-9]{16}|[1-9](?:\.?[0-9]){14,}\.?[1-9]")
 """A number with more digits than a spreadsheet keeps."""
 _MONTH_STEMS = """jan jän ene gen feb fév fev mar mär már maa mrt apr ápr avr abr mai may mei maj
@@ -232,7 +234,12 @@ def _literal(string: str) -> _Verbatim | None:
 
 
 def _with_comma(v: Value) -> Value:
-    return _Verbatim(text(v).replace(".", ",")) if type(v) in (float, Decimal) else v
+    if type(v) not in (float, Decimal):
+        return v
+    digits = text(v)
+    if type(v) is float and len(digits) > _LONGEST_FLOAT:
+        digits = repr(v)
+    return _Verbatim(digits.replace(".", ","))
 
 
 def _fields(name: str, position: int, row: Value) -> dict[str, Value]:

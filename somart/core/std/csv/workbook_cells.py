@@ -68,7 +68,9 @@ class NumberCell(StoredCell):
 class PaddedNumber(NumberCell):
     """A whole number with the leading zeros of its format, such as a postcode."""
 
-    __slots__ = ()
+    __slots__ = ("digits",)
+    digits: str
+    """The stored number."""
 
     def value(self) -> Value:
         return str(self)
@@ -76,7 +78,7 @@ class PaddedNumber(NumberCell):
     def read(self, kind: Type) -> Value:
         if is_string(kind) or type(kind.base) is Type:
             return super().read(kind)
-        return kind.read(str(int(self)))
+        return kind.read(self.digits)
 
 
 class RoundedNumber(NumberCell):

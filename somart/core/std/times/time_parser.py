@@ -3,6 +3,7 @@
 import re
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from functools import lru_cache
+from itertools import pairwise
 
 from ...base.lazy_pattern import lazy_pattern
 from ...values.dates import ZONE_SUFFIX
@@ -52,6 +53,7 @@ _ALIASES = {
 """With `_BASIC_CODES`, all that a format may have. strptime gains codes with each Python."""
 _COMPANIONS = (
     ("dj", "YyG", "has a day but no year: add the year to the String, and %Y to the format"),
+    ("d", "mbB", "has a day but no month: add %m"),
     ("I", "p", "has no AM or PM for its 12-hour clock: add %p, or use %H"),
     ("p", "HI", "has AM or PM but no hour: add %I"),
     ("UWV", "aAuw", "has a week but no weekday: add %u or %a"),
@@ -60,6 +62,10 @@ _COMPANIONS = (
     ("G", "V", "has the year of an ISO week without that week: add %V, or use %Y"),
 )
 """A format with one of the first codes needs one of the second, or strptime would guess."""
+_DIGITS = dict.fromkeys("ymdUWVHIMS", 2) | {"Y": 4, "G": 4, "j": 3, "u": 1, "w": 1}
+_OTHER_PARTS = {"a": "([a-z]{3})", "b": "([a-z]{3})", "A": "([a-z]+)", "B": "([a-z]+)"}
+_OTHER_PARTS |= {"f": r"(\d+)", "n": r"(\s*)", "%": "(%)"}
+_DATE_CODES = frozenset("YyGmbBdjUWVaAuw")
 _UTC_NAME = lazy_pattern("UTC|GMT", re.IGNORECASE)
 
 
@@ -120,6 +126,7 @@ def read_time_with_format(text: str, pattern: str) -> datetime:
             raise AmbiguousTime("has no UTC or GMT for %Z: use %z and an offset")
         pattern = _with_text(pattern, "Z", name[0])
     found = datetime.strptime(text, pattern)
+    _require_one_reading(text, pattern, found)
     if {"p", "H"} <= codes:  # strptime ignores `%p` then
         try:
             datetime.strptime(text, _with_text(pattern, "p", "PM" if found.hour >= 12 else "AM"))
@@ -128,6 +135,45 @@ def read_time_with_format(text: str, pattern: str) -> datetime:
     if found.tzinfo is None and codes & {"z", ":z"}:  # strptime takes the offset as optional
         raise ValueError(text)
     return found.replace(tzinfo=found.tzinfo or UTC) if "Z" in codes else found
+
+
+def _require_one_reading(text: str, pattern: str, found: datetime) -> None:
+    """Raise AmbiguousTime if strptime has split digits by a guess, or ignored a part of a date."""
+    if (strict := _strict_format(pattern)) is None:
+        return
+    shape, codes = strict
+    if (parts := shape.fullmatch(text)) is None:
+        raise AmbiguousTime("has too few digits: numbers without a separator need leading zeros")
+    if {"Y", "y", "G"}.isdisjoint(codes):
+        return
+    for code, part in zip(codes, parts.groups(), strict=True):
+        if code in _DATE_CODES:
+            expected = found.strftime(f"%{code}")
+            if part.lower().lstrip("0") != expected.lower().lstrip("0"):
+                raise AmbiguousTime(f"has parts that name no day together: check {part} (%{code})")
+
+
+@lru_cache(100)
+def _strict_format(pattern: str) -> tuple[re.Pattern[str], list[str]] | None:
+    """Return an expression with a group for each code, and the codes, if strptime could guess."""
+    pieces = _CODE.split(pattern)
+    texts, codes = pieces[::2], pieces[1::2]
+    joined = set()
+    for at, (code, following) in enumerate(pairwise(codes)):
+        if code in _DIGITS and (following in _DIGITS or following == "f") and not texts[at + 1]:
+            joined |= {code, following}
+    date_codes = _DATE_CODES.intersection(codes)
+    if not joined and len(date_codes) <= 3 and date_codes.isdisjoint("jUWVaAuw"):
+        return None
+    literals = [r"\s+".join(map(re.escape, re.split(r"\s+", text))) for text in texts]
+    shape = literals[0]
+    for code, literal in zip(codes, literals[1:], strict=True):
+        if most := _DIGITS.get(code):
+            shape += rf" ?(\d{{{most if code in joined else 1},{most}}})"
+        else:
+            shape += _OTHER_PARTS.get(code, "(.*?)")
+        shape += literal
+    return re.compile(shape, re.IGNORECASE), codes
 
 
 def _with_text(pattern: str, code: str, text: str) -> str:
@@ -165,8 +211,7 @@ def _date(text: str) -> date:
     if re.fullmatch(_ISO_DATE, iso := text.strip(" ,"), re.ASCII):
         return date.fromisoformat(iso)
     words = [word for word in re.split(r"[ ,.-]+", text.lower()) if word not in ("", "at")]
-    if words and words[0] in _WEEKDAY_NAMES:
-        del words[0]
+    weekday = words.pop(0) if words and words[0] in _WEEKDAY_NAMES else ""
     if words and words[0] in _MONTH_NUMBERS:
         words[:2] = reversed(words[:2])
     found = re.fullmatch(r"(\d\d?)(?:st|nd|rd|th)? (\w+) (\d\d|\d{4})", " ".join(words), re.ASCII)
@@ -175,4 +220,7 @@ def _date(text: str) -> date:
     year = int(found[3])
     if len(found[3]) == 2:
         year += 2000 if year <= _LAST_SHORT_YEAR else 1900
-    return date(year, _MONTH_NUMBERS[found[2]], int(found[1]))
+    day = date(year, _MONTH_NUMBERS[found[2]], int(found[1]))
+    if not (actual := _WEEKDAYS.split()[day.weekday()]).startswith(weekday):
+        raise AmbiguousTime(f"has the wrong weekday: {day} is a {actual.title()}")
+    return day
