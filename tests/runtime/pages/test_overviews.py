@@ -230,7 +230,10 @@ def clerk():
 def test_an_amount_keeps_its_currency_in_a_history_and_in_an_export(clerk):
     assert texts(clerk.get("/"), ".ui-history dd")[0] == "100.00 EUR → 100.00 CHF"
     lines = clerk.api("GET", "/-/export.csv").body.splitlines()
-    assert [line.lstrip("\ufeff") for line in lines] == ["Amount,Both,Code", "100.00,No. 1 Term,CHF"]
+    assert [line.lstrip("\ufeff") for line in lines] == [
+        "Amount,Both,Code",
+        "100.00,No. 1 Term,CHF",
+    ]
 
 
 def test_an_invalid_filter_never_resets_a_parameter_of_the_page(clerk):
