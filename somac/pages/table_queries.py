@@ -74,8 +74,8 @@ class PageQuery(NamedTuple):
             return self.bindings_or_defaults()
         fields = s.field(FILTERS, "fields")
         texts = (s.field(s.field(fields, param.name), "text") for param in self.own_filters)
-        are_absent = reduce(s.both, [s.equal(text, s.text("")) for text in texts])
-        is_usable = s.either(self.is_valid, are_absent)
+        are_absent: list[n.Expr] = [s.equal(text, s.text("")) for text in texts]
+        is_usable = s.either(self.is_valid, reduce(s.both, are_absent))
         return [s.require(is_usable, 422, s.text(_INVALID)), *self.bindings_or_defaults()]
 
 
