@@ -202,7 +202,8 @@ def test_a_loss_stops_the_import_unless_it_is_accepted(tmp_path, kind, cell, acc
 @pytest.mark.parametrize(
     ("kind", "cell", "options", "value"),
     [
-        *(("String?", cell, {}, cell) for cell in (" ", " a ", "'=1")),
+        *(("String?", cell, {}, cell) for cell in (" ", " a ", "'a")),
+        ("String?", "'=1", {"trim": False}, "'=1"),  # Soma's own download has the same bytes
         ("String", " '=1 ", {"trim": True}, "=1"),
         ("Int", " 7 ", {}, 7),
         ("Float", "0.10000000000000001", {}, 0.1),

@@ -157,7 +157,8 @@ def test_the_next_page_has_the_stored_files_and_the_ticked_boxes(api):
     page = save(api, {"city": "", "pages[][caption]": "new"}, control, "api_key")
     fields = page["fields"]
     assert (page["city"], page["own"]) == ("required", None)
-    assert fields["extras"]["files"] == [{"name": "a.png", "control": control, "removed": True}]
+    [file] = fields["extras"]["files"]
+    assert file == {"name": "a.png", "control": control, "removed": True, "image": file["image"]}
     assert (fields["api_key"]["checked"], fields["pin_code"]["text"]) == (True, "3000")
     assert [row["scan"]["code"] for row in fields["pages"]] == [None, None, "required"]
     assert "hunter2" not in str(page)
