@@ -60,6 +60,8 @@ class PythonFiles:
         if own or self._patterns:
             for folder in _folders_above(self.root):
                 self._read_ignore_file(folder)
+            if self._is_ignored(Path(unit.program.source.path).resolve()):
+                self._ignore_files.clear()  # The project is no part of the repository around it.
             self._visit(self.root, self._uses.reads_root)
         for pattern in self._patterns:
             matches = GitIgnoreSpec.from_lines([pattern]).match_file

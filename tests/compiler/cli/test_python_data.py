@@ -152,6 +152,13 @@ def test_linked_modules_and_packages_are_included(tmp_path):
     assert chosen(root, files) == ({"shared.py", "kit/__init__.py"}, {"kit/loop"})
 
 
+def test_a_repository_that_ignores_the_whole_project_has_no_say(tmp_path):
+    (tmp_path / ".git").mkdir()
+    (tmp_path / ".gitignore").write_text("*")
+    files = {"letters.py": HERE + 'HERE / "forms"', "forms/a.txt": ""}
+    assert chosen(tmp_path / "bills", files) == ({"forms/a.txt"}, set())
+
+
 @pytest.mark.parametrize("rules", [".gitignore", "apps/.gitignore", ".git/info/exclude"])
 def test_the_rules_of_the_repository_above_a_project_apply(rules, tmp_path):
     (tmp_path / ".gitignore").write_text("*.txt")  # outside the repository

@@ -82,19 +82,27 @@ class _Candidate:
         self._filled = filled
         self._totals = {at: amounts for at, cell in filled.items() if (amounts := _amounts(cell))}
         self._labels = [x.strip(" :").lower() for at, x in filled.items() if at not in self._totals]
+        is_numbered = _counts_on(self._totals, usual)
+        if is_numbered:
+            del self._totals[0]
         words = [label for label in self._labels if len(label) <= _LONGEST_LABEL]
         self._is_named = any(map(_TOTAL_WORD.search, words))
         self._is_only_named = any(map(_TOTAL_WORD.fullmatch, words))
         self._has_gaps = len(filled) < sum(1 for cell in usual.fields if cell.strip())
         # A formula beside the table says nothing about its row.
         self._has_formula = any(any(header.fields[at : at + 1]) for at in record.sums)
-        has_few_labels = len(self._labels) <= (2 if self._is_only_named or self._has_gaps else 1)
-        self.may_be_total = self._has_formula or (
+        has_few_labels = len(self._labels) <= (2 if self._has_gaps else 1)
+        # A payee or a product may be called "Total" too, but hardly at the start of the last row.
+        heading = _TOTAL_WORD.match(next(iter(filled.values()), "").strip().lower())
+        self._is_closing = is_last and bool(heading) and (self._is_only_named or self._has_gaps)
+        looks_summed = (
             bool(self._totals)
             and (self._is_named or (is_last and len(self._labels) <= 1))
             and has_few_labels
-            and not (record.doubt or _counts_on(self._totals, usual))
+            and not is_numbered
         )
+        is_suspect = looks_summed or self._is_only_named or self._is_closing
+        self.may_be_total = self._has_formula or (is_suspect and not record.doubt)
 
     def matches(self, columns: _Columns) -> list[int]:
         """Return the positions of the cells that are the sums of their columns."""
@@ -111,11 +119,16 @@ class _Candidate:
         if not self._is_named:
             return self._unnamed_doubt(terms) if is_complete else None
         is_bare = self._has_gaps and len(self._labels) == 1
-        if not matching:
-            return _POSSIBLE if is_bare and self._is_only_named else None
-        names = sum(any(map(str.isalpha, label)) for label in self._labels)  # a date is none
-        is_certain = is_bare or (self._is_only_named and is_complete and names == 1)
-        return TOTALS if is_certain else _POSSIBLE
+        if self._is_only_named:
+            names = sum(any(map(str.isalpha, label)) for label in self._labels)  # a date is none
+            if (is_bare and matching) or (is_complete and names == 1):
+                return TOTALS
+            is_possible = is_bare or terms > 1 or (bool(matching) and len(self._labels) <= 2)
+        else:  # The word is part of a label, as in "Tea total", but also in "Dim Sum".
+            if is_bare and is_complete:
+                return TOTALS
+            is_possible = terms > 1 or len(matching) == len(self._totals) > 0
+        return _POSSIBLE if is_possible or self._is_closing else None
 
     def _unnamed_doubt(self, terms: int) -> RowDoubt | None:
         digits = max(len(re.sub(r"\D", "", self._filled[at]).strip("0")) for at in self._totals)
