@@ -146,3 +146,14 @@ def pytest_collection():
         gc.freeze()
         gc.set_threshold(20_000, 10, 10)
         gc.enable()
+
+
+@pytest.fixture(autouse=True)
+def own_modules_of_the_starter():
+    """The starter and its examples each have these modules, of which a process can load one."""
+    yield
+    if module := sys.modules.get("passwords"):
+        folder = os.path.dirname(os.path.dirname(module.__file__))
+        sys.path[:] = [path for path in sys.path if path != folder]
+    for name in ("passwords", "mailer"):
+        sys.modules.pop(name, None)

@@ -7,7 +7,7 @@ becomes
     Ui.changes(_view, ["Rent"], leases.history(id) |> map(_change => {
         action: _change.action, by: _change.by, author: _change.author, at: display(_change.at),
         rows: [_change.old, _change.new] |> map(_row => if _row == () { () } else {
-            { stored: [_row.rent], shown: [display(_row.rent)] }
+            { stored: [_row.rent], displayed: [display(_row.rent)] }
         }),
     }))
 
@@ -73,7 +73,7 @@ def _compared(cells: Cells, column: n.Column) -> n.Expr:
 def _old_and_new(owner: str, values: Sequence[tuple[n.Expr, n.Expr]]) -> n.Expr:
     """Return the stored and the shown `values` of `_row`, for `owner.old` and `owner.new`."""
     stored, shown = items(x for x, _ in values), items(x for _, x in values)
-    version = choice(s.is_absent(_ROW), n.Unit(), s.map_of({"stored": stored, "shown": shown}))
+    version = choice(s.is_absent(_ROW), n.Unit(), s.map_of({"stored": stored, "displayed": shown}))
     sides = items(s.field(owner, name) for name in ("old", "new"))
     return pipe(sides, "map", n.Lambda(_ROW, version))
 

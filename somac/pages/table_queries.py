@@ -114,8 +114,9 @@ class TableQuery:
     def _check_computed_columns(self) -> None:
         """Report the options that would use a stored field, while its column has another value."""
         cells = self.cells
-        for word in ("sum", "sort", "filter", "between"):
-            agrees = cells.is_exact if word == "sum" else cells.presents_field
+        loose = cells.presents_field
+        tests = {"sum": cells.is_exact, "sort": loose, "filter": loose, "between": loose}
+        for word, agrees in tests.items():
             names = [name.value.partition(" ")[0] for name in self.rows.options.get(word, ())]
             for column in self.columns:
                 if (name := cells.field_in(column)) in names and not agrees(column):

@@ -139,6 +139,7 @@ def _plain_section(section: n.Section, indent: int) -> str:
             return f"const {name} = {_expr(value, indent)}"
         case n.DataRule(name, value, annotations) | n.Policy(name, annotations, rows=value):
             word = "policy" if isinstance(section, n.Policy) else "rule"
+            annotations = (*annotations, *_roles("admits", getattr(section, "admits", ())))
             marks = f" [{', '.join(annotations)}]" if annotations else ""
             return f"{word} {quoted(name)}{marks} {_expr(value, indent)}"
         case n.Tenant(slot, n.ForRows((head,), _, body)):
@@ -229,11 +230,16 @@ def _slot(slot: n.Slot) -> str:
 
 def _property(prop: n.Property) -> str:
     def argument(arg):
-        is_constant = isinstance(arg, n.Str) and not arg.parts and arg.value[:1].isupper()
-        return arg.value if is_constant else _expr(arg, 0)
+        is_name = isinstance(arg, n.Str) and not arg.parts
+        is_name = is_name and (arg.value[:1].isupper() or prop.name == "currency")
+        return arg.value if is_name else _expr(arg, 0)
 
-    args = ", ".join(map(argument, prop.args))
+    args = ", ".join([*map(argument, prop.args), *_roles("roles", prop.roles)])
     return f"{prop.name}({args})" if args else prop.name
+
+
+def _roles(word: str, roles) -> list[str]:
+    return [f"{word}({', '.join(_expr(role, 0) for role in roles)})"] if roles else []
 
 
 def _machine(machine: n.Machine, indent: int) -> str:

@@ -43,7 +43,7 @@ ONLY_IN_AN_EXAMPLE = {
     *(f"A{number}" for number in (*range(463, 471), 480, 481, *range(483, 493), *range(496, 519))),
     *("A306", "A520", "E550", "E551", "E552", "E553", "E554", "E570", "E580"),
     *("E590", "E591", "E592", "E593", "E600", "E601", "E602", "E603", "E604"),
-    *("W286", "E611", "E612", "E613", "E615", "E616", "E617"),
+    *("W286", "E611", "E612", "E613", "E615", "E616", "E617", "E660"),
 }
 CHECK_CODES = {code for code in CODES if not code.startswith("E0")}
 MANIFESTS = {"W137": '[package]\nname = "a"\n[webhooks.stripe]\nsecret = "env:STRIPE_SECRET"\n'}

@@ -52,7 +52,7 @@ MISTAKES = [
     ('button "A" tag() from { n: 1 }', "E630", "tag()", "give it a default"),
     ('button "A" tag()', "E630", "tag()", "give it a default"),
     ('for p in [1] { markup("{p}") }', "E630", "for p", "map("),
-    ("table for p in parts { nme }", "A341", "nme", "name"),
+    ("table for p in parts { nme }", "E630", "nme", "name"),
     ('table for p in parts { button "A" rename(p.name) }', "A370", "p.name", ""),
 ]
 

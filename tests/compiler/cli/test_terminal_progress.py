@@ -82,7 +82,7 @@ def shows(capsys):
 
 @pytest.mark.slow
 def test_build(shows):
-    shows("build app.cell -o dist-{}", r"building: formatting module \d of \d")
+    shows("build app.cell -o dist-{}", r"building: formatted \d of \d modules")
 
 
 @pytest.mark.slow

@@ -20,7 +20,7 @@ _HEADERS = (("X-Content-Type-Options", "nosniff"), ("Content-Security-Policy", "
 
 def wanted_file(request: Request) -> str | None:
     """Return the digest of the file that a request asks its page for."""
-    if FILE_PARAMETER not in request.query or request.method not in READING:
+    if FILE_PARAMETER not in request.target or request.method not in READING:
         return None
     match = _WANTED.search(request.query)
     return match[1] if match else None

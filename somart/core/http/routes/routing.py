@@ -61,6 +61,7 @@ _WITH_CONTENT = frozenset({"POST", "PUT", "PATCH", "DELETE"})
 _SMALL_BODY = 4096
 """Bytes. A smaller body cannot use up the work budget, so it is spared the bookkeeping."""
 DOCUMENT, DOCS, UI_ASSET = "openapi.json", "docs", "_ui"
+_DOCS_PATHS = (f"/{DOCUMENT}", f"/{DOCS}")
 _ENTITY = "entity/"
 _CONSOLE = ("", "state", "events", "act", "command", "slots", "data", "rows", "login", "jobs")
 _SYSTEM_PAGES = (*_CONSOLE, "health", "ready", "cluster", "metrics", DOCUMENT, DOCS)
@@ -190,11 +191,13 @@ class Router:
 
     def _route_declared(self, table: RouteTable, path: str, request: Request) -> Route:
         """Route a request in a program with routes, where no handler is served at its name."""
-        name = _system_name(path)
-        if name is not None:
-            return _system(name, request)
-        is_static, is_docs = path.startswith("/static/"), path in (f"/{DOCUMENT}", f"/{DOCS}")
-        match = None if path.startswith("/__soma/") else table.find(request.method, path)
+        is_reserved = False
+        if path.startswith("/__soma"):
+            if (name := _system_name(path)) is not None:
+                return _system(name, request)
+            is_reserved = path.startswith("/__soma/")
+        is_static, is_docs = path.startswith("/static/"), path in _DOCS_PATHS
+        match = None if is_reserved else table.find(request.method, path)
         # A route that begins with a variable does not hide the runtime's paths.
         if match and not ((is_static or is_docs) and match.endpoint.route.path.startswith("/{")):
             cell, parameters = match.endpoint.cell, match.endpoint.parameters
