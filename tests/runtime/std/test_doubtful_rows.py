@@ -56,6 +56,7 @@ def table(rows):
     "rows",
     [
         "Ann;25|Bob;12|*Summe;37",
+        "Dupont;151,67;21|Martin;140;20|*Total général;291,67;41",
         "a;x;25|*Total:;;25",
         "a;25|b;12|c;100|*;137",
         "Ann;1.200,50 €|Bob;-0,25 €|*Grand total;1.200,25 €",
@@ -81,6 +82,9 @@ def test_a_certain_total_is_rejected_or_skipped(rows):
         ("Ann;25|Bob;12|;37", 4),
         ("Ann;25|Total;25", 3),
         ("Ann;0|Bob;0|Total;0", 4),
+        ("a;20;490,00|b;3;54,00|Nettobetrag;;544,00|MwSt 19 %;;103,36|Rechnungsbetrag;;647,36", 5),
+        ("a;20;490,00|b;3;54,00|Montant HT;;544,00|TVA 20 %;;108,80|Net à payer;;652,80", 5),
+        ("a;20;490,00|b;3;54,00|Net amount;;544,00|VAT;;108,80|Amount due;;652,80", 5),
         ("Esso;25|Shell;12|Total;40", 4),
         ("Ann;Mon;8:00|Bob;Mon;7:30|Total;;15:30", 4),
         ("a;1;10|b;2;20|Total incl. VAT;;35,70", 4),

@@ -14,12 +14,15 @@ TOTALS = RowDoubt("totals", "this row has the totals of others", TOTALS_ROW)
 _POSSIBLE = RowDoubt("totals", "this row may be a total or a footer", POSSIBLE_TOTALS, ("keep",))
 
 _STEM = re.compile(
-    "tot|sum|som|gesamt|ergebnis|razem|celkem|összesen|yhteensä|toplam|итого|всего|合|总|합"
+    "tot|sum|som|gesamt|ergebnis|obetrag|gsbetrag|endbetrag|montant|payer|amount|balance due"
+    "|razem|celkem|összesen|yhteensä|toplam|итого|всего|合|总|합"
 )
 """Part of each `_TOTAL_WORD`. It rules out almost every row quickly."""
 _TOTAL_WORD = re.compile(
     r"(?:\b(?:grand|net|gross|sous|sub)[ -]?)?"
-    r"(?:\b(?:sub)?tot(?:al[est]?|aux|albetrag)|\b\w*(?:summ[ea]|totaal|ergebnis)|\bsuma?"
+    r"(?:\btotal général|\b(?:netto|brutto|rechnungs|end)betrag|\bmontant (?:ht|ttc)|\bnet à payer"
+    r"|\b(?:net|gross) amount|\b(?:amount|balance) due"
+    r"|\b(?:sub)?tot(?:al[est]?|aux|albetrag)|\b\w*(?:summ[ea]|totaal|ergebnis)|\bsuma?"
     r"|\bsom(?:me|a)?|\b(?:ins)?gesamt\w*|\b(?:razem|celkem|összesen|yhteensä|toplam|итого|всего))"
     r"\b|合計|合计|总计|합계"
 )
