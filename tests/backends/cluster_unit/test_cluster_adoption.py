@@ -70,11 +70,11 @@ def test_standalone_rows_are_imported_with_old_versions(tmp_path: Path) -> None:
         "Shop.brief": 1,
         "Shop.notes": 3,
         "Shop.prices": 1,
-        "Shop.prices#changes": 1,
+        "Shop.prices#changes": 2,  # the insertion and the change
         "Shop.trail#log": 30,
     }
-    assert inventory.total == 37
-    assert str(inventory).startswith("37 entries (Shop.#machine.order: 1, Shop.")
+    assert inventory.total == 38
+    assert str(inventory).startswith("38 entries (Shop.#machine.order: 1, Shop.")
     other.call("put", "notes", "a", "of the cluster")
     node.notify(other)
     other.notify(node)

@@ -191,4 +191,5 @@ def test_previous_values_are_kept_under_timestamps() -> None:
         a.call("put", "prices", "k", value)
     a.notify(b)
     history = b.engine.table("Shop.prices#changes", b.app.Shop.prices.rules)  # type: ignore[attr-defined]
-    assert [entry.value["value"] for _, entry in history.items()] == [1, 2]
+    # The insertion has a record too, with no previous value.
+    assert [entry.value["value"] for _, entry in history.items()] == [None, 1, 2]
