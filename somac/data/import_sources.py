@@ -184,10 +184,10 @@ def _sheet_rows(
 
     formats = ColumnFormats(reread, sheet.separator, csv.decimal)
     table = table._replace(separator=sheet.separator or ",", formats=formats, is_download=has_marks)
-    found = map(_with_nulls, sheet.records) if sheet.quotes_all else sheet.records
+    records = map(_with_nulls, sheet.records) if sheet.quotes_all else sheet.records
     if not sheet.separator:
-        found = map(partial(_widened, len(sheet.header.fields)), found)
-    yield from _named(table, None if sheet.is_empty else sheet.header, found, options)
+        records = map(partial(_widened, len(sheet.header.fields)), records)
+    yield from _named(table, None if sheet.is_empty else sheet.header, records, options)
     if lines := sorted(record.line for record in sheet.skipped):
         listed = ", ".join(map(str, lines[:_MOST_LISTED]))
         more = f" and {len(lines) - _MOST_LISTED:,} more" if lines[_MOST_LISTED:] else ""

@@ -187,7 +187,7 @@ class _Choices:
         return Search(self._pages, self._rows, self._scope, paths)
 
     def _refers_to(self, reference: str, slot: n.Expr, field: str) -> bool:
-        """Return whether `slot[row.reference]?.field` follows a foreign key to a text."""
+        """Return whether `slot[row.reference]?.field` follows a foreign key to a string."""
         types, target = self._pages.types, referred_slot(self._pages, self._rows, reference)
         if target is None or target is not types.slot(slot, {}):
             return False

@@ -119,8 +119,8 @@ class Selection:
         is_few = s.binary(builtin("len", _TEXTS), "<=", limit)
         too_many = interpolated(["Select at most ", limit, " rows."])
         parsed = pipe(_TEXTS, "map", n.Lambda(_KEY, self._parsed()))
-        found = pipe(_CHOSEN, "map", rows.function(rows.field(rows.keys[0])))
-        is_same = s.equal(builtin("sort", found), builtin("sort", SELECTED))
+        chosen_keys = pipe(_CHOSEN, "map", rows.function(rows.field(rows.keys[0])))
+        is_same = s.equal(builtin("sort", chosen_keys), builtin("sort", SELECTED))
         return [
             s.let(QUERY, state),
             *self._query.bindings(),

@@ -244,8 +244,8 @@ class TableQuery:
         variable = self.local("matches")
         if not self.search:
             return [s.let(variable, self._narrowed(self.rows.query()))]
-        words, found = self.local("q"), self.local("found")
-        lines, matches = self.search.indexed(words, found, self._narrowed)
+        words, hits = self.local("q"), self.local("found")
+        lines, matches = self.search.indexed(words, hits, self._narrowed)
         return [*lines, s.let(variable, matches)]
 
     def matches_among(self, listed: n.Expr) -> n.Expr:

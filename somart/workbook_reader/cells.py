@@ -147,8 +147,8 @@ class CellParser(WorkSheetParser):  # type: ignore[misc]
 
 
 def _adds_up(column: int, formula: str) -> bool:
-    found = _SUM.fullmatch(formula.replace("$", ""))
-    return found is not None and found["column"] in (None, get_column_letter(column))
+    match = _SUM.fullmatch(formula.replace("$", ""))
+    return match is not None and match["column"] in (None, get_column_letter(column))
 
 
 @lru_cache(4096)

@@ -43,8 +43,8 @@ def sections_of(code: str) -> tuple[Section, ...]:
 
 
 def _section(tokens: list[str]) -> Section:
-    found = next(filter(None, map(_CONDITION.fullmatch, tokens)), None)
-    condition = (found[1], float(found[2])) if found else None
+    matches = [match for token in tokens if (match := _CONDITION.fullmatch(token))]
+    condition = (matches[0][1], float(matches[0][2])) if matches else None
     if _NOT_WHOLE.intersection(tokens) or {"?", "/"} <= {*tokens}:
         return Section(condition, "", 0)
     places = "".join(token for token in tokens if token in _PLACES)

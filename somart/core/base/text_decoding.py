@@ -120,6 +120,6 @@ def is_mostly_utf8(sample: bytes) -> bool:
 
 
 def ranked_code_pages(sample: bytes) -> list[tuple[str, float]]:
-    """Return the code pages that a text may be in with their scores, the likeliest first."""
+    """Return the possible code pages with their scores, the most likely first."""
     ranking = chardet.detect_all(sample, ignore_threshold=True, include_encodings=_CODE_PAGES)
     return [(guess["encoding"], guess["confidence"]) for guess in ranking if guess["encoding"]]

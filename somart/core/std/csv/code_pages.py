@@ -63,14 +63,14 @@ def plausible_code_pages(lines: Iterable[bytes]) -> dict[str, str]:
 
 
 def _is_western(text: str, tolerated: int) -> bool:
-    """Return whether a text is ordinary, but for a few characters that Windows-1250 shares."""
+    """Return whether the text is ordinary, but for a few characters that Windows-1250 shares."""
     odd = "".join(_NOT_ASCII.findall(_WESTERN_CHARACTER.sub("", text)))
     is_shared = odd.encode("cp1252", "replace").decode("cp1250", "replace") == odd
     return len(odd) <= tolerated and is_shared and not _OTHER_SCRIPT.search(text)
 
 
 def _telling_word(text: str, readings: list[str]) -> str:
-    """Return the first word of a text that the fewest other readings have."""
+    """Return the first word of the text that the fewest other readings have."""
     others = [set(_WORD.findall(other)) for other in readings if other != text]
     words: list[str] = _WORD.findall(text)
     return min(words, key=lambda word: sum(word in other for other in others), default="")

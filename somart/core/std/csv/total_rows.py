@@ -155,7 +155,8 @@ class _SumsAbove:
     def up_to(self, end: Record) -> tuple[_Columns, _Columns]:
         """Return the sums of the data above a row: since the last total, and of all."""
         self._records = self._records or self._reread()
-        for record in chain([self._last] if self._last else [], self._records):
+        pending = [self._last] if self._last else []
+        for record in chain(pending, self._records):
             self._last = record
             if record.line >= end.line:
                 break

@@ -125,16 +125,16 @@ def read_time_with_format(text: str, pattern: str) -> datetime:
         if (name := _UTC_NAME.search(text)) is None:
             raise AmbiguousTime("has no UTC or GMT for %Z: use %z and an offset")
         pattern = _with_text(pattern, "Z", name[0])
-    found = datetime.strptime(text, pattern)
-    _require_one_reading(text, pattern, found)
+    moment = datetime.strptime(text, pattern)
+    _require_one_reading(text, pattern, moment)
     if {"p", "H"} <= codes:  # strptime ignores `%p` then
         try:
-            datetime.strptime(text, _with_text(pattern, "p", "PM" if found.hour >= 12 else "AM"))
+            datetime.strptime(text, _with_text(pattern, "p", "PM" if moment.hour >= 12 else "AM"))
         except ValueError:
             raise AmbiguousTime("has AM or PM: use %I for the hour, not %H") from None
-    if found.tzinfo is None and codes & {"z", ":z"}:  # strptime takes the offset as optional
+    if moment.tzinfo is None and codes & {"z", ":z"}:  # strptime takes the offset as optional
         raise ValueError(text)
-    return found.replace(tzinfo=found.tzinfo or UTC) if "Z" in codes else found
+    return moment.replace(tzinfo=moment.tzinfo or UTC) if "Z" in codes else moment
 
 
 def _require_one_reading(text: str, pattern: str, found: datetime) -> None:

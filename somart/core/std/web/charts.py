@@ -84,7 +84,8 @@ def draw_chart(
     categories = [_category(series, row, shown[at]) for at, row in enumerate(walked(rows))]
     if not categories:
         return None
-    axis = _Axis([x for one in categories for x in one.numbers if x is not None], locale)
+    numbers = [number for category in categories for number in category.numbers]
+    axis = _Axis([number for number in numbers if number is not None], locale)
     if kind == "lines":
         plot = _upright(categories, axis, _lines(categories, axis))
     elif _needs_rows(categories, rows[0][0]):

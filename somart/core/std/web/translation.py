@@ -37,7 +37,7 @@ def translate(english: Value, *rest: Value) -> Value:
 def _typed_message(message: str, locale: Value) -> str | None:
     """Translate a message of the program, with its amounts and times in the locale's notation.
 
-    If a text may already contain localized numbers, `ui` passes a language instead of a locale.
+    If a string may already contain localized numbers, `ui` passes a language instead of a locale.
     """
     if type(locale) is not dict or language_in(locale) is None:
         return None

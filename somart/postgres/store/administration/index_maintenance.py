@@ -162,7 +162,7 @@ class IndexMaintenance:
     async def drop_unused(self) -> bool:
         """Delete a page of an index that no node has declared for a while."""
         tables, grace = self._tables.values(), limits.POSTGRES_UNUSED_INDEX_SECONDS
-        used = byteas([table.index_id(one) for table in tables for one in table.declared])
+        used = byteas([table.index_id(index) for table in tables for index in table.declared])
         unused = await self._pool.execute(_UNUSED, used, grace)
         now, renewal = trio.current_time(), limits.POSTGRES_INDEX_RENEWAL_SECONDS
         if now - self._swept_at > renewal:
