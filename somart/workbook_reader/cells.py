@@ -40,6 +40,7 @@ _ASIAN_DATES = {str(n): "yyyy-mm-dd" for n in (*range(27, 37), *range(50, 59))}
 _SUM = re.compile(
     r"""\+?(?:ROUND\()?
     (?: (?:SUM\(|SUBTOTAL\((?:9|10\d),[ ]?) (?P<column>[A-Z]+)\d+:(?P=column)\d+
+      | SUMPRODUCT\([A-Z]+\d+:[A-Z]+(?P<last_row>\d+) (?:[,*][ ]?[A-Z]+\d+:[A-Z]+(?P=last_row))*
       | SUBTOTAL\(1\d\d,[ ]?[\w.]*\[[^\[\]@]+\]  # the total row of a table
     )\) (?:,[ ]?\d+\))?""",
     re.VERBOSE,
@@ -112,7 +113,7 @@ class CellParser(WorkSheetParser):  # type: ignore[misc]
 
     openpyxl's public reader cannot tell a formula without a result from an empty cell. In a
     workbook that `awaits_calculation`, a formula's 0 only stands in for the result. `sums` gains
-    the position of each formula that adds up its own column.
+    the position of each formula that adds up its own column, or products of the rows above it.
     """
 
     def __init__(
@@ -127,7 +128,7 @@ class CellParser(WorkSheetParser):  # type: ignore[misc]
         cell = super().parse_cell(element)
         value, column = cell["value"], cell["column"]
         formula = element.find(FORMULA_TAG)
-        if formula is not None and _adds_up(column, formula.text or ""):
+        if formula is not None and _adds_up(cell["row"], column, formula.text or ""):
             self.sums.append(column - 1)
         if value is None or (self._awaits_calculation and value == 0):
             if formula is not None and element.get("t") not in ("str", "b"):
@@ -146,8 +147,10 @@ class CellParser(WorkSheetParser):  # type: ignore[misc]
         return column, _date(value, self._epoch, style) if style.is_date else _number(value, style)
 
 
-def _adds_up(column: int, formula: str) -> bool:
+def _adds_up(row: int, column: int, formula: str) -> bool:
     match = _SUM.fullmatch(formula.replace("$", ""))
+    if match and match["last_row"]:  # a range that includes the cell's row gives a running total
+        return int(match["last_row"]) < row
     return match is not None and match["column"] in (None, get_column_letter(column))
 
 

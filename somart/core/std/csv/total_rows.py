@@ -26,6 +26,9 @@ _TOTAL_WORD = re.compile(
     r"|\bsom(?:me|a)?|\b(?:ins)?gesamt\w*|\b(?:razem|celkem|összesen|yhteensä|toplam|итого|всего))"
     r"\b|合計|合计|总计|합계"
 )
+_DURATION = re.compile(r"([0-9]{1,6}):([0-5][0-9])(?::([0-5][0-9]))?")
+_UNIT = re.compile(r"[A-Z]{3}|[^\w\s]|[a-zA-Z]{1,2}\.?")
+"""What a column of currencies or units repeats in the row of totals."""
 _LONGEST_LABEL = 40
 _LONGEST_FOOTER = 10
 _CONVINCING_TERMS, _CONVINCING_DIGITS = 4, 3
@@ -51,11 +54,13 @@ def with_totals_marked(
         if record.sums or following is None or _STEM.search(" ".join(record.fields).lower()):
             row = _Candidate(record, header, previous or following or record, following is None)
             if row.may_be_total and previous is None and not totals_lead:
-                doubt = row.doubt(_sums_below(record, reread()))
+                doubt = row.doubt(*_sums_below(record, reread()))
                 totals_lead = doubt is not None
             elif row.may_be_total:
                 group, whole = above.up_to(record)
                 doubt, closes_group = row.doubt(group, whole), bool(row.matches(group))
+                if totals_lead and row.is_named:  # it may be the total of the group below it
+                    doubt = doubt or _POSSIBLE
         if doubt:
             above.leave_out(record)
             yield from (footer or ()) if closes_group else _doubted(footer or ())
@@ -84,12 +89,16 @@ class _Candidate:
         filled = {at: cell for at, cell in enumerate(record.fields) if cell.strip()}
         self._filled = filled
         self._totals = {at: amounts for at, cell in filled.items() if (amounts := _amounts(cell))}
-        self._labels = [x.strip(" :").lower() for at, x in filled.items() if at not in self._totals]
+        self._labels = [
+            cell.strip(" :").lower()
+            for at, cell in filled.items()
+            if at not in self._totals and not _is_unit(at, cell, usual)
+        ]
         is_numbered = _counts_on(self._totals, usual)
         if is_numbered:
             del self._totals[0]
         words = [label for label in self._labels if len(label) <= _LONGEST_LABEL]
-        self._is_named = any(map(_TOTAL_WORD.search, words))
+        self.is_named = any(map(_TOTAL_WORD.search, words))
         self._is_only_named = any(map(_TOTAL_WORD.fullmatch, words))
         self._has_gaps = len(filled) < sum(1 for cell in usual.fields if cell.strip())
         # A formula beside the table says nothing about its row.
@@ -100,7 +109,7 @@ class _Candidate:
         self._is_closing = is_last and bool(heading) and (self._is_only_named or self._has_gaps)
         looks_summed = (
             bool(self._totals)
-            and (self._is_named or (is_last and len(self._labels) <= 1))
+            and (self.is_named or (is_last and len(self._labels) <= 1))
             and has_few_labels
             and not is_numbered
         )
@@ -119,12 +128,12 @@ class _Candidate:
         matching = self.matches(columns)
         terms = max((columns[at].terms for at in matching), default=0)
         is_complete = len(matching) == len(self._totals) and terms > 1
-        if not self._is_named:
+        if not self.is_named:
             return self._unnamed_doubt(terms) if is_complete else None
         is_bare = self._has_gaps and len(self._labels) == 1
         if self._is_only_named:
-            names = sum(any(map(str.isalpha, label)) for label in self._labels)  # a date is none
-            if (is_bare and matching) or (is_complete and names == 1):
+            # With a date beside it, the label may be a payee.
+            if (is_bare and matching) or (is_complete and len(self._labels) == 1):
                 return TOTALS
             is_possible = is_bare or terms > 1 or (bool(matching) and len(self._labels) <= 2)
         else:  # The word is part of a label, as in "Tea total", but also in "Dim Sum".
@@ -169,12 +178,23 @@ class _SumsAbove:
         self._group.clear()
 
 
-def _sums_below(first: Record, records: Iterator[Record]) -> _Columns:
-    columns: _Columns = defaultdict(_Sum)
+def _sums_below(first: Record, records: Iterator[Record]) -> tuple[_Columns, _Columns]:
+    """Return the sums of the rows below a row: up to the next label of a total, and of all."""
+    group: _Columns = defaultdict(_Sum)
+    whole: _Columns = defaultdict(_Sum)
+    is_in_group = True
     for record in records:
-        if record.line > first.line:
-            _add(record, columns)
-    return columns
+        if record.line <= first.line:
+            continue
+        is_in_group = is_in_group and not _TOTAL_WORD.search(" ".join(record.fields).lower())
+        _add(record, *([group, whole] if is_in_group else [whole]))
+    return group, whole
+
+
+def _is_unit(position: int, cell: str, usual: Record) -> bool:
+    """Return whether a cell after the first only repeats a currency or a unit, such as EUR."""
+    is_repeated = position > 0 and usual.fields[position : position + 1] == [cell]
+    return is_repeated and _UNIT.fullmatch(cell) is not None
 
 
 def _add(record: Record, *ranges: _Columns) -> None:
@@ -196,6 +216,9 @@ def _amounts(cell: str) -> dict[str, Decimal]:
         return {}
     if cell.isdigit() and cell.isascii():
         return dict.fromkeys(".,", Decimal(cell))
+    if duration := _DURATION.fullmatch(cell):
+        hours, minutes, seconds = map(int, duration.groups("0"))
+        return dict.fromkeys(".,", Decimal((hours * 60 + minutes) * 60 + seconds))
     return {sign: Decimal(digits) for sign, digits in amount_readings(cell).items()}
 
 
