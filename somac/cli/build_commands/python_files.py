@@ -126,6 +126,11 @@ class PythonFiles:
             if self._uses.may_read(name) and self._may_be_data(path):
                 self.omitted[name] = _UNSTATED
         elif reason := self._objection(path):
+            if is_own and path.suffix == ".py" and self._uses.imports(name):
+                raise ValueError(
+                    f"'{name}' is imported, but {reason}: add \"{name}\" to `[python] data` in"
+                    f' soma.toml to include it, or "!{name}" to leave it out'
+                )
             self.omitted[name] = reason
         else:
             self.included.append(name)
@@ -191,6 +196,7 @@ class _Uses:
         self.reads_root = self._imports_by_name = False
         self.joined: set[str] = set()
         self.mentioned: set[str] = set()
+        self._imported: set[str] = set()
         for module in modules:
             source = module.read_text("latin-1")
             if _OWN_LOCATION.search(source) and (module.parent == root or _UPWARDS.search(source)):
@@ -204,6 +210,8 @@ class _Uses:
 
     def _read(self, node: ast.AST, root: Path) -> None:
         match node:
+            case ast.alias(name=str(name)) | ast.ImportFrom(module=str(name)):
+                self._imported.update(name.split("."))
             case ast.BinOp(op=ast.Div(), right=operand):
                 self.joined.update(_path_parts([operand]))
             case ast.Call(func=ast.Name(id=name) | ast.Attribute(attr=name), args=arguments):
@@ -213,6 +221,10 @@ class _Uses:
                     self.mentioned.update(_path_parts(arguments[:1]))
             case ast.Constant(value=str(text)) if os.path.isfile(root / text.lstrip("/")):
                 self.mentioned.update(text.split("/"))
+
+    def imports(self, module: PurePosixPath) -> bool:
+        """Return whether an import statement has the name of a module."""
+        return (module.parent.name if module.stem == "__init__" else module.stem) in self._imported
 
     def may_read(self, name: PurePosixPath) -> bool:
         if name.suffix == ".py":

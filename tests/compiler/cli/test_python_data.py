@@ -127,6 +127,22 @@ def test_no_secret_is_included_with_its_folder(code, data, tmp_path):
     assert omitted == {f"kit/{name}" for name in secrets}
 
 
+@pytest.mark.parametrize(
+    ("statement", "module"),
+    [
+        ("import local_settings", "local_settings.py"),
+        ("from kit import local_settings", "kit/local_settings.py"),
+        ("from kit.local_settings import KEY", "kit/local_settings.py"),
+    ],
+)
+def test_an_imported_module_that_git_ignores_needs_a_decision(statement, module, tmp_path):
+    files = {"letters.py": statement, module: "KEY = 1", ".gitignore": "local*"}
+    with pytest.raises(ValueError, match=f"'{module}' is imported, but git ignores it"):
+        chosen(tmp_path, files)
+    assert chosen(tmp_path, files, [module]) == ({module}, set())
+    assert chosen(tmp_path, files, [f"!{module}"]) == (set(), set())
+
+
 @pytest.mark.slow
 def test_a_built_package_reads_its_data_and_has_no_trace_of_a_secret(tmp_path):
     module = HERE + 'lazy import kit\ndef head(): return (HERE / "forms/head.txt").read_text()'
