@@ -7,12 +7,15 @@ reaches the same test through `base/pacing.py`.
 """
 
 import math
+import os
 import time
 from _thread import start_new_thread
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
+from functools import cache
 from itertools import chain
+from queue import SimpleQueue
 from typing import Any
 
 from ..base import limits, pacing
@@ -131,12 +134,24 @@ def start_timer() -> None:
     global due
     due = False
     try:
-        start_new_thread(_expire, ())
+        _timer_requests(os.getpid()).put(None)  # a forked process has no thread yet
     except RuntimeError:  # without a thread, polling all the time is slow but correct
         due = True
 
 
-def _expire() -> None:
+@cache
+def _timer_requests(_process: int) -> SimpleQueue[None]:
+    """Start the timer's thread, and return the queue that wakes it."""
+    requests: SimpleQueue[None] = SimpleQueue()
+    start_new_thread(_expire, (requests,))
+    return requests
+
+
+def _expire(requests: SimpleQueue[None]) -> None:
     global due
-    time.sleep(limits.TIME_SLICE_SECONDS)
-    due = True
+    while True:
+        requests.get()
+        time.sleep(limits.TIME_SLICE_SECONDS)
+        while not requests.empty():  # this expiry also serves the requests that came meanwhile
+            requests.get()
+        due = True
