@@ -8,6 +8,7 @@ from ..frontend.ast_walk import children, walk
 from ..frontend.catalogue.builtins import Effect
 from ..frontend.catalogue.slot_operations import OPERATIONS
 from ..frontend.declarations.backfills import WRITES, slot_operation
+from ..frontend.declarations.tenant_slots import tenant_path
 from ..frontend.program import Program, per_program, tracked
 from ..frontend.syntax.printer import expr_text
 from ..resolve.access.policies import bypasses, restricting
@@ -83,7 +84,10 @@ class Code:
 
     def is_filtered(self, body: Body, slot: n.Slot) -> bool:
         """Return whether policies may hide rows of a slot from a body."""
-        return bool(restricting(self.program, slot)) and rights_of(self.program).is_restricted(body)
+        if not restricting(self.program, slot):
+            return False
+        rights = rights_of(self.program)
+        return rights.is_restricted(body) or (rights.is_confined(body) and bool(tenant_path(slot)))
 
     def default(self, param: n.Param) -> n.Expr | None:
         """Return a literal for the value of an omitted argument, or None if it has none."""

@@ -49,6 +49,12 @@ def parent_tenants(code: Code, slot: FoundSlot) -> Iterator[ParentTenant]:
             yield ParentTenant(column, tenant, parent, tuple(fields))
 
 
+def tenant_column(code: Code, slot: FoundSlot) -> str:
+    """Return the column that has the tenant of a slot's rows, or "" if no index can have one."""
+    path = tenant_path(slot[1])
+    return _column(code, slot, path) if path and slot[1].type.name == "Map" else ""
+
+
 def _is_reliable(code: Code, slot: FoundSlot) -> bool:
     """Return whether commits check every change of a slot, and one database has it in the clear."""
     cell, declared = slot

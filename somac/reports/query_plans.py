@@ -76,8 +76,8 @@ def plans(program: Program) -> Iterator[QueryPlan]:
             yield _query_plan(program, body, run, cases, own)
         for join in planned.joins(run):
             yield _query_plan(program, body, run, join.partners, [])
-        if keys := planned.callers_keys(run):
-            yield _query_plan(program, body, run, keys, [])
+        for cases in filter(None, (planned.callers_keys(run), planned.within_tenant(run))):
+            yield _query_plan(program, body, run, cases, [])
 
 
 def _query_plan(

@@ -114,6 +114,7 @@ class Summaries:
         yield effect_of(routine), self._types.result(body)
         yield [(kind, context.kinds.variable(routine, var)) for var, kind in annotations.items()]
         yield rights.is_restricted(body), rights.may_be_system(body), rights.kept_slots(body)
+        yield rights.is_confined(body)
         yield bool(routines.graph.callers(body)), id(body.root) in routines.inner
         yield routine.handler and is_server_hook(program, routine.handler)
         yield routine.handler and is_served(program, routine.handler), only_fetches(program, body)

@@ -27,6 +27,7 @@ from .row_lifetime import RowLifetime
 from .tenant_predicate import WithinPage, WithinTenant
 from .tenant_scopes import ScopedCaller
 from .visible_rows import NO_VALUE, RowsWithoutValues, VisibleCursor, VisibleRows, without_values
+lazy from ..model.query import Clauses
 
 TRACKED = "tracked"
 """Among a transaction's notes, it has rows remembered even if the program has no events."""
@@ -124,8 +125,13 @@ class SlotPolicy:
     def needs_every_row(self) -> bool:
         caller, is_observed = current_caller(), self._observers.observer is not None
         keeps_row = isinstance(caller, JobIdentity) and caller.audience.table == self.table.name
-        # The ranges that the policies select are those of a user, and not of a tenant's job.
-        return is_observed or self._log.is_recording or keeps_row or tenant_of(caller) is not None
+        return is_observed or self._log.is_recording or keeps_row
+
+    def rows_of_job(self) -> Clauses | None:
+        caller = current_caller()
+        if not (self._within_tenant and (tenant := tenant_of(caller)) is not None):
+            return None
+        return self._within_tenant[0].clauses(tenant)
 
     def logs_hidden_rows(self) -> bool:
         return self._log.includes(HIDDEN)

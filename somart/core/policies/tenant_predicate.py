@@ -1,8 +1,10 @@
 """The conditions on the rows of a tenant's slot, for a job or a page within one tenant."""
 
+import re
 from collections.abc import Mapping, Sequence
 
 from ..context.call_context import CallerIdentity, tenant_of
+from ..model import query as q
 from ..model.index_spec import referring_path
 from ..model.policy_spec import PolicySpec
 from ..storage.rows import Item, Key, TableEntry
@@ -10,6 +12,8 @@ from ..txn.slots.slot import Slot
 from ..values import Value, text
 from .predicate import Predicate
 from .tenant_scopes import ScopedCaller
+
+_INT = re.compile(r"0|-?[1-9][0-9]{0,18}")
 
 
 class WithinTenant(Predicate):
@@ -34,6 +38,19 @@ class WithinTenant(Predicate):
         own, value_at = self._tenant(caller), self._slot.referring_value
         tenants = [value_at(self.path, str(key), row.value) for key, row in rows]
         return [tenant is not None and text(tenant) == own for tenant in tenants]
+
+    def clauses(self, tenant: str) -> q.Clauses:
+        """Return the condition that selects a tenant's rows, or ALWAYS if no range can."""
+        layout = self._slot.queries.layout
+        columns = (*layout.key, *(*index.columns for index in layout.indexes))
+        for column in map(q.undirected, columns):
+            if referring_path(column) != self.path:
+                continue
+            if column.endswith(":String"):
+                return [(q.Comparison(column, q.EQUAL, tenant),)]
+            if column.endswith(":Int") and _INT.fullmatch(tenant):
+                return [(q.Comparison(column, q.EQUAL, int(tenant)),)]
+        return q.ALWAYS
 
     def reason(self, caller: CallerIdentity, key: Key, *rows: Value) -> str:
         return f"the job runs within the tenant {tenant_of(caller)}"

@@ -103,6 +103,8 @@ def readable_rows(
     """Return which rows with these `equalities` the caller may read. Raises `NotFetched`."""
     if slot.policy is None or not slot.policy.hides_rows() or slot.policy.needs_every_row():
         return Readable(q.ALWAYS)
+    if (of_job := slot.policy.rows_of_job()) is not None:
+        return Readable(of_job, of_job is not q.ALWAYS and not slot.policy.tracks_rows())
     transaction, caller = CURRENT.get(), current_caller()
     evaluation = _Evaluation()
     clauses = q.NEVER

@@ -12,6 +12,7 @@ from ..storage.interface import Store, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..values import Value
 from .stored_callers import StoredCallers
+lazy from ..model.query import Clauses
 
 Removal = Literal["deleted", "evicted"]
 
@@ -99,6 +100,9 @@ class RowGuard(Protocol):
 
     def needs_every_row(self) -> bool:
         """Return whether a query must also pass the rows that the policies rule out by an index."""
+
+    def rows_of_job(self) -> Clauses | None:
+        """Return what replaces the policies' ranges in a job within a tenant, or else None."""
 
     def tracks_rows(self) -> bool:
         """Return whether the rows that the running code reads are recorded for its events."""

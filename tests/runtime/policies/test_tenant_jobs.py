@@ -6,14 +6,15 @@ import pytest
 import trio
 
 from somac.formatter import format_text
-from somart import SomaError
-from somart.core.context.call_context import SYSTEM, Identity
+from somart import App, SomaError, StandaloneEngine
+from somart.core.context.call_context import SYSTEM, TENANT, Identity, JobAudience, job_identity
 from somart.core.txn.outbox.job_outbox import Job, decode_job
 from somart.testing import TestApp
 from tests.runtime.policies.job_dispatch import running
 from tests.runtime.policies.policy_diagnostics import reported
 from tests.runtime.policies.policy_programs import Service
 from tests.runtime.rules.rule_backends import BACKENDS
+from tests.support.work import executed_lines
 
 SLOTS = """
 cell type Part { org: Int, sku: String }
@@ -197,3 +198,46 @@ def test_the_option_may_begin_a_line():
     )
     assert "[tenant org]" in format_text(text).text
     assert [item.code for item in reported(text)] == ["E590"]
+
+
+GROWING = """
+cell type Part { org: KEY, price: Int }
+cell A [public] {
+    memory {
+        orgs: Map<KEY, String>
+        parts: Map<Int, Part> [tenant(org)]
+        marks: Map<(KEY, Int), Bool> [tenant(_key[0])]
+    }
+    tenant org in orgs { orgs[org] == caller.user }
+    policy "fixed" [write] for owner in orgs { false }
+    on fill(org: KEY, first: Int) {
+        orgs.set(org, "ann")
+        for id in range(first, first + 3) {
+            parts.set(id, { org, price: id })
+            marks.set((org, id), true)
+        }
+    }
+    on _night() { for org in orgs.keys { later _report() [tenant org] } }
+    on _report() {
+        let total = 0
+        for part in parts.values { total += part.price }
+        let dear = parts.values |> filter(p => p.price > 0) |> sort_by("price", "desc") |> take(1)
+        [total, parts.len, parts.keys, parts.values |> map(p => p.price) |> sum, dear, marks.len]
+    }
+}
+"""
+
+
+@pytest.mark.parametrize(("key_type", "key_of"), [("Int", int), ("String", str)])
+def test_a_job_reads_no_rows_of_other_tenants(key_type, key_of):
+    job = job_identity({TENANT: "0"}, JobAudience())
+    spec = Service(GROWING.replace("KEY", key_type)).spec
+    work = []
+    with App(spec, StandaloneEngine()) as app:
+        for tenants in (range(20), range(20, 200)):
+            for org in tenants:
+                app.call("A", "fill", [key_of(org), 3 * org], SYSTEM)
+            report = partial(app.call, "A", "_report", caller=job)
+            assert report() == [3, 3, [0, 1, 2], 3, [{"org": key_of(0), "price": 2}], 3]
+            work.append(executed_lines(report))
+    assert work[1] < 1.2 * work[0]
